@@ -549,7 +549,7 @@ let fuzzTargets: [Target] =
         fuzz("RaftLog", ["RaftStorage", "RaftCore", "Simulation", "CoreTypes"]),
         fuzz("Data", ["DataCore", "ClusterCore", "CoreTypes"]),
         fuzz("Eventual", ["EventualCore", "EventualService"]),
-        fuzz("Letters", ["ActorsCore", "Engine", "FluentSyntax"]),
+        fuzz("ActorMessages", ["ActorsCore", "Engine", "FluentSyntax"]),
         fuzz("Services", ["ServingCore", "Engine", "FluentSyntax"]),
         fuzz("History", ["CommandLineTool", "Engine", "JobPlan"]),
     ]

@@ -306,7 +306,7 @@ package struct RaftChecker {
                 .durableBeforeSent,
                 "\(replica.id) acknowledged \(term).\(index), which is not stored"
             )
-        case .preVote, .requestVote, .vote, .append, .appendRejected, .heartbeat, .heartbeatAnswer, .snapshotChunk,
+        case .preVote, .requestVote, .vote, .append, .appendRejected, .heartbeat, .heartbeatReply, .snapshotChunk,
             .snapshotProgress, .newerTerm, .timeoutNow:
             self.require(
                 hardState.term >= message.term,

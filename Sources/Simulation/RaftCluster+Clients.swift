@@ -12,7 +12,7 @@ struct ClientRequest {
 
 struct ClientReply {
     enum Result {
-        case answer([UInt8])
+        case reply([UInt8])
         /// The request was refused.
         ///
         /// The value is the leader, if the node knows it.
@@ -38,7 +38,7 @@ struct Client {
     var request: SimulatedRequest?
 
     /// The time at which the current operation started.
-    var beganAt: Int64 = 0
+    var operationStartedAt: Int64 = 0
 }
 
 extension RaftCluster {
@@ -60,7 +60,7 @@ extension RaftCluster {
         if isQuiet && self.clients[id].request == nil { return }
         if self.clients[id].request == nil {
             self.begin(id)
-        } else if self.queue.now > self.clients[id].beganAt + self.swarm.operationTimeout {
+        } else if self.queue.now > self.clients[id].operationStartedAt + self.swarm.operationTimeout {
             // The outcome of the operation remains unknown.
             self.coverage.operationsOpen += 1
             self.workload.giveUp(id, at: self.queue.now)
@@ -73,7 +73,7 @@ extension RaftCluster {
 
     private func begin(_ id: Int) {
         self.operationCount += 1
-        self.clients[id].beganAt = self.queue.now
+        self.clients[id].operationStartedAt = self.queue.now
         self.clients[id].request = self.workload.begin(id, at: self.queue.now)
     }
 
@@ -91,8 +91,8 @@ extension RaftCluster {
         let id = reply.client
         guard self.clients[id].attempt == reply.attempt, self.clients[id].request != nil else { return }
         switch reply.result {
-        case .answer(let answer):
-            self.clients[id].request = self.workload.take(answer, by: id, at: self.queue.now)
+        case .reply(let response):
+            self.clients[id].request = self.workload.take(response, by: id, at: self.queue.now)
             guard self.clients[id].request == nil else { return self.sendAttempt(id) }
         case .refused(let leader):
             // Follow a leader hint only once, because it may be stale.
@@ -105,7 +105,7 @@ extension RaftCluster {
             return
         }
         self.coverage.operationsDone += 1
-        if self.clients[id].beganAt >= self.healing?.startedAt ?? .max { self.healing?.operationCount += 1 }
+        if self.clients[id].operationStartedAt >= self.healing?.startedAt ?? .max { self.healing?.operationCount += 1 }
         let isBusy = self.operationCount > Self.operationLimit
         self.wakeLater(id, self.clientRandom.time(upTo: isBusy ? 400_000 : self.swarm.thinkTimeMaximum))
     }
@@ -119,27 +119,27 @@ extension RaftCluster {
 
     func serve(_ request: ClientRequest, at node: Int) {
         guard self.nodes[node].replica != nil else { return }
-        let asker = Waiting.Asker.client(request.client, attempt: request.attempt)
+        let requester = Waiting.Requester.client(request.client, attempt: request.attempt)
         switch request.body {
-        case .look(let query):
-            let answer = self.nodes[node].machine.answer(query)
-            self.answer(Waiting(asker: asker, committedIndex: .zero), .answer(answer))
+        case .inspect(let query):
+            let reply = self.nodes[node].machine.reply(query)
+            self.reply(Waiting(requester: requester, committedIndex: .zero), .reply(reply))
         case .read(let query):
-            let id = self.wait(asker, query)
+            let id = self.wait(requester, query)
             self.step(node, .read([ReadID(rawValue: id)]))
-        case .command(let command): self.propose(command, for: asker, at: node)
+        case .command(let command): self.propose(command, for: requester, at: node)
         }
     }
 
-    private func wait(_ asker: Waiting.Asker, _ query: [UInt8] = []) -> UInt64 {
+    private func wait(_ requester: Waiting.Requester, _ query: [UInt8] = []) -> UInt64 {
         self.waitingCount += 1
         let committedIndex = self.checker.committedIndex
-        self.waiting[self.waitingCount] = Waiting(asker: asker, query: query, committedIndex: committedIndex)
+        self.waiting[self.waitingCount] = Waiting(requester: requester, query: query, committedIndex: committedIndex)
         return self.waitingCount
     }
 
-    private func propose(_ command: [UInt8], for asker: Waiting.Asker, at node: Int) {
-        let id = self.wait(asker)
+    private func propose(_ command: [UInt8], for requester: Waiting.Requester, at node: Int) {
+        let id = self.wait(requester)
         self.step(node, .propose([Proposal(id: ProposalID(rawValue: id), command: command)]))
     }
 
@@ -173,13 +173,13 @@ extension RaftCluster {
         switch outcome {
         case .committed(let position):
             // The outcome is missing if a snapshot was installed instead of applying the entry.
-            let answer = self.nodes[node].outcomes[position.index]
-            self.answer(waiting, answer.map { .answer($0) } ?? .unknown)
+            let reply = self.nodes[node].outcomes[position.index]
+            self.reply(waiting, reply.map { .reply($0) } ?? .unknown)
         case .unknown:
             self.coverage.proposalsUnknown += 1
-            self.answer(waiting, .unknown)
-        case .refused(.notLeader(let leader)): self.answer(waiting, .refused(leader))
-        case .refused: self.answer(waiting, .refused(nil))
+            self.reply(waiting, .unknown)
+        case .refused(.notLeader(let leader)): self.reply(waiting, .refused(leader))
+        case .refused: self.reply(waiting, .refused(nil))
         }
     }
 
@@ -193,24 +193,24 @@ extension RaftCluster {
                 .readsCommitted,
                 "node \(node) served a read at \(appliedIndex), but \(waiting.committedIndex) was committed earlier"
             )
-            self.answer(waiting, .answer(self.nodes[node].machine.answer(waiting.query)))
+            self.reply(waiting, .reply(self.nodes[node].machine.reply(waiting.query)))
         }
     }
 
     func refuse(_ id: UInt64, _ leader: ReplicaID?) {
         guard let waiting = self.waiting.removeValue(forKey: id) else { return }
-        self.answer(waiting, .refused(leader))
+        self.reply(waiting, .refused(leader))
     }
 
-    private func answer(_ waiting: Waiting, _ result: ClientReply.Result) {
-        switch waiting.asker {
+    private func response(_ waiting: Waiting, _ result: ClientReply.Result) {
+        switch waiting.requester {
         case .client(let client, let attempt):
             let reply = ClientReply(client: client, attempt: attempt, result: result)
             self.queue.schedule(.reply(reply), at: self.queue.now + self.network.delay())
         case .service(let node, let epoch):
             guard self.nodes[node].epoch == epoch else { return }
-            if case .answer(let answer) = result {
-                self.nodes[node].machine.ended(answer)
+            if case .reply(let response) = result {
+                self.nodes[node].machine.ended(response)
             } else {
                 self.nodes[node].machine.ended(nil)
             }

@@ -268,7 +268,7 @@ extension RaftCluster {
 
     func receive(_ message: RaftMessage) {
         let isLost =
-            self.network.configuration.losesWhatIsOnItsWay
+            self.network.configuration.dropsPacketsInFlight
             && self.network.isCut(from: Int(message.sender.node), to: Int(message.receiver.node))
         if !isLost { self.step(Int(message.receiver.node), .received(message)) }
     }
@@ -278,7 +278,7 @@ extension RaftCluster {
         self.transmit(message)
     }
 
-    private func send(_ order: SnapshotChunkOrder, _ node: Int, _ replica: RaftReplica) {
+    private func send(_ order: SnapshotChunkCommand, _ node: Int, _ replica: RaftReplica) {
         guard let snapshot = self.disks[node].snapshot, snapshot.metadata.position == order.snapshot.position else {
             return
         }

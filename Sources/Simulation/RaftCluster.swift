@@ -64,13 +64,13 @@ package final class RaftCluster {
 
     /// A pending proposal or read.
     struct Waiting {
-        enum Asker {
+        enum Requester {
             case client(Int, attempt: Int)
             /// The node's own service.
             case service(node: Int, epoch: Int)
         }
 
-        var asker: Asker
+        var requester: Requester
 
         /// The query of a read.
         ///

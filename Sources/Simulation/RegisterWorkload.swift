@@ -55,16 +55,16 @@ struct RegisterWorkload: SimulatedWorkload {
         return .command(command.encoded)
     }
 
-    mutating func take(_ answer: [UInt8], by client: Int, at now: Int64) -> SimulatedRequest? {
+    mutating func take(_ reply: [UInt8], by client: Int, at now: Int64) -> SimulatedRequest? {
         let place = self.clients[client].operation
         switch self.history[place].action {
         case .read:
-            let value = answer.number(at: 0)
+            let value = reply.number(at: 0)
             self.history[place].action = .read(value)
             self.clients[client].known[self.history[place].key] = value
         case .write: break
         case .compareAndSet(let expected, let new, _):
-            self.history[place].action = .compareAndSet(expected: expected, new: new, isDone: answer == [1])
+            self.history[place].action = .compareAndSet(expected: expected, new: new, isDone: reply == [1])
         }
         self.history[place].returnedAt = now
         return nil
@@ -98,7 +98,7 @@ extension KeyValueMachine: SimulatedMachine {
         return [self.sessions[command.client].isDone ? 1 : 0]
     }
 
-    package func answer(_ query: [UInt8]) -> [UInt8] {
+    package func reply(_ query: [UInt8]) -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(number: self.values[Int(query[0])])
         return bytes

@@ -26,7 +26,7 @@ package struct SimulatedNetwork {
         package var slowNode: Int?
 
         /// Whether cutting a link also drops the packets in flight.
-        package var losesWhatIsOnItsWay = false
+        package var dropsPacketsInFlight = false
 
         package init() {}
     }

@@ -5,7 +5,7 @@ package enum SimulatedRequest: Hashable, Sendable {
     /// A read that sees everything committed before it.
     case read([UInt8])
     /// A read of the receiving node's local state, which may be stale.
-    case look([UInt8])
+    case inspect([UInt8])
     /// A command for the log.
     ///
     /// It may be appended more than once if a response is lost.
@@ -18,7 +18,7 @@ package protocol SimulatedMachine: Sendable {
     ///
     /// `command` is nil for an entry that has no command.
     mutating func apply(_ command: [UInt8]?, at index: LogIndex) -> [UInt8]
-    func answer(_ query: [UInt8]) -> [UInt8]
+    func reply(_ query: [UInt8]) -> [UInt8]
 
     /// The encoding of the whole state.
     ///
@@ -43,13 +43,13 @@ package protocol SimulatedMachine: Sendable {
     mutating func read(clocks: [UInt32: Int64], of voters: [UInt32], on node: UInt32)
 
     /// Receives the result of the command from ``tick(isLeader:now:)``, or nil if its outcome is unknown.
-    mutating func ended(_ answer: [UInt8]?)
+    mutating func ended(_ reply: [UInt8]?)
 }
 
 extension SimulatedMachine {
     package mutating func tick(isLeader: Bool, now: Int64) -> [UInt8]? { nil }
     package mutating func read(clocks: [UInt32: Int64], of voters: [UInt32], on node: UInt32) {}
-    package mutating func ended(_ answer: [UInt8]?) {}
+    package mutating func ended(_ reply: [UInt8]?) {}
 }
 
 /// The clients of a simulated group.
@@ -66,7 +66,7 @@ package protocol SimulatedWorkload: Sendable {
     /// Delivers a response to a client.
     ///
     /// - Returns: The next request of the same operation, or nil if the operation is complete.
-    mutating func take(_ answer: [UInt8], by client: Int, at now: Int64) -> SimulatedRequest?
+    mutating func take(_ reply: [UInt8], by client: Int, at now: Int64) -> SimulatedRequest?
 
     /// Records that a client has stopped waiting for a response.
     ///

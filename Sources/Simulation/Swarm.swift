@@ -104,7 +104,7 @@ package struct Swarm: Sendable {
         self.preparedBytes = random.pick([0, 0, 70_000, 200_000])
         self.raft.snapshotBytesThreshold = random.pick([16 << 20, 16 << 20, 16 << 20, 600])
         self.silenceGrace = random.pick([0, 0, 450])
-        self.raft.tellsCommits = random.chance(percent: 50)
+        self.raft.notifiesCommits = random.chance(percent: 50)
         self.raft.plantedBugs = plantedBugs
     }
 
@@ -136,7 +136,7 @@ package struct Swarm: Sendable {
         self.network.lossPercent = random.pick([0, 0, 1, 5, 20])
         self.network.duplicationPercent = random.pick([0, 0, 5, 20])
         self.network.corruptionPercent = random.pick([0, 0, 0, 3])
-        self.network.losesWhatIsOnItsWay = random.chance(percent: 70)
+        self.network.dropsPacketsInFlight = random.chance(percent: 70)
         if random.chance(percent: 40) { self.network.slowNode = random.next(in: 0..<self.founderCount) }
     }
 

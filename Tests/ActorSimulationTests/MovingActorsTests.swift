@@ -34,16 +34,16 @@ import Testing
 
         /// By sender and receiver: when each batch comes.
         private var links: [[UInt32]: [(time: Int64, batch: [UInt8])]] = [:]
-        private var news: [(time: Int64, node: UInt32, owners: [UInt32])] = []
+        private var event: [(time: Int64, node: UInt32, owners: [UInt32])] = []
         private(set) var lines: [String] = []
 
         init(_ program: SimulatedProgram, seed: UInt64) throws {
             self.random = SplitMix64(seed: seed)
-            let setting = ActorLane.Setting(program: "test.fl", limits: MachineLimits())
+            let setting = ActorShard.Setting(program: "test.fl", limits: MachineLimits())
             for node in Self.numbers {
                 self.nodes.append(Node(TransientActors(program.actors, setting, seed: UInt64(node)) { false }))
-                self.tell(node, owners: [1, 2, 1, 2])
-                self.step(node, [], [Signal.letter(.spawn(nil)).letter(to: Self.sender(on: node)).row])
+                self.notify(node, owners: [1, 2, 1, 2])
+                self.step(node, [], [Signal.message(.spawn(nil)).message(to: Self.sender(on: node)).row])
             }
         }
 
@@ -52,21 +52,21 @@ import Testing
         }
 
         func send(_ message: [UInt8], on node: UInt32) {
-            self.step(node, [], [TransientLetter(to: Self.sender(on: node), message).row])
+            self.step(node, [], [TransientMessage(to: Self.sender(on: node), message).row])
         }
 
         /// Each node hears of it within so long.
         func share(within milliseconds: Int) {
             let owners = (0..<4).map { _ in Self.numbers[self.random.next(in: 0..<3)] }
             for node in Self.numbers {
-                self.news.append((self.now + Int64(self.random.next(in: 0..<milliseconds)), node, owners))
+                self.event.append((self.now + Int64(self.random.next(in: 0..<milliseconds)), node, owners))
             }
         }
 
         func pass(_ milliseconds: Int64) {
             self.now += milliseconds
-            for (time, node, owners) in self.news where time <= self.now { self.tell(node, owners: owners) }
-            self.news.removeAll { $0.time <= self.now }
+            for (time, node, owners) in self.event where time <= self.now { self.notify(node, owners: owners) }
+            self.event.removeAll { $0.time <= self.now }
             for node in Self.numbers {
                 var batches: [[UInt8]] = []
                 for other in Self.numbers {
@@ -79,14 +79,14 @@ import Testing
             }
         }
 
-        private func tell(_ node: UInt32, owners: [UInt32]) {
+        private func notify(_ node: UInt32, owners: [UInt32]) {
             let nodes = ActorNodes(up: Self.numbers, names: [:])
-            self.step(node, [.homes(TransientHomes(itself: node, nodes: nodes, owners: owners))], [])
+            self.step(node, [.homes(TransientPlacement(itself: node, nodes: nodes, owners: owners))], [])
         }
 
         private func step(_ number: UInt32, _ inputs: [TransientActors.Input], _ batches: [[UInt8]]) {
             let (node, moment) = (
-                self.nodes[Int(number) - 1], TransientActors.Moment(now: self.now, version: 0, ClauseWorld())
+                self.nodes[Int(number) - 1], TransientActors.Moment(now: self.now, version: 0, ClauseContext())
             )
             var effects = node.actors.step(inputs, batches, at: moment)
             while node.actors.hasWork { effects += node.actors.step([], [], at: moment) }

@@ -40,7 +40,7 @@ import Testing
         _ schedule: SimulatedSchedule,
         _ messages: [(type: String, key: Int64, message: String)]
     ) throws -> SimulatedRun {
-        var world = SimulatedActors(schedule, tellsStory: true)
+        var world = SimulatedActors(schedule, recordsTrace: true)
         world.use(program.actors, of: "test.fl", limits: MachineLimits())
         for (type, key, message) in messages {
             world.letOthersAct()

@@ -42,8 +42,8 @@ struct SimulatedProgram {
         guard let mailbox = ActorAddress(program: "test.fl", type: type, key: place).dataKey else {
             throw Refusal(reason: "\(type) isn't the name of a type")
         }
-        let letter = Letter.message(try self.encoded("'\(message)"))
-        return DataTransaction(operations: [.append(mailbox, letter.encoded, milliseconds: 0)])
+        let item = MailboxMessage.message(try self.encoded("'\(message)"))
+        return DataTransaction(operations: [.append(mailbox, item.encoded, milliseconds: 0)])
     }
 
     static func integer(_ encoding: [UInt8]) -> Int64 {

@@ -10,7 +10,7 @@ import Testing
         var actors: TransientActors
 
         init(_ program: SimulatedProgram, _ number: UInt32) {
-            let setting = ActorLane.Setting(program: "test.fl", limits: MachineLimits())
+            let setting = ActorShard.Setting(program: "test.fl", limits: MachineLimits())
             self.actors = TransientActors(program.actors, setting, seed: UInt64(number)) { false }
         }
     }
@@ -18,7 +18,7 @@ import Testing
     private final class Nodes {
         let nodes: [Node]
         var now: Int64 = 0
-        var world = ClauseWorld()
+        var world = ClauseContext()
         var isConnected = true
         private(set) var lines: [String] = []
         private(set) var deadLetterCount = 0
@@ -33,14 +33,14 @@ import Testing
         func agree(up: [UInt32], owner: UInt32) {
             let nodes = ActorNodes(up: up, names: ["1": 1, "2": 2])
             for node in up {
-                self.step(node, [.homes(TransientHomes(itself: node, nodes: nodes, owners: [owner]))], [])
+                self.step(node, [.homes(TransientPlacement(itself: node, nodes: nodes, owners: [owner]))], [])
             }
         }
 
         /// To the keyed actor 0 of the first type.
         func send(_ message: String, on node: UInt32 = 1) throws {
             let receiver = TransientID(type: 0, key: try SimulatedProgram.encoded("0"))
-            self.step(node, [], [TransientLetter(to: receiver, try SimulatedProgram.encoded("'\(message)")).row])
+            self.step(node, [], [TransientMessage(to: receiver, try SimulatedProgram.encoded("'\(message)")).row])
         }
 
         func pass(_ milliseconds: Int64) {
@@ -205,28 +205,28 @@ import Testing
 
     @Test func `keys are spread evenly over nodes, and over the lanes of each`() throws {
         let types = try SimulatedProgram(Self.program).actors.types
-        let homes = TransientHomes(itself: 1, nodes: ActorNodes(up: [1, 2, 3], names: [:]), owners: [1, 2, 3])
+        let homes = TransientPlacement(itself: 1, nodes: ActorNodes(up: [1, 2, 3], names: [:]), owners: [1, 2, 3])
         var counts: [[Int]: Int] = [:]
 
         for number in 0..<12_000 {
             let actor = TransientID(type: 0, key: ValueCodec.encoding(ofText: "user-\(number)"))
-            counts[[Int(homes.node(of: actor, types) ?? 0), actor.lane(of: 4)], default: 0] += 1
+            counts[[Int(homes.node(of: actor, types) ?? 0), actor.shard(of: 4)], default: 0] += 1
         }
 
         #expect(counts.count == 12 && counts.values.allSatisfy { (850..<1_150).contains($0) }, "\(counts)")
     }
 
     @Test func `a lane finds the actors that a list has, however they come and go`() throws {
-        let setting = ActorLane.Setting(program: "test.fl", limits: MachineLimits())
-        var lane = ActorLane(try SimulatedProgram(Self.program).actors, setting, seed: 1) { false }
+        let setting = ActorShard.Setting(program: "test.fl", limits: MachineLimits())
+        var shard = ActorShard(try SimulatedProgram(Self.program).actors, setting, seed: 1) { false }
         var random = SplitMix64(seed: 26)
         var model: [TransientID: [UInt8]] = [:]
 
         for _ in 0..<20_000 {
             let actor = TransientID(type: random.next(in: 0..<2), key: [6, UInt8(random.next(in: 0..<200))])
-            #expect(lane.state(of: actor) == model[actor])
+            #expect(shard.state(of: actor) == model[actor])
             model[actor] = random.chance(percent: 50) ? nil : Array(repeating: 6, count: random.next(in: 1..<300))
-            if let state = model[actor] { lane.setState(state, of: actor) } else { lane.remove(actor) }
+            if let state = model[actor] { shard.setState(state, of: actor) } else { shard.remove(actor) }
         }
     }
 }

@@ -24,7 +24,7 @@ import Testing
         _ = store.perform(.transact(DataTransaction(operations: operations)), at: 1)
 
         let lines = ActorCensus(store).counts.map {
-            "\($0.program) \($0.type): \($0.actorCount) \($0.letterCount) \($0.delayedCount) \($0.deadLetterCount)"
+            "\($0.program) \($0.type): \($0.actorCount) \($0.messageCount) \($0.delayedCount) \($0.deadLetterCount)"
         }
 
         #expect(lines == ["bank cart: 1 0 0 0", "shop cart: 1 2 1 1", "shop stock: 1 0 0 0"])

@@ -13,8 +13,8 @@ import Testing
         var received: [[Int]] = [[], []]
 
         /// In which life of its sender each batch was sent.
-        var lives: [[Int]] = [[], []]
-        var lifeCount = [0, 0]
+        var incarnations: [[Int]] = [[], []]
+        var incarnationCount = [0, 0]
         var lostCounts = [0, 0]
 
         init(seed: UInt64) {
@@ -24,7 +24,7 @@ import Testing
         }
 
         mutating func restart(_ end: Int) {
-            self.lifeCount[end] += 1
+            self.incarnationCount[end] += 1
             self.ends[end] = ActorLinks(seed: self.random.next())
             self.step(end, .peers([UInt32(1 - end)]))
         }
@@ -47,14 +47,14 @@ import Testing
         mutating func send(from end: Int, byteCount: Int = 2) {
             let number = self.sentCounts[end]
             self.sentCounts[end] += 1
-            self.lives[end].append(self.lifeCount[end])
+            self.incarnations[end].append(self.incarnationCount[end])
             let batch = [UInt8(number >> 8), UInt8(number & 255)] + Array(repeating: 0, count: byteCount - 2)
             self.step(end, .send(batch, to: UInt32(1 - end)))
         }
 
-        mutating func carry(_ place: Int, hasRoom: Bool = true) {
+        mutating func carry(_ place: Int, hasCapacity: Bool = true) {
             let (end, frame) = self.frames.remove(at: place)
-            self.step(end, .received(frame, from: UInt32(1 - end), hasRoom: hasRoom))
+            self.step(end, .received(frame, from: UInt32(1 - end), hasCapacity: hasCapacity))
         }
 
         /// Frames are lost, overtake each other, and find no room.
@@ -65,7 +65,7 @@ import Testing
             case 2..<4: self.step(end, .tick)
             case _ where self.frames.isEmpty: break
             case 4: self.frames.remove(at: self.random.next(in: 0..<self.frames.count))
-            case 5: self.carry(self.random.next(in: 0..<self.frames.count), hasRoom: self.random.chance(percent: 50))
+            case 5: self.carry(self.random.next(in: 0..<self.frames.count), hasCapacity: self.random.chance(percent: 50))
             default: self.carry(0)
             }
         }
@@ -105,8 +105,8 @@ import Testing
 
             for end in 0..<2 {
                 let numbers = world.received[end]
-                let byLife = Dictionary(grouping: numbers) { world.lives[1 - end][$0] }.values
-                #expect(byLife.allSatisfy { zip($0, $0.dropFirst()).allSatisfy { $0 < $1 } }, "seed \(seed)")
+                let byIncarnation = Dictionary(grouping: numbers) { world.incarnations[1 - end][$0] }.values
+                #expect(byIncarnation.allSatisfy { zip($0, $0.dropFirst()).allSatisfy { $0 < $1 } }, "seed \(seed)")
                 #expect(numbers.last == world.sentCounts[1 - end] - 1, "seed \(seed)")
             }
         }

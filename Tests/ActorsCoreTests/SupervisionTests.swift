@@ -16,9 +16,9 @@ import Testing
     @Test func `actors are restarted once each, also those whose first message still waits`() throws {
         let keys = try (0..<300).map { try #require(ActorAddress(program: "p", type: "a", textKey: "\($0)").dataKey) }
         let states = keys.prefix(200).map { DataTransaction.Operation.set($0, [1], milliseconds: nil) }
-        let letters = keys.suffix(200).map { DataTransaction.Operation.append($0, [1], milliseconds: 0) }
+        let messages = keys.suffix(200).map { DataTransaction.Operation.append($0, [1], milliseconds: 0) }
         var store = DataStore()
-        _ = store.perform(.transact(DataTransaction(operations: states + letters)), at: 1)
+        _ = store.perform(.transact(DataTransaction(operations: states + messages)), at: 1)
 
         var found: [DataKey] = []
         for _ in keys {
@@ -68,8 +68,8 @@ import Testing
         #expect(try ActorRecord(record.encoded) == record)
 
         let last = try #require(ActorAddress(program: "p", type: "a", textKey: "k").dataKey)
-        for letter in [Letter.restart, .restartOthers(["a", "b"], after: nil), .restartOthers([], after: last)] {
-            #expect(try Letter(letter.encoded) == letter)
+        for message in [MailboxMessage.restart, .restartOthers(["a", "b"], after: nil), .restartOthers([], after: last)] {
+            #expect(try MailboxMessage(message.encoded) == message)
         }
     }
 }

@@ -30,13 +30,13 @@ private struct World {
     }
 
     mutating func take(_ turn: TurnScheduler.Turn) -> DataOutcome {
-        self.commit(turn.letters.map { .take(turn.mailbox, number: $0.number, attempt: $0.attempt) })
+        self.commit(turn.messages.map { .take(turn.mailbox, number: $0.number, attempt: $0.attempt) })
     }
 }
 
 extension TurnScheduler {
     fileprivate mutating func turns(_ store: DataStore, _ places: DataPlaces) -> [Turn] {
-        self.look(at: store, places)
+        self.inspect(at: store, places)
         return self.begin(.max, from: store)
     }
 }
@@ -53,7 +53,7 @@ extension TurnScheduler {
         scheduler.ended(first, world.take(first))
         let second = try #require(scheduler.turns(world.store, world.places[0]).first)
 
-        #expect(second.letters.map(\.number) != first.letters.map(\.number) && second.letters.count == 1)
+        #expect(second.messages.map(\.number) != first.messages.map(\.number) && second.messages.count == 1)
         scheduler.ended(second, world.take(second))
         #expect(scheduler.turns(world.store, world.places[0]).isEmpty && scheduler.isIdle)
     }

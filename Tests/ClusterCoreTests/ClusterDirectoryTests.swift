@@ -101,8 +101,8 @@ import Testing
         _ = directory.perform(.createGroup(name: "a", service: "maps", founders: [], times: nil), at: 2)
 
         #expect(directory.groups["a"]?.founders == [self.first])
-        #expect(directory.answer(Array("a".utf8)) == [1])
-        #expect(directory.answer(Array("b".utf8)) == [])
+        #expect(directory.reply(Array("a".utf8)) == [1])
+        #expect(directory.reply(Array("b".utf8)) == [])
     }
 
     @Test func `a group belongs to the service that it was made for`() throws {

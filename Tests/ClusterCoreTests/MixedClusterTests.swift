@@ -49,18 +49,18 @@ import Testing
         // What a release says that finds labels which it wasn't given.
         _ = directory.perform(.label(ReplicaID(node: 2), NodeLabels()), at: 3)
 
-        #expect(directory.commonVersions == .unsaid)
+        #expect(directory.commonVersions == .unreported)
     }
 
     @Test func `a newcomer must read what the cluster may have written, and nothing else`() throws {
         var directory = try Self.directory(["shops.2", "shops.2"])
-        #expect(directory.service(beyond: .unsaid) == nil)
+        #expect(directory.service(beyond: .unreported) == nil)
         _ = directory.perform(Self.makeShop, at: 3)
 
         #expect(directory.admit(7) == .outdated(number: 0))
         #expect(directory.admit(7, saying: "shops.1") == .outdated(number: 0))
         #expect(directory.admit(7, saying: "shops.2") == .done(number: 3))
-        #expect(directory.service(beyond: .unsaid) == "shops")
+        #expect(directory.service(beyond: .unreported) == "shops")
         #expect(directory.nodes[3]?.labels.versions["shops"] == 2)
         // Its answer was lost.
         #expect(directory.admit(7) == .done(number: 3))

@@ -39,7 +39,7 @@ import Testing
 
     @Test(arguments: ["shops", "shops.0", "shops.x", "Shops.1", "shops.1_", "shops.1.2", "shops.99999999999999999999"])
     func `what says nothing counts as nothing`(text: String) {
-        #expect(NodeLabels(text: "weir.reads=\(text)")?.versions == .unsaid)
+        #expect(NodeLabels(text: "weir.reads=\(text)")?.versions == .unreported)
     }
 
     @Test func `two nodes read in common what both know, in the older form`() throws {

@@ -16,7 +16,7 @@ import Testing
     @Test func `three nodes vote, and get the log before they do`() {
         var world = World(nodes: 3)
 
-        #expect(world.look(now: 0) == [.changeMembership(voters: World.ids([1]), learners: World.ids([2, 3]))])
+        #expect(world.inspect(now: 0) == [.changeMembership(voters: World.ids([1]), learners: World.ids([2, 3]))])
         world.settle(now: 0)
 
         #expect(world.voters == [1, 2, 3])
@@ -37,11 +37,11 @@ import Testing
         world.settle(now: 0)
         world.unreachable = [2]
 
-        #expect(world.look(now: 1) == [.judge(ReplicaID(node: 2), .down)])
+        #expect(world.inspect(now: 1) == [.judge(ReplicaID(node: 2), .down)])
         world.settle(now: 1)
         world.unreachable = []
 
-        #expect(world.look(now: 2) == [.judge(ReplicaID(node: 2), .up)])
+        #expect(world.inspect(now: 2) == [.judge(ReplicaID(node: 2), .up)])
     }
 
     @Test func `a dead voter goes on to count as long as nobody can take its place`() {
@@ -203,7 +203,7 @@ private struct World {
 
     static func ids(_ numbers: [UInt32]) -> [ReplicaID] { numbers.map { ReplicaID(node: $0) } }
 
-    mutating func look(now: Int64) -> [ViewKeeper.Decision] {
+    mutating func inspect(now: Int64) -> [ViewKeeper.Decision] {
         let nodes = self.statuses.sorted { $0.key < $1.key }.map { number, status in
             ClusterDirectory.Node(
                 id: ReplicaID(node: number),
@@ -221,13 +221,13 @@ private struct World {
             learners: Self.ids(self.learners),
             leader: ReplicaID(node: self.leader)
         )
-        return self.keeper.look(at: view, now: now)
+        return self.keeper.inspect(at: view, now: now)
     }
 
     /// Looks until nothing is left to decide.
     mutating func settle(now: Int64) {
         for _ in 0..<10 {
-            let decisions = self.look(now: now)
+            let decisions = self.inspect(now: now)
             guard !decisions.isEmpty else { return }
             for decision in decisions {
                 switch decision {

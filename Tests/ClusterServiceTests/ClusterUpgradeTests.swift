@@ -14,7 +14,7 @@ private struct EarlierTally: StateMachine {
         return self.counter.apply(command, at: index)
     }
 
-    func answer(_ query: [UInt8]) -> [UInt8] { self.counter.answer(query) }
+    func reply(_ query: [UInt8]) -> [UInt8] { self.counter.reply(query) }
     func part(_ number: Int) -> [UInt8]? { self.counter.part(number) }
     mutating func restore(_ part: ArraySlice<UInt8>) -> Bool { self.counter.restore(part) }
 }
@@ -31,7 +31,7 @@ private struct Tally: StateMachine {
         return command == Self.clear ? [0] : self.counter.apply(command, at: index)
     }
 
-    func answer(_ query: [UInt8]) -> [UInt8] { self.counter.answer(query) }
+    func reply(_ query: [UInt8]) -> [UInt8] { self.counter.reply(query) }
     func part(_ number: Int) -> [UInt8]? { self.counter.part(number) }
     mutating func restore(_ part: ArraySlice<UInt8>) -> Bool { self.counter.restore(part) }
 }

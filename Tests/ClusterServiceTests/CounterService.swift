@@ -14,7 +14,7 @@ struct Counter: StateMachine {
         return [self.value]
     }
 
-    func answer(_ query: [UInt8]) -> [UInt8] { [self.value] }
+    func reply(_ query: [UInt8]) -> [UInt8] { [self.value] }
 
     func part(_ number: Int) -> [UInt8]? { number == 0 ? [self.value] : nil }
 
@@ -53,8 +53,8 @@ final class CounterService: NodeService {
 
     func received(_ message: [UInt8], from node: ReplicaID) { self.state.withLock { $0.messages.append(message) } }
 
-    func asked(_ question: [UInt8], by node: ReplicaID, answer: @escaping @Sendable ([UInt8]) -> Void) {
-        answer([self.value(of: String(decoding: question, as: UTF8.self)) ?? 0])
+    func asked(_ request: [UInt8], by node: ReplicaID, reply: @escaping @Sendable ([UInt8]) -> Void) {
+        reply([self.value(of: String(decoding: request, as: UTF8.self)) ?? 0])
     }
 
     func count(into metrics: inout NodeMetrics) {

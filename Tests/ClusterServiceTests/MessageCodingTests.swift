@@ -24,7 +24,7 @@ import Testing
     @Test(arguments: [
         GossipMessage.Body.ping(sequence: 1), .acknowledgement(sequence: 2),
         .pingRequest(target: NodeID(node: 3), sequence: 4), .negativeAcknowledgement(sequence: 5),
-        .sync(isAnswer: true),
+        .sync(isReply: true),
     ])
     func `a gossip message comes out as it went in`(body: GossipMessage.Body) {
         var record = MemberRecord(id: NodeID(node: 1), status: .suspect, refutation: 3, accuser: NodeID(node: 2))
@@ -132,7 +132,7 @@ extension RaftMessage {
             .appendAccepted(session: session, through: position.index),
             .appendRejected(session: session, previous: position.index, hint: position, hasLostEntries: true),
             .heartbeat(session: session, commitIndex: position.index, round: 4),
-            .heartbeatAnswer(session: session, round: 4),
+            .heartbeatReply(session: session, round: 4),
             .snapshotChunk(SnapshotChunk(session: session, snapshot: snapshot, offset: 4, bytes: [1, 2, 3])),
             .snapshotProgress(session: session, position: position, receivedBytes: 7), .newerTerm, .timeoutNow,
         ]

@@ -39,11 +39,11 @@ import Testing
             try await cluster.wait(for: "the service hears of it", through: 1) { services[1].value(of: "visits") == 7 }
             let other = await cluster.nodes[1].id
 
-            let question = Array("visits".utf8)
-            let answer = try await cluster.nodes[0].ask(question, of: other, .counters, milliseconds: 10_000)
-            await cluster.nodes[0].tell([1, 2], to: other, of: .counters)
+            let request = Array("visits".utf8)
+            let reply = try await cluster.nodes[0].ask(request, of: other, .counters, milliseconds: 10_000)
+            await cluster.nodes[0].notify([1, 2], to: other, of: .counters)
 
-            #expect(answer == [7])
+            #expect(reply == [7])
             try await cluster.wait(for: "the message arrives", through: 1) { services[1].messages == [[1, 2]] }
         }
     }

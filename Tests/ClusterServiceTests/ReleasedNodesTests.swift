@@ -93,8 +93,8 @@ struct ReleasedNodesTests {
     }
 
     private static func get(_ key: String, through node: ClusterNode) async throws -> String? {
-        let answer = try await node.call(.query(KeyValueQuery.value(of: Array(key.utf8)).encoded), group: Self.group)
-        return KeyValueStore.item(from: answer).map { String(decoding: $0.value, as: UTF8.self) }
+        let reply = try await node.call(.query(KeyValueQuery.value(of: Array(key.utf8)).encoded), group: Self.group)
+        return KeyValueStore.item(from: reply).map { String(decoding: $0.value, as: UTF8.self) }
     }
 }
 

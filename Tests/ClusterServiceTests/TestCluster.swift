@@ -139,11 +139,11 @@ final class TestCluster {
     }
 
     func get(_ key: String, through node: Int) async throws -> String? {
-        let answer = try await self.nodes[node].call(
+        let reply = try await self.nodes[node].call(
             .query(KeyValueQuery.value(of: Array(key.utf8)).encoded),
             group: Self.group
         )
-        return KeyValueStore.item(from: answer).map { String(decoding: $0.value, as: UTF8.self) }
+        return KeyValueStore.item(from: reply).map { String(decoding: $0.value, as: UTF8.self) }
     }
 
     /// The index of the node that leads the test's group.

@@ -6,13 +6,13 @@ import Testing
 /// `weir data` and `weir actor`, as far as they need no cluster.
 @Suite struct DataCommandTests {
     @Test func `an actor is shown with what waits for it and what it didn't take`() {
-        let answer = """
+        let reply = """
             {"program":"shop.fl","type":"cart","key":"ann","state":{"pens":2},"version":1,"letters":3,"delayedLetters":0,\
             "oldest":["add","pen",1],"deadLetters":[{"message":["pay"],"reason":"no clause of its receive takes it"}]}
             """
 
         #expect(
-            ActorReport.text(of: answer) == """
+            ActorReport.text(of: reply) == """
                 actor      cart ann
                 program    shop.fl
                 state      {"pens":2}
@@ -25,13 +25,13 @@ import Testing
     }
 
     @Test func `actors of a type are listed with their keys, also those that only have messages`() {
-        let answer = """
+        let reply = """
             {"actors":[{"key":"ann","state":1,"letters":0},{"key":5,"state":[],"letters":2}],\
             "longest":[{"key":"bob","letters":3},{"key":5,"letters":2}]}
             """
 
         #expect(
-            ActorReport.text(of: answer) == """
+            ActorReport.text(of: reply) == """
                 KEY    WAITING  STATE
                 "ann"  0        1
                 5      2        []
@@ -42,14 +42,14 @@ import Testing
     }
 
     @Test func `whoever asks why hears of the longest mailbox, the oldest message and the most frequent failure`() {
-        let answer = """
+        let reply = """
             {"types":[{"type":"cart","letters":4,"deadLetters":0},{"type":"till","letters":0,"deadLetters":3}],\
             "longest":{"type":"cart","key":"ann","letters":1234,"oldest":["a"]},\
             "oldest":{"type":"cart","key":"bob","letters":1,"oldest":["add","pen",2]}}
             """
         let letters = #"{"count":3,"deadLetters":[{"reason":"new"},{"reason":"often"},{"reason":"often"}]}"#
 
-        let (lines, worst) = ActorReport.verdicts(of: answer)
+        let (lines, worst) = ActorReport.verdicts(of: reply)
 
         #expect(
             lines == [
@@ -68,8 +68,8 @@ import Testing
         (#"{"types":[{"type":"a","deadLetters":0}]}"#, ["no message waits, and actors took all that came"]),
         (#"{"types":[{"type":"a","deadLetters":1}]}"#, ["no message waits"]),
     ])
-    func `actors that are well are said to be`(answer: String, lines: [String]) {
-        #expect(ActorReport.verdicts(of: answer).lines == lines)
+    func `actors that are well are said to be`(reply: String, lines: [String]) {
+        #expect(ActorReport.verdicts(of: reply).lines == lines)
     }
 
     @Test(arguments: [("{\"end\":12}\n", 12), ("…ue\":\"BmE=\"}\n{\"end\":3}\n", 3), ("{\"end\":12", nil), ("", nil)])

@@ -73,8 +73,8 @@ import Testing
     }
 
     @Test func `an answer that is another request's is refused`() throws {
-        let answer = #""ok", "f": "write", "key": "x", "value": "#
-        let call = try self.judge(Self.write.replacingOccurrences(of: answer + "1", with: answer + "2"))
+        let reply = #""ok", "f": "write", "key": "x", "value": "#
+        let call = try self.judge(Self.write.replacingOccurrences(of: reply + "1", with: reply + "2"))
 
         #expect(call.status == .refused)
         #expect(call.notes.contains("is answered a write of 2, and asked for one of 1 in line 1"))

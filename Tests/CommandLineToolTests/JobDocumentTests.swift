@@ -54,10 +54,10 @@ import Testing
 
     @Test func `jobs are chosen by state, as text and as JSON`() throws {
         let jobs = [try Self.job(1, "finished"), try Self.job(2, "running"), try Self.job(3, "running", Self.restarts)]
-        let answer = #"[{"id":"job-1"},{"id":"job-2","new":1},{"id":"job-3"}]"#
+        let reply = #"[{"id":"job-1"},{"id":"job-2","new":1},{"id":"job-3"}]"#
 
         let failing = JobSelection(states: ["failing"]).table(of: jobs, now: Self.now).lines
-        let running = try JobSelection(states: ["running"], last: 2).json(of: jobs, in: answer)
+        let running = try JobSelection(states: ["running"], last: 2).json(of: jobs, in: reply)
 
         #expect(failing.filter { $0.text.hasPrefix("job-") }.count == 1)
         #expect(running == #"[{"id":"job-2","new":1},{"id":"job-3"}]"#)
@@ -79,8 +79,8 @@ import Testing
     @Test func `each line is shown once, also where the beginning has gone`() {
         var text = FollowedText()
 
-        let news = ["a\na\n", "a\na\nb\n", "a\nb\nc\n", "c\n", "x\ny\n"].map { text.news(in: $0) }
+        let newText = ["a\na\n", "a\na\nb\n", "a\nb\nc\n", "c\n", "x\ny\n"].map { text.newText(in: $0) }
 
-        #expect(news == ["a\na\n", "b\n", "c\n", "", "x\ny\n"])
+        #expect(newText == ["a\na\n", "b\n", "c\n", "", "x\ny\n"])
     }
 }

@@ -56,7 +56,7 @@ import WireFormat
 
     @Test func `a stream that is stopped says what stays`() {
         var summary = JobSummary.make(state: .cancelled)
-        summary.stream = StreamFigures()
+        summary.stream = StreamMetrics()
 
         let text = JobReport(summary: summary, usage: .some).text
 

@@ -7,30 +7,30 @@ import WireFormat
 @testable import CommandLineTool
 
 @Suite struct StreamViewTests {
-    private static func view(_ change: (inout StreamFigures) -> Void = { _ in }) -> StreamView {
-        var figures = StreamFigures()
-        figures.status.state = "running"
-        figures.status.writtenAt = 1_700_000_002_000
-        figures.status.inputRecords = 1_250_000
-        figures.status.inputPerSecond = 412_000
-        figures.status.outputRecords = 120_000
-        figures.status.outputPerSecond = 1_200
-        figures.status.watermark = 1_700_000_000_000
-        figures.status.slowestSplit = "clicks/3"
-        figures.status.splitCount = 4
-        figures.status.lagRecords = 12_000
-        figures.status.sourcePressure = 12
-        figures.status.windowPressure = 0
-        figures.status.checkpointInterval = 10_000
-        figures.status.checkpoint = 12
-        figures.status.checkpointAge = 3_000
-        figures.status.checkpointBytes = 1_200_000
-        figures.status.checkpointMilliseconds = 40
-        figures.stateBytes = 5_000_000
-        figures.stateKeys = 40_000
-        change(&figures)
+    private static func view(_ change: (inout StreamMetrics) -> Void = { _ in }) -> StreamView {
+        var metrics = StreamMetrics()
+        metrics.status.state = "running"
+        metrics.status.writtenAt = 1_700_000_002_000
+        metrics.status.inputRecords = 1_250_000
+        metrics.status.inputPerSecond = 412_000
+        metrics.status.outputRecords = 120_000
+        metrics.status.outputPerSecond = 1_200
+        metrics.status.watermark = 1_700_000_000_000
+        metrics.status.slowestSplit = "clicks/3"
+        metrics.status.splitCount = 4
+        metrics.status.lagRecords = 12_000
+        metrics.status.sourcePressure = 12
+        metrics.status.windowPressure = 0
+        metrics.status.checkpointInterval = 10_000
+        metrics.status.checkpoint = 12
+        metrics.status.checkpointAge = 3_000
+        metrics.status.checkpointBytes = 1_200_000
+        metrics.status.checkpointMilliseconds = 40
+        metrics.stateBytes = 5_000_000
+        metrics.stateKeys = 40_000
+        change(&metrics)
         let snapshot = JobSnapshot.make(name: "clickstream", elapsed: .seconds(12))
-        return StreamView(snapshot, figures, bytesPerSecond: 41_000_000)
+        return StreamView(snapshot, metrics, bytesPerSecond: 41_000_000)
     }
 
     @Test func `a stream shows what goes in and out, its time, its pressure and its checkpoint`() {
@@ -51,10 +51,10 @@ import WireFormat
     }
 
     @Test func `what is wrong comes last, as a warning`() {
-        let lines = Self.view { figures in
-            figures.status.lateRecords = 3
-            figures.status.rejectedRecords = 1
-            figures.status.warning = "b:9092: connection refused"
+        let lines = Self.view { metrics in
+            metrics.status.lateRecords = 3
+            metrics.status.rejectedRecords = 1
+            metrics.status.warning = "b:9092: connection refused"
         }.lines
 
         let warnings = lines.filter(\.isWarning).map(\.text)
@@ -78,10 +78,10 @@ import WireFormat
     }
 
     @Test func `a stream that knows no time and has no state directory says so or leaves it out`() {
-        let lines = Self.view { figures in
-            figures.status.watermark = nil
-            figures.status.slowestSplit = nil
-            figures.status.checkpointInterval = nil
+        let lines = Self.view { metrics in
+            metrics.status.watermark = nil
+            metrics.status.slowestSplit = nil
+            metrics.status.checkpointInterval = nil
         }.lines.map(\.text)
 
         #expect(lines.contains("  time        none yet"))
@@ -156,7 +156,7 @@ import WireFormat
             pressurePercent: 0,
             watermark: nil
         )
-        known.tell(
+        known.notify(
             of: [300, 100].enumerated().map { number, records in
                 SubtaskStatus(number: Int64(number), records: Int64(records), bytes: 0, busyPercent: 0)
             }
@@ -172,13 +172,13 @@ import WireFormat
 
     @Test func `every verdict has a text that ends without a full stop`() {
         let verdicts: [StreamDiagnosis.Verdict] = [
-            .notRunning(age: 60_000), .ended(state: "failed"), .stopping, .brokerAway(reason: "b"),
+            .notRunning(age: 60_000), .ended(state: "failed"), .stopping, .sourceUnavailable(reason: "b"),
             .checkpointsFailing(reason: "disk full"), .checkpointOverdue(age: 1), .checkpointOverdue(age: nil),
             .slowSink(percent: 50), .slowDelivery(milliseconds: 20_000), .slowWindows(percent: 40),
             .slowSubtask(operator: "window", subtask: 1, count: 4, percent: 80),
             .driftLimit(held: 1, split: nil), .splitHoldsTime("a/1", milliseconds: 12_000), .idleSplits(1, of: 2),
-            .noData(milliseconds: 1), .readingStands(milliseconds: 1, lag: 2), .lag(records: 5, seconds: nil),
-            .nothingAmiss, .starting(reason: nil), .starting(reason: "b"),
+            .noData(milliseconds: 1), .readingStalled(milliseconds: 1, lag: 2), .lag(records: 5, seconds: nil),
+            .noProblems, .starting(reason: nil), .starting(reason: "b"),
             .windowsOpen(keys: 1, closingTime: 0, silentCount: 0, milliseconds: 0),
         ]
 

@@ -14,11 +14,11 @@ import WireFormat
         _ function: String,
         _ asked: String,
         _ type: String,
-        _ answer: String
+        _ reply: String
     ) -> String {
         """
         {"process": \(process), "type": "invoke", "f": "\(function)", "key": "q", "value": \(asked)}
-        {"process": \(process), "type": "\(type)", "f": "\(function)", "key": "q", "value": \(answer)}
+        {"process": \(process), "type": "\(type)", "f": "\(function)", "key": "q", "value": \(reply)}
 
         """
     }
@@ -188,8 +188,8 @@ import WireFormat
             }
             guard refused == nil else { continue }
             judgedCount += 1
-            let answer = history.answer(stepLimit: 1_000, isOrdered: true).json.text
-            #expect(throws: Never.self, "seed \(seed)") { try JSONSerialization.jsonObject(with: Data(answer.utf8)) }
+            let reply = history.reply(stepLimit: 1_000, isOrdered: true).json.text
+            #expect(throws: Never.self, "seed \(seed)") { try JSONSerialization.jsonObject(with: Data(reply.utf8)) }
         }
         #expect(judgedCount > 1_000)
     }

@@ -12,10 +12,10 @@ import Testing
         let (first, second) = (Array("1234".utf8), Array("56789".utf8))
         let former = unsafe first.withUnsafeBytes { unsafe CRC32.checksum($0) }
 
-        #expect(unsafe second.withUnsafeBytes { unsafe CRC32.checksum($0, behind: former) } == 0xCBF4_3926)
+        #expect(unsafe second.withUnsafeBytes { unsafe CRC32.checksum($0, after: former) } == 0xCBF4_3926)
     }
 
     @Test func `that of nothing is the one before`() {
-        #expect(unsafe CRC32.checksum(UnsafeRawBufferPointer(start: nil, count: 0), behind: 7) == 7)
+        #expect(unsafe CRC32.checksum(UnsafeRawBufferPointer(start: nil, count: 0), after: 7) == 7)
     }
 }

@@ -181,15 +181,15 @@ enum Samples {
         var decompressor = try StreamDecompressor(format)
         var result: [UInt8] = []
         var position = 0
-        let room = UnsafeMutableRawBufferPointer.allocate(byteCount: step, alignment: 1)
-        defer { unsafe room.deallocate() }
+        let space = UnsafeMutableRawBufferPointer.allocate(byteCount: step, alignment: 1)
+        defer { unsafe space.deallocate() }
         while true {
             let input = Array(bytes[position..<min(bytes.count, position + step)])
             let progress = try unsafe input.withUnsafeBufferPointer { input throws(CompressionError) in
-                try unsafe decompressor.decompress(UnsafeRawBufferPointer(input), into: room)
+                try unsafe decompressor.decompress(UnsafeRawBufferPointer(input), into: space)
             }
             position += progress.consumedCount
-            unsafe result.append(contentsOf: room[0..<progress.producedCount])
+            unsafe result.append(contentsOf: space[0..<progress.producedCount])
             if position == bytes.count && progress.producedCount == 0 { break }
         }
         try decompressor.finish()

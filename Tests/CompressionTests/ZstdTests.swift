@@ -21,8 +21,8 @@ import Testing
         let text = Self.makeText(&random, length: random.next(in: 1..<200_000))
         var compressor = try ZstdBlockCompressor()
         var decompressor = try ZstdBlockDecompressor()
-        let frame = Room(ZstdBlockCompressor.bound(text.count))
-        let content = Room(text.count)
+        let frame = Buffer(ZstdBlockCompressor.bound(text.count))
+        let content = Buffer(text.count)
 
         let frameLength = try unsafe text.withUnsafeBufferPointer { text throws(CompressionError) in
             try unsafe compressor.compress(UnsafeRawBufferPointer(text), into: frame.bytes)
@@ -50,8 +50,8 @@ import Testing
         var random = SplitMix64(seed: 3)
         let text = Self.makeText(&random, length: 5_000)
         var compressor = try ZstdBlockCompressor()
-        let frame = Room(ZstdBlockCompressor.bound(text.count))
-        let content = Room(text.count)
+        let frame = Buffer(ZstdBlockCompressor.bound(text.count))
+        let content = Buffer(text.count)
         let frameLength = try unsafe text.withUnsafeBufferPointer { text throws(CompressionError) in
             try unsafe compressor.compress(UnsafeRawBufferPointer(text), into: frame.bytes)
         }
@@ -69,7 +69,7 @@ import Testing
     @Test func `a block that doesn't fit says so`() throws {
         let text = [UInt8]("incompressible".utf8)
         var compressor = try ZstdBlockCompressor()
-        let frame = Room(4)
+        let frame = Buffer(4)
 
         #expect(throws: CompressionError.self) {
             try unsafe text.withUnsafeBytes { try unsafe compressor.compress($0, into: frame.bytes) }
@@ -83,21 +83,21 @@ import Testing
 
     static func compressed(_ text: [UInt8], step: Int) throws(CompressionError) -> [UInt8] {
         var compressor = try ZstdStreamCompressor()
-        let room = Room(step)
+        let space = Buffer(step)
         var result: [UInt8] = []
         var position = 0
         while position < text.count {
             let input = Array(text[position..<min(text.count, position + step)])
             let progress = try unsafe input.withUnsafeBufferPointer { input throws(CompressionError) in
-                try unsafe compressor.compress(UnsafeRawBufferPointer(input), into: room.bytes)
+                try unsafe compressor.compress(UnsafeRawBufferPointer(input), into: space.bytes)
             }
             position += progress.consumedCount
-            unsafe result.append(contentsOf: room.prefix(progress.producedCount))
+            unsafe result.append(contentsOf: space.prefix(progress.producedCount))
         }
         var isComplete = false
         while !isComplete {
-            let last = try unsafe compressor.finish(into: room.bytes)
-            unsafe result.append(contentsOf: room.prefix(last.producedCount))
+            let last = try unsafe compressor.finish(into: space.bytes)
+            unsafe result.append(contentsOf: space.prefix(last.producedCount))
             isComplete = last.isComplete
         }
         return result
@@ -106,7 +106,7 @@ import Testing
 
 /// Memory for one test.
 @safe
-final class Room {
+final class Buffer {
     let bytes: UnsafeMutableRawBufferPointer
 
     init(_ count: Int) {

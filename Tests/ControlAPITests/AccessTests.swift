@@ -70,13 +70,13 @@ import Testing
     }
 
     @Test func `a path that knows other methods says so`() async throws {
-        let answers = try await askingNode { client in
+        let replies = try await askingNode { client in
             let requests = [(ControlClient.Method.delete, "/v1/nodes"), (.put, "/v1/jobs/job-1"), (.get, "/v2")]
             return try requests.map { try client.send($0.0, $0.1) }
         }
 
-        #expect(answers.map(\.status) == [405, 405, 404])
-        #expect(String(decoding: answers[1].body, as: UTF8.self).contains("DELETE, GET, HEAD"))
+        #expect(replies.map(\.status) == [405, 405, 404])
+        #expect(String(decoding: replies[1].body, as: UTF8.self).contains("DELETE, GET, HEAD"))
     }
 
     // MARK: The log

@@ -7,7 +7,7 @@ import Testing
 /// The page that a node serves to browsers.
 @Suite struct DashboardTests {
     /// What stands in quotes in a text behind a word.
-    private static func names(behind word: String, in text: String) -> [String] {
+    private static func names(after word: String, in text: String) -> [String] {
         text.components(separatedBy: word + "\"").dropFirst().map { String($0.prefix { $0 != "\"" }) }
     }
 
@@ -17,10 +17,10 @@ import Testing
             var known: Set<String> = ["/"]
             var missing: [String] = []
             while let path = waiting.popLast() {
-                let answer = try client.send(.get, path)
-                if answer.status != 200 { missing.append(path) }
-                let text = String(decoding: answer.body, as: UTF8.self)
-                let names = ["href=", "src=", "from "].flatMap { Self.names(behind: $0, in: text) }
+                let reply = try client.send(.get, path)
+                if reply.status != 200 { missing.append(path) }
+                let text = String(decoding: reply.body, as: UTF8.self)
+                let names = ["href=", "src=", "from "].flatMap { Self.names(after: $0, in: text) }
                 let files = names.filter { $0.hasSuffix(".js") || $0.hasSuffix(".css") }
                 for file in files.map({ "/" + $0.trimmingPrefix("./").trimmingPrefix("/") })
                 where known.insert(file).inserted { waiting.append(file) }

@@ -5,8 +5,8 @@ import Testing
 
 /// `/v1/data`, `/v1/snapshot` and `/v1/actors`, asked of a node.
 @Suite struct DataRoutesTests {
-    private static func text(_ answer: ControlClient.Answer) -> String {
-        String(decoding: answer.body, as: UTF8.self)
+    private static func text(_ reply: ControlClient.Reply) -> String {
+        String(decoding: reply.body, as: UTF8.self)
     }
 
     private static func untimed(_ lines: String) -> String { lines.replacing(/,"milliseconds":\d+/, with: "") }
@@ -57,9 +57,9 @@ import Testing
         ("nonsense", 400), (#"{"row":"map:a","key":"?","value":"BmE="}"#, 400), (#"{"spaces":[]}"#, 200),
     ])
     func `lines that aren't a snapshot's are refused`(line: String, status: Int) async throws {
-        let answer = try await askingNode { try $0.send(.post, "/v1/snapshot", body: Array(line.utf8)) }
+        let reply = try await askingNode { try $0.send(.post, "/v1/snapshot", body: Array(line.utf8)) }
 
-        #expect(answer.status == status)
+        #expect(reply.status == status)
     }
 
     // MARK: Actors

@@ -35,13 +35,13 @@ import Testing
     @Test func `a key makes only the same request happen once`() async throws {
         let versions = try await askingNode { client in
             try [("a", "one"), ("a", "one"), ("b", "one"), ("a", "two")].map { key, value in
-                let answer = try client.send(
+                let reply = try client.send(
                     .put,
                     "/v1/raft/settings/\(key)",
                     body: Array(value.utf8),
                     headers: [("Idempotency-Key", "k")]
                 )
-                return String(decoding: answer.body, as: UTF8.self)
+                return String(decoding: reply.body, as: UTF8.self)
             }
         }
 
@@ -92,13 +92,13 @@ import Testing
     @Test func `a comparison that comes again in other words takes effect once`() async throws {
         let versions = try await askingNode { client in
             try [#"{"expected": null, "value": "b"}"#, #"{"value":"b"}"#].map { body in
-                let answer = try client.send(
+                let reply = try client.send(
                     .post,
                     "/v1/raft/settings/limit",
                     body: Array(body.utf8),
                     headers: [("Idempotency-Key", "k")]
                 )
-                return answer.entityTag
+                return reply.entityTag
             }
         }
 

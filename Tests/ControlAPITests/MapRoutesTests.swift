@@ -5,8 +5,8 @@ import Testing
 
 /// `/v1/maps/…`, asked of a node.
 @Suite struct MapRoutesTests {
-    private static func text(_ answer: ControlClient.Answer) -> String {
-        String(decoding: answer.body, as: UTF8.self).filter { $0 != "\n" }
+    private static func text(_ reply: ControlClient.Reply) -> String {
+        String(decoding: reply.body, as: UTF8.self).filter { $0 != "\n" }
     }
 
     @Test func `a value of JSON is read as it was written`() async throws {
@@ -25,15 +25,15 @@ import Testing
     @Test func `a value that takes more than its text is refused before the cluster has to`() async throws {
         let numbers = Array("[\(Array(repeating: "1", count: 200_000).joined(separator: ","))]".utf8)
 
-        let answers = try await askingNode { client in
+        let replies = try await askingNode { client in
             try [
                 client.send(.put, "/v1/maps/users/a", body: numbers),
                 client.send(.post, "/v1/queues/users", body: numbers),
             ]
         }
 
-        #expect(answers.map(\.status) == [413, 413])
-        #expect(Self.text(answers[0]).contains("it would take 1800005 bytes, and may take 1048576"))
+        #expect(replies.map(\.status) == [413, 413])
+        #expect(Self.text(replies[0]).contains("it would take 1800005 bytes, and may take 1048576"))
     }
 
     @Test func `a text and a number are two keys, and equal numbers are one`() async throws {
@@ -127,9 +127,9 @@ import Testing
         ("/v1/maps/m/a", "\"\(String(repeating: "x", count: 1 << 20))\"", 413),
     ])
     func `what can't be stored is refused`(path: String, body: String, status: Int) async throws {
-        let answer = try await askingNode { try $0.send(.put, path, body: Array(body.utf8)) }
+        let reply = try await askingNode { try $0.send(.put, path, body: Array(body.utf8)) }
 
-        #expect(answer.status == status)
-        #expect(Self.text(answer).contains(#""detail":"can't "#))
+        #expect(reply.status == status)
+        #expect(Self.text(reply).contains(#""detail":"can't "#))
     }
 }

@@ -12,15 +12,15 @@ import Testing
 /// A node that is asked to end while people use it.
 @Suite struct NodeEndTests {
     @Test func `whoever has connected before a node is asked to end is still answered`() async throws {
-        let answer: Result<String, any Error> = await withCheckedContinuation { continuation in
+        let reply: Result<String, any Error> = await withCheckedContinuation { continuation in
             // It waits, which threads of tasks mustn't.
-            Thread { continuation.resume(returning: Result { try Self.answerOfEndingNode() }) }.start()
+            Thread { continuation.resume(returning: Result { try Self.replyOfEndingNode() }) }.start()
         }
 
-        #expect(try answer.get().hasPrefix("HTTP/1.1 200 OK\r\n"))
+        #expect(try reply.get().hasPrefix("HTTP/1.1 200 OK\r\n"))
     }
 
-    private static func answerOfEndingNode() throws -> String {
+    private static func replyOfEndingNode() throws -> String {
         let directory = FileManager.default.temporaryDirectory.path + "/weir-end-\(UUID().uuidString)"
         defer { try? FileManager.default.removeItem(atPath: directory) }  // it lies with temporary files
         let line = Mutex("")
@@ -52,10 +52,10 @@ import Testing
             hasEnded.signal()
         }.start()
         try connection.write(contentsOf: Data("GET /healthz HTTP/1.1\r\nHost: \(address)\r\n\r\n".utf8))
-        let answer = try connection.readToEnd() ?? Data()
+        let reply = try connection.readToEnd() ?? Data()
 
         hasEnded.wait()
-        return String(decoding: answer, as: UTF8.self)
+        return String(decoding: reply, as: UTF8.self)
     }
 
     private static func open(to address: NodeAddress) throws -> FileHandle {

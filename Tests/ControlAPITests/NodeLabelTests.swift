@@ -14,7 +14,7 @@ import Testing
         let progress: Progress?
     }
 
-    private static func job(_ response: ControlClient.Answer) throws -> Job {
+    private static func job(_ response: ControlClient.Reply) throws -> Job {
         try JSONDecoder().decode(Job.self, from: Data(response.body))
     }
 

@@ -14,11 +14,11 @@ import Testing
 @Suite struct PlainKeyRequestsTests {
     /// Groups whose answers a test gives.
     private final class Groups: Sendable {
-        private let asked = Mutex<[@Sendable (KeyService.Answer) -> Void]>([])
+        private let asked = Mutex<[@Sendable (KeyService.Reply) -> Void]>([])
 
         var count: Int { self.asked.withLock { $0.count } }
 
-        func answer(_ answer: KeyService.Answer) { self.asked.withLock { $0.removeFirst() }(answer) }
+        func reply(_ reply: KeyService.Reply) { self.asked.withLock { $0.removeFirst() }(reply) }
 
         var service: KeyService {
             KeyService(
@@ -66,7 +66,7 @@ import Testing
         let channel = EmbeddedChannel(handler: PlainKeyRequests(groups.service))
 
         try Self.send("/v1/raft/maps/a/b", ["User-Agent": "curl"], on: channel)
-        groups.answer(.failure(.overloaded))
+        groups.reply(.failure(.overloaded))
         channel.embeddedEventLoop.run()
 
         #expect(try Self.statuses(on: channel) == [429])
@@ -100,7 +100,7 @@ import Testing
 
         try Self.send("/v1/maps/m/a/b", on: channel)
         try Self.send("/v1/maps/m/a/b", method: .GET, on: channel)
-        groups.answer(.success([0]))
+        groups.reply(.success([0]))
         channel.embeddedEventLoop.run()
 
         #expect(try Self.statuses(on: channel) == [400, 404])
@@ -115,7 +115,7 @@ import Testing
         try Self.send("/v1/jobs", on: channel)
         try Self.send("/v1/raft/maps/b", on: channel)
         let early = try Self.routed(on: channel)
-        groups.answer(.failure(.unknownOutcome))
+        groups.reply(.failure(.unknownOutcome))
         channel.embeddedEventLoop.run()
 
         // The second one is behind another that the router hasn't answered.
@@ -133,7 +133,7 @@ import Testing
 
         channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
         let early = events.count
-        groups.answer(.failure(.overloaded))
+        groups.reply(.failure(.overloaded))
         channel.embeddedEventLoop.run()
 
         #expect(early == 0)
@@ -154,7 +154,7 @@ import Testing
     }
 
     @Test func `the client can't tell which way its request went`() async throws {
-        let answers = try await askingNode { client in
+        let replies = try await askingNode { client in
             let path = "/v1/raft/settings/limit"
             _ = try client.send(.put, path, body: [1])
             // Connections that are to be closed are the router's.
@@ -172,7 +172,7 @@ import Testing
             }
         }
 
-        #expect(answers[0] == answers[1])
+        #expect(replies[0] == replies[1])
     }
 
     @Test func `a plain request needs a token where others do`() async throws {

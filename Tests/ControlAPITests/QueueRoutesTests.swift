@@ -8,36 +8,36 @@ import Testing
 
 /// `/v1/queues/…` and `/v1/transactions`, asked of a node.
 @Suite struct QueueRoutesTests {
-    private static func text(_ answer: ControlClient.Answer) -> String {
-        String(decoding: answer.body, as: UTF8.self).filter { $0 != "\n" }
+    private static func text(_ reply: ControlClient.Reply) -> String {
+        String(decoding: reply.body, as: UTF8.self).filter { $0 != "\n" }
     }
 
     /// What an answer has as a member that is a text.
-    private static func member(_ name: String, of answer: ControlClient.Answer) throws -> String {
-        let text = Self.text(answer)
+    private static func member(_ name: String, of reply: ControlClient.Reply) throws -> String {
+        let text = Self.text(reply)
         let start = try #require(text.firstRange(of: "\"\(name)\":\""), "\(text)").upperBound
         return String(text[start...].prefix { $0 != "\"" })
     }
 
     @Test func `items leave a queue in their order, and then there is none`() async throws {
-        let answers = try await askingNode { client in
+        let replies = try await askingNode { client in
             for item in ["1", #"{"a":[2]}"#] { _ = try client.send(.post, "/v1/queues/q", body: Array(item.utf8)) }
             return try (0..<3).map { _ in try client.send(.post, "/v1/queues/q/take") }
         }
 
-        #expect(answers.map(\.status) == [200, 200, 204])
-        #expect(Self.text(answers[0]).contains(#""value":1,"#))
-        #expect(Self.text(answers[1]).contains(#""value":{"a":[2]},"#))
+        #expect(replies.map(\.status) == [200, 200, 204])
+        #expect(Self.text(replies[0]).contains(#""value":1,"#))
+        #expect(Self.text(replies[1]).contains(#""value":{"a":[2]},"#))
     }
 
     @Test func `whoever waits gets an item that comes later`() async throws {
-        let answer = try await askingNode { client in
+        let reply = try await askingNode { client in
             _ = try client.send(.post, "/v1/queues/q?delay=100ms", body: Array("7".utf8))
             return try client.send(.post, "/v1/queues/q/take?wait=20s")
         }
 
-        #expect(answer.status == 200)
-        #expect(Self.text(answer).contains(#""value":7,"#))
+        #expect(reply.status == 200)
+        #expect(Self.text(reply).contains(#""value":7,"#))
     }
 
     @Test func `an item that isn't finished comes again, and goes to the failures in the end`() async throws {
@@ -81,7 +81,7 @@ import Testing
         _ client: ControlClient,
         _ operations: String...,
         key: String? = nil
-    ) throws -> ControlClient.Answer {
+    ) throws -> ControlClient.Reply {
         let body = "{\"operations\":[\(operations.joined(separator: ","))]}"
         return try client.send(
             .post,
@@ -93,7 +93,7 @@ import Testing
 
     @Test func `operations see what those before them did`() async throws {
         let text = try await askingNode { client in
-            let answer = try Self.transact(
+            let reply = try Self.transact(
                 client,
                 #"{"op":"put","map":"m","key":"a","value":5}"#,
                 #"{"op":"add","map":"m","key":"a","value":2}"#,
@@ -104,7 +104,7 @@ import Testing
                 #"{"op":"enqueue","queue":"q","value":1}"#,
                 #"{"op":"dequeue","queue":"q"}"#
             )
-            return Self.text(answer)
+            return Self.text(reply)
         }
 
         let unversioned = text.replacing(/,"version":\d+/, with: "")
@@ -152,13 +152,13 @@ import Testing
                         // Half of them are sent twice.
                         for _ in 0...(request % 2) {
                             let headers: [(name: String, value: String)] = [("Idempotency-Key", "\(number)-\(request)")]
-                            let answer = try? client.send(
+                            let reply = try? client.send(
                                 .post,
                                 "/v1/transactions",
                                 body: Array(body.utf8),
                                 headers: headers
                             )
-                            statuses.withLock { $0.append(answer?.status ?? 0) }
+                            statuses.withLock { $0.append(reply?.status ?? 0) }
                         }
                     }
                 }

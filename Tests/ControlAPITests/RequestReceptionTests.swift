@@ -43,13 +43,13 @@ import Testing
     }
 
     @Test func `a node asks for the body that a client holds back`() async throws {
-        let answer = try await askingNode { client in
+        let reply = try await askingNode { client in
             let loop = MultiThreadedEventLoopGroup.singleton.next()
-            let answer = loop.makePromise(of: String.self)
+            let reply = loop.makePromise(of: String.self)
             let channel = try ClientBootstrap(group: loop)
                 .channelInitializer { channel in
                     channel.eventLoop.makeCompletedFuture {
-                        try channel.pipeline.syncOperations.addHandler(FirstBytes(answer))
+                        try channel.pipeline.syncOperations.addHandler(FirstBytes(reply))
                     }
                 }
                 .connect(host: client.server.host, port: client.server.port).wait()
@@ -57,10 +57,10 @@ import Testing
             let head =
                 "PUT /v1/raft/a/b HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\nExpect: 100-continue\r\n\r\n"
             try channel.writeAndFlush(ByteBuffer(string: head)).wait()
-            return try answer.futureResult.wait()
+            return try reply.futureResult.wait()
         }
 
-        #expect(answer == "HTTP/1.1 100 Continue\r\n\r\n")
+        #expect(reply == "HTTP/1.1 100 Continue\r\n\r\n")
     }
 
     @Test func `whoever asks for more before the answer is told behind that`() throws {

@@ -10,13 +10,13 @@ import Testing
     private struct Job: Decodable { let id: String }
 
     private static func submit(_ body: String, key: String, to client: ControlClient) throws -> [String] {
-        let answer = try client.send(.post, "/v1/jobs", body: Array(body.utf8), headers: [("Idempotency-Key", key)])
-        let job = try? JSONDecoder().decode(Job.self, from: Data(answer.body))  // a refusal names none
-        return ["\(answer.status)", job?.id ?? ""]
+        let reply = try client.send(.post, "/v1/jobs", body: Array(body.utf8), headers: [("Idempotency-Key", key)])
+        let job = try? JSONDecoder().decode(Job.self, from: Data(reply.body))  // a refusal names none
+        return ["\(reply.status)", job?.id ?? ""]
     }
 
     @Test func `a submission that comes again is the same job, however it is written`() async throws {
-        let answers = try await askingNode { client in
+        let replies = try await askingNode { client in
             [
                 try Self.submit(#"{"source": "(println 7)", "name": "a.fl"}"#, key: "k", to: client),
                 try Self.submit(#"{"name":"a.fl","args":null,"source":"(println\u00207)"}"#, key: "k", to: client),
@@ -24,13 +24,13 @@ import Testing
             ]
         }
 
-        #expect(answers[0][0] == "202")
-        #expect(answers[1] == answers[0])
-        #expect(answers[2][0] == "422")
+        #expect(replies[0][0] == "202")
+        #expect(replies[1] == replies[0])
+        #expect(replies[2][0] == "422")
     }
 
     @Test func `a parameter can't pass for what Weir notes about a job`() async throws {
-        let answers = try await askingNode { client in
+        let replies = try await askingNode { client in
             try ["weir.outputs", "weir.mine", "weir.traceparent"].map { name in
                 let trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
                 let body = #"{"source": "(println 7)", "args": {"\#(name)": "\#(trace)"}}"#
@@ -43,8 +43,8 @@ import Testing
             }
         }
 
-        #expect(answers.map(\.status) == [400, 202, 202])
-        #expect(String(decoding: answers[0].body, as: UTF8.self).contains("weir.outputs"))
+        #expect(replies.map(\.status) == [400, 202, 202])
+        #expect(String(decoding: replies[0].body, as: UTF8.self).contains("weir.outputs"))
     }
 
     /// Many threads compute for much longer than requests of others wait.
@@ -93,9 +93,9 @@ import Testing
     @Test func `a program that is too long is refused with the reason`() async throws {
         let body = try JSONEncoder().encode(["source": String(repeating: "; long\n", count: 1 << 20)])
 
-        let answer = try await askingNode { try $0.send(.post, "/v1/jobs", body: Array(body)) }
+        let reply = try await askingNode { try $0.send(.post, "/v1/jobs", body: Array(body)) }
 
-        #expect(answer.status == 413)
-        #expect(String(decoding: answer.body, as: UTF8.self).contains("bytes"))
+        #expect(reply.status == 413)
+        #expect(String(decoding: reply.body, as: UTF8.self).contains("bytes"))
     }
 }

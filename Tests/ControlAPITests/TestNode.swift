@@ -12,12 +12,12 @@ import Testing
 /// Has something asked of a node that lives as long.
 ///
 /// On a thread of its own, which may wait: those of tests are few, and the node needs them.
-func askingNode<Answer: Sendable>(
+func askingNode<Reply: Sendable>(
     _ access: ControlAccess = ControlAccess(),
     token: String? = nil,
-    _ body: @escaping @Sendable (ControlClient) throws -> Answer
-) async throws -> Answer {
-    let result: Result<Answer, any Error> = await withCheckedContinuation { continuation in
+    _ body: @escaping @Sendable (ControlClient) throws -> Reply
+) async throws -> Reply {
+    let result: Result<Reply, any Error> = await withCheckedContinuation { continuation in
         let thread = Thread {
             continuation.resume(
                 returning: Result {

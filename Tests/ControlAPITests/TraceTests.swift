@@ -18,8 +18,8 @@ import Testing
             let body = Array(#"{"source": "(println 7)"}"#.utf8)
             let job = try JSONDecoder().decode(Job.self, from: Data(client.send(.post, "/v1/jobs", body: body).body))
             _ = try client.send(.get, "/v1/jobs/\(job.id)?wait=20s")
-            let answer = try client.send(.get, "/v1/jobs/\(job.id)/trace")
-            return try JSONDecoder().decode(TraceDocument.self, from: Data(answer.body))
+            let reply = try client.send(.get, "/v1/jobs/\(job.id)/trace")
+            return try JSONDecoder().decode(TraceDocument.self, from: Data(reply.body))
         }
 
         #expect(trace.trace == Self.client)

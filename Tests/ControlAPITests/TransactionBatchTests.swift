@@ -22,7 +22,7 @@ import Testing
         var batch = Self.batch(members)
 
         let isTaken = members.map { batch.add($0) }
-        let texts = try (0..<3).map { try batch.answer($0, version: 7, items: []).text }
+        let texts = try (0..<3).map { try batch.reply($0, version: 7, items: []).text }
 
         #expect(isTaken == [true, true, true])
         #expect(texts == ["[1]", "[2]", "[3]"])
@@ -38,8 +38,8 @@ import Testing
 
         for member in members { _ = batch.add(member) }
 
-        #expect(throws: Problem.self) { try batch.answer(0, version: 7, items: []) }
-        #expect(try batch.answer(1, version: 7, items: []).text == "[1]")
+        #expect(throws: Problem.self) { try batch.reply(0, version: 7, items: []) }
+        #expect(try batch.reply(1, version: 7, items: []).text == "[1]")
     }
 
     @Test func `whoever reads what was just written gets the version that it will have`() throws {
@@ -48,7 +48,7 @@ import Testing
 
         for member in members { _ = batch.add(member) }
 
-        #expect(try batch.answer(1, version: 7, items: []).text == #"[{"value":1,"version":7}]"#)
+        #expect(try batch.reply(1, version: 7, items: []).text == #"[{"value":1,"version":7}]"#)
     }
 
     @Test func `whoever takes an item is alone`() throws {
@@ -59,9 +59,9 @@ import Testing
         var other = Self.batch(members)
 
         let isTaken = members.map { batch.add($0) }
-        let isTakenBehind = members.dropFirst().map { other.add($0) }
+        let isTakenAfter = members.dropFirst().map { other.add($0) }
 
         #expect(isTaken == [true, false, true])
-        #expect(isTakenBehind == [true, false])
+        #expect(isTakenAfter == [true, false])
     }
 }

@@ -12,7 +12,7 @@ private struct ClockedCluster {
     var usesClocks = true
     private(set) var now: Int64 = 0
     private(set) var leader = 0
-    private var time = LedTime()
+    private var time = TickPolicy()
     private var index: UInt64 = 0
 
     static let hour: Int64 = 3_600_000
@@ -41,14 +41,14 @@ private struct ClockedCluster {
         for _ in 0..<steps {
             self.now += 100
             for node in self.errors.indices where !self.down.contains(node) {
-                self.time.record(clock: self.clock(of: node), of: UInt32(node), askedAt: self.now, answeredAt: self.now)
+                self.time.record(clock: self.clock(of: node), of: UInt32(node), askedAt: self.now, respondedAt: self.now)
             }
-            let voters = LedTime.Voters(
+            let voters = TickPolicy.Voters(
                 self.errors.indices.map { UInt32($0) },
                 own: self.own,
                 usesClocks: self.usesClocks
             )
-            guard let tick = self.time.look(at: self.store, isLeader: true, now: self.now, among: voters) else {
+            guard let tick = self.time.inspect(at: self.store, isLeader: true, now: self.now, among: voters) else {
                 continue
             }
             let outcome = DataOutcome(try self.apply(tick.encoded))
@@ -61,7 +61,7 @@ private struct ClockedCluster {
     /// Lets a node take over after some time without a leader.
     mutating func elect(_ node: Int, after milliseconds: Int64) {
         self.now += milliseconds
-        (self.leader, self.time) = (node, LedTime())
+        (self.leader, self.time) = (node, TickPolicy())
     }
 
     mutating func restoreFromSnapshot() {

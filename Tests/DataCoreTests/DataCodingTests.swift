@@ -75,9 +75,9 @@ import Testing
         var batch = DataBatch()
         _ = batch.add(DataCommand.closeSession(SessionID(rawValue: 2)).encoded)
 
-        let answer = try store.apply(batch.encoded, at: LogIndex(rawValue: 1))
+        let reply = try store.apply(batch.encoded, at: LogIndex(rawValue: 1))
 
-        #expect(answer.first == 1)
+        #expect(reply.first == 1)
     }
 
     @Test func `a command of a later form ends the replica`() {
@@ -119,7 +119,7 @@ import Testing
 
         while !isLast {
             let query = DataQuery.rows(space: "map", prefix: Array("even".utf8), after: found.last)
-            let page = try DataStore.rows(from: log.store.answer(query.encoded))
+            let page = try DataStore.rows(from: log.store.reply(query.encoded))
             found += page.elements.map(\.key)
             (isLast, pages) = (page.isLast, pages + 1)
         }
@@ -135,10 +135,10 @@ import Testing
         _ = try log.commit(.send("1", to: "a/x"), .send("2", to: "a/x"), .send("3", to: "b/y"))
         _ = try log.commit(.send("4", to: "a/later", after: 10))
 
-        let queues = try DataStore.queues(from: log.store.answer(DataQuery.queues(space: "a", after: nil).encoded))
+        let queues = try DataStore.queues(from: log.store.reply(DataQuery.queues(space: "a", after: nil).encoded))
         let first = try #require(log.store.items(of: "a/x", limit: 1).first)
         let query = DataQuery.items("a/x", after: first.number)
-        let items = try DataStore.items(from: log.store.answer(query.encoded))
+        let items = try DataStore.items(from: log.store.reply(query.encoded))
 
         #expect(queues.elements == ["a/x"] && queues.isLast)
         #expect(items.elements.map(\.text) == ["2"])

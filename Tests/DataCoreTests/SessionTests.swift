@@ -9,9 +9,9 @@ import Testing
         _ = try log.commit(.send("1", to: "q/a"), .send("2", to: "q/a"))
         let request = SessionRequest(session, number: 1, firstOpen: 1)
 
-        let answers = try (0..<3).map { _ in try log.commit(.dequeue("q/a"), request: request) }
+        let replies = try (0..<3).map { _ in try log.commit(.dequeue("q/a"), request: request) }
 
-        #expect(answers.map(\.texts) == [["1"], ["1"], ["1"]])
+        #expect(replies.map(\.texts) == [["1"], ["1"], ["1"]])
         #expect(try log.commit(.dequeue("q/a"), request: .init(session, number: 2, firstOpen: 2)).texts == ["2"])
         #expect(try log.commit(.dequeue("q/a"), request: request) == .stale)
     }

@@ -13,8 +13,8 @@ struct StoreUnderTest {
 
     mutating func perform(_ command: DataCommand) throws -> DataOutcome {
         self.index += 1
-        let answer = try self.store.apply(command.encoded, at: LogIndex(rawValue: self.index))
-        return try #require(DataOutcome(answer))
+        let reply = try self.store.apply(command.encoded, at: LogIndex(rawValue: self.index))
+        return try #require(DataOutcome(reply))
     }
 
     mutating func commit(

@@ -62,8 +62,8 @@ import Testing
     @Test func `queries say how far a queue is, and read several rows at once`() throws {
         let store = try Self.filled().store
 
-        let extent = try DataStore.extent(from: store.answer(DataQuery.extent(of: "bank/q").encoded))
-        let rows = try DataStore.theseRows(from: store.answer(DataQuery.these(["shop/a", "shop/b"]).encoded))
+        let extent = try DataStore.extent(from: store.reply(DataQuery.extent(of: "bank/q").encoded))
+        let rows = try DataStore.theseRows(from: store.reply(DataQuery.these(["shop/a", "shop/b"]).encoded))
 
         #expect((extent.freeCount, extent.heldCount, extent.delayedCount) == (2, 1, 1))
         #expect(extent.first?.text == "y")

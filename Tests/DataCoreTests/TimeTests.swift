@@ -101,9 +101,9 @@ import Testing
         var log = StoreUnderTest()
         _ = try log.commit(.put("a/x", "1", 86_400_000))
         _ = try log.tick(0)
-        var time = LedTime()
+        var time = TickPolicy()
 
-        let ticks = [0, 1_000, 10_000].map { time.look(at: log.store, isLeader: true, now: $0) }
+        let ticks = [0, 1_000, 10_000].map { time.inspect(at: log.store, isLeader: true, now: $0) }
 
         #expect(ticks == [nil, nil, .tick(previous: 2, milliseconds: 10_000, seen: 2)])
     }

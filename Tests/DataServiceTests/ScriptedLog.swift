@@ -92,9 +92,9 @@ final class ScriptedLog: DataLog, @unchecked Sendable {
 
     func ask(_ query: DataQuery, _ give: @escaping @Sendable (Result<[UInt8], ClusterError>) -> Void) {
         self.disturb()
-        let answer = self.store.answer(query.encoded)
+        let reply = self.store.reply(query.encoded)
         self.disturb()
-        give(self.hasFaults && self.number(below: 32) == 0 ? .failure(.overloaded) : .success(answer))
+        give(self.hasFaults && self.number(below: 32) == 0 ? .failure(.overloaded) : .success(reply))
     }
 
     func add(_ follower: any DataFollower) {}

@@ -13,20 +13,20 @@ package final class FaultyCalls<Calls: Sendable, Fault: Equatable & Sendable>: S
         self.state = Mutex(calls)
     }
 
-    package var figures: Calls { self.state.withLock { $0 } }
+    package var metrics: Calls { self.state.withLock { $0 } }
 
     /// Counts a call.
     ///
     /// - Throws: It is the one that fails.
-    package func count(_ figure: WritableKeyPath<Calls, Int>, _ fault: (Int) -> Fault) throws(SpillError) {
+    package func count(_ metric: WritableKeyPath<Calls, Int>, _ fault: (Int) -> Fault) throws(SpillError) {
         let call = self.state.withLock { calls in
-            calls[keyPath: figure] += 1
-            return calls[keyPath: figure]
+            calls[keyPath: metric] += 1
+            return calls[keyPath: metric]
         }
         if self.fault == fault(call) { throw .injected }
     }
 
-    package func change(_ figure: WritableKeyPath<Calls, Int>, by difference: Int) {
-        self.state.withLock { $0[keyPath: figure] += difference }
+    package func change(_ metric: WritableKeyPath<Calls, Int>, by difference: Int) {
+        self.state.withLock { $0[keyPath: metric] += difference }
     }
 }

@@ -31,7 +31,7 @@ package final class InMemoryColdTier: ColdTier {
         self.made = FaultyCalls(Calls(), fault: fault)
     }
 
-    package var calls: Calls { self.made.figures }
+    package var calls: Calls { self.made.metrics }
 
     package func makeTable(memoryBytes: Int) throws(SpillError) -> any ColdTable {
         try self.made.count(\.tables) { .making(call: $0) }
@@ -95,7 +95,7 @@ private final class InMemoryColdTable: ColdTable, @unchecked Sendable {
         return InMemoryColdSnapshot(self.tier, self.content)
     }
 
-    var figures: (memoryBytes: Int, storedBytes: Int64) { (0, self.storedBytes) }
+    var metrics: (memoryBytes: Int, storedBytes: Int64) { (0, self.storedBytes) }
 }
 
 private final class InMemoryColdSnapshot: ColdSnapshot {

@@ -32,7 +32,7 @@ package final class InMemorySpillStore: SpillStore {
         self.made = FaultyCalls(Calls(), fault: fault)
     }
 
-    package var calls: Calls { self.made.figures }
+    package var calls: Calls { self.made.metrics }
 
     package func makeRun() throws(SpillError) -> any SpillRunWriter {
         try self.made.count(\.runs) { .makingRun(call: $0) }

@@ -11,7 +11,7 @@ package struct StageRun {
     package let store: any SpillStore
 
     /// What came of it.
-    package struct Figures: Hashable, Sendable {
+    package struct Metrics: Hashable, Sendable {
         package var spilledRuns = 0
         package var spilledBytes: Int64 = 0
         package var pairs = 0
@@ -34,29 +34,29 @@ package struct StageRun {
     /// Maps the source's splits, dealt to the subtasks in turn, reduces, and commits.
     ///
     /// - Throws: What a stage threw; it was discarded before.
-    package func run(over source: InMemorySource) throws -> Figures {
-        var figures = Figures()
-        let (batches, parts) = try self.map(source, &figures)
+    package func run(over source: InMemorySource) throws -> Metrics {
+        var metrics = Metrics()
+        let (batches, parts) = try self.map(source, &metrics)
         guard self.job.graph.stages.count > 1 else {
             try self.sink.commit(parts)
-            return figures
+            return metrics
         }
         var results: [SinkPart] = []
         for subtask in 0..<self.job.graph.stages[1].parallelism {
             results += try self.reduce(
                 batches.filter { $0.destination == subtask }.map(\.batch),
                 subtask: subtask,
-                &figures
+                &metrics
             )
         }
         try self.sink.commit(results)
-        return figures
+        return metrics
     }
 
     /// Every batch that the map ships, in order, and the parts that it wrote.
     package func map(
         _ source: InMemorySource,
-        _ figures: inout Figures
+        _ metrics: inout Metrics
     ) throws -> (batches: [RoutedBatch], parts: [SinkPart]) {
         let count = self.job.graph.stages[0].parallelism
         var batches: [RoutedBatch] = []
@@ -74,8 +74,8 @@ package struct StageRun {
             }
             batches += stage.takeReady()
             parts += stage.parts
-            figures.pairs += stage.figures.pairs
-            figures.rejected += stage.figures.rejected
+            metrics.pairs += stage.metrics.pairs
+            metrics.rejected += stage.metrics.rejected
         }
         return (batches, parts)
     }
@@ -101,7 +101,7 @@ package struct StageRun {
     package func reduce(
         _ batches: [RecordBatch],
         subtask: Int,
-        _ figures: inout Figures
+        _ metrics: inout Metrics
     ) throws -> [SinkPart] {
         var stage = self.job.makeReduceStage(
             subtask: subtask,
@@ -115,10 +115,10 @@ package struct StageRun {
             try stage.endInput()
             while try stage.step() {}
             let parts = try stage.finish()
-            figures.spilledRuns += stage.spilledRunCount
-            figures.spilledBytes += stage.spilledBytes
-            figures.keys += stage.keyCount
-            figures.rejected += stage.rejectedCount
+            metrics.spilledRuns += stage.spilledRunCount
+            metrics.spilledBytes += stage.spilledBytes
+            metrics.keys += stage.keyCount
+            metrics.rejected += stage.rejectedCount
             return parts
         } catch {
             stage.discard()

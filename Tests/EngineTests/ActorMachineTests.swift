@@ -30,9 +30,9 @@ import Testing
     @Test func `the specification's program counts`() throws {
         let world = ActorWorld()
 
-        let answer = try world.run(Self.specification + "\n(await (? (actor counter) get))")
+        let reply = try world.run(Self.specification + "\n(await (? (actor counter) get))")
 
-        #expect(answer == "6")
+        #expect(reply == "6")
         #expect(world.state(of: "counter") == "6")
         #expect(world.spawned.map(\.node) == ["node2.cluster"])
     }

@@ -21,8 +21,8 @@ final class ActorWorld {
     private var waiting: [ActorMessage] = []
     private var delayed: [(delay: Int64, message: ActorMessage)] = []
     private var watchers: [ActorAddress: [ActorAddress]] = [:]
-    private var answers: [Int64: [UInt8]] = [:]
-    private var questionCount: Int64 = 0
+    private var replies: [Int64: [UInt8]] = [:]
+    private var requestCount: Int64 = 0
     private var seed: UInt128 = 0
     private let limits: MachineLimits
 
@@ -75,14 +75,14 @@ final class ActorWorld {
 
     func add(_ line: String) { self.lines.append(line) }
 
-    func makeQuestion() -> ActorQuestion {
-        self.questionCount += 1
-        return ActorQuestion(client: 7, number: self.questionCount)
+    func makeRequest() -> ActorRequest {
+        self.requestCount += 1
+        return ActorRequest(client: 7, number: self.requestCount)
     }
 
-    func answer(to number: Int64) throws(EvaluationError) -> [UInt8]? {
+    func reply(to number: Int64) throws(EvaluationError) -> [UInt8]? {
         try self.settle()
-        return self.answers.removeValue(forKey: number)
+        return self.replies.removeValue(forKey: number)
     }
 
     /// Those that are there, in the order of their encodings.
@@ -111,7 +111,7 @@ final class ActorWorld {
             }
             let message = self.waiting.removeFirst()
             switch message.target {
-            case .client(let question): self.answers[question.number] = message.content
+            case .client(let request): self.replies[request.number] = message.content
             case .actor(let address): try self.deliver(message.content, to: address)
             }
         }
@@ -206,15 +206,15 @@ struct ActorWorldHost: MachineHost {
             )
             return .nil
         case .ask:
-            let question = self.world.makeQuestion()
+            let request = self.world.makeRequest()
             let (to, what) = unsafe (arguments[0], arguments[1])
             self.world.add(
-                try ActorMessage(asking: to, what, for: .client(question), from: "test.fl", at: range, in: &arena)
+                try ActorMessage(asking: to, what, for: .client(request), from: "test.fl", at: range, in: &arena)
             )
-            return Value(.handle, bits: UInt64(question.number))
+            return Value(.handle, bits: UInt64(request.number))
         case .await:
-            guard let answer = try self.world.answer(to: Int64(unsafe arguments[0].bits)) else { return .nil }
-            return unsafe answer.withUnsafeBufferPointer { buffer in
+            guard let reply = try self.world.reply(to: Int64(unsafe arguments[0].bits)) else { return .nil }
+            return unsafe reply.withUnsafeBufferPointer { buffer in
                 guard let start = buffer.baseAddress else { return .nil }
                 let bytes = unsafe Bytes(start: start, count: buffer.count)
                 return (try? ValueCodec.decode(bytes, in: &arena, text: .copied)) ?? .nil

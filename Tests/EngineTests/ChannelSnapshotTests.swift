@@ -23,8 +23,8 @@ import WireFormat
                     keyBytes: keyBytes,
                     payloadBytes: payload.count
                 )
-                let room = unsafe UnsafeMutableRawBufferPointer(start: target, count: payload.count)
-                unsafe room.copyBytes(from: payload)
+                let space = unsafe UnsafeMutableRawBufferPointer(start: target, count: payload.count)
+                unsafe space.copyBytes(from: payload)
             }
         }
         return batch

@@ -178,20 +178,20 @@ enum Found: Equatable, Sendable {
 @safe
 final class StableBytes {
     let bytes: Bytes
-    private let room: UnsafeMutablePointer<UInt8>
+    private let space: UnsafeMutablePointer<UInt8>
 
     /// With `slack`, so many bytes that would change the meaning of the text lie behind it.
     init(_ array: [UInt8], slack: Int = 0) {
-        unsafe self.room = .allocate(capacity: array.count + slack + 1)
-        for (index, byte) in array.enumerated() { unsafe self.room[index] = byte }
+        unsafe self.space = .allocate(capacity: array.count + slack + 1)
+        for (index, byte) in array.enumerated() { unsafe self.space[index] = byte }
         let garbage = Array(#"0"}],"x":[1"#.utf8)
         for index in 0..<slack {
-            unsafe self.room[array.count + index] = garbage[(array.count + index) % garbage.count]
+            unsafe self.space[array.count + index] = garbage[(array.count + index) % garbage.count]
         }
-        self.bytes = unsafe Bytes(start: self.room, count: array.count)
+        self.bytes = unsafe Bytes(start: self.space, count: array.count)
     }
 
-    deinit { unsafe self.room.deallocate() }
+    deinit { unsafe self.space.deallocate() }
 }
 
 /// Runs an extractor on one record.

@@ -94,9 +94,9 @@ import Testing
 extension KeyWords {
     /// The bytes of a short key.
     fileprivate var stored: [UInt8] {
-        var room = Array(repeating: UInt8(0xEE), count: 16)
-        unsafe room.withUnsafeMutableBytes { unsafe self.store(to: $0.baseAddress.unsafelyUnwrapped) }
-        return Array(room.prefix(self.count))
+        var space = Array(repeating: UInt8(0xEE), count: 16)
+        unsafe space.withUnsafeMutableBytes { unsafe self.store(to: $0.baseAddress.unsafelyUnwrapped) }
+        return Array(space.prefix(self.count))
     }
 
     fileprivate static func == (left: KeyWords, right: KeyWords) -> Bool { left.a == right.a && left.b == right.b }

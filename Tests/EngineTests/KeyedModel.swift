@@ -41,8 +41,8 @@ struct KeyedModel {
             case .join(let from, let to, _):
                 outputs[event.key, default: []] += self.join(event, key.kept, from...to)
                 key.kept.append(event)
-            case .process(let life):
-                let output = self.process(event, &key, life)
+            case .process(let ttl):
+                let output = self.process(event, &key, ttl)
                 outputs[event.key, default: []].append(output)
             }
             self.keys[event.key] = key
@@ -76,8 +76,8 @@ struct KeyedModel {
         }
     }
 
-    private func process(_ event: StreamEvent, _ key: inout Key, _ life: Int64?) -> KeyedOutput {
-        let total = event.value + (Self.alive(key, at: event.time, life) ?? 0)
+    private func process(_ event: StreamEvent, _ key: inout Key, _ ttl: Int64?) -> KeyedOutput {
+        let total = event.value + (Self.alive(key, at: event.time, ttl) ?? 0)
         let writtenAt = max(key.state?.writtenAt ?? event.time, event.time)
         key.state = Self.isMultiple(event.value, of: 7) ? nil : (total, writtenAt)
         if Self.isMultiple(event.value, of: 3) { key.timers.insert(event.time + 2 * event.value) }
@@ -85,8 +85,8 @@ struct KeyedModel {
         return KeyedOutput(time: event.time, text: #"{"key":"\#(event.key)","total":\#(total)}"#)
     }
 
-    private static func alive(_ key: Key, at time: Int64, _ life: Int64?) -> Int64? {
-        guard let state = key.state, life.map({ time < state.writtenAt + $0 }) ?? true else { return nil }
+    private static func alive(_ key: Key, at time: Int64, _ ttl: Int64?) -> Int64? {
+        guard let state = key.state, ttl.map({ time < state.writtenAt + $0 }) ?? true else { return nil }
         return state.value
     }
 
@@ -96,9 +96,9 @@ struct KeyedModel {
     mutating func advance(to watermark: Int64) -> [String: [KeyedOutput]] {
         self.watermark = max(self.watermark, watermark)
         let outputs = self.fire()
-        guard case .process(let life) = self.shape, let life, self.watermark != .max else { return outputs }
+        guard case .process(let ttl) = self.shape, let ttl, self.watermark != .max else { return outputs }
         for name in self.keys.keys {
-            if let state = self.keys[name]?.state, state.writtenAt + life - 1 <= self.watermark {
+            if let state = self.keys[name]?.state, state.writtenAt + ttl - 1 <= self.watermark {
                 self.keys[name]?.state = nil
             }
         }
@@ -106,13 +106,13 @@ struct KeyedModel {
     }
 
     private mutating func fire() -> [String: [KeyedOutput]] {
-        guard case .process(let life) = self.shape else { return [:] }
+        guard case .process(let ttl) = self.shape else { return [:] }
         var outputs: [String: [KeyedOutput]] = [:]
         for name in self.keys.keys {
             guard var key = self.keys[name] else { continue }
             while let time = key.timers.min(), time <= self.watermark {
                 key.timers.remove(time)
-                let value = Self.alive(key, at: time, life)
+                let value = Self.alive(key, at: time, ttl)
                 if let value, value > 50, self.watermark != .max { key.timers.insert(time + 13) }
                 let shown = value.map { "\($0)" } ?? "null"
                 outputs[name, default: []].append(

@@ -351,10 +351,10 @@ private struct StoreModel {
 private enum StoreKey {
     static func with<Failure: Error>(_ number: Int, _ body: (StateKey) throws(Failure) -> Void) throws(Failure) {
         let text = Array((number % 2 == 0 ? "\(number)" : "a key that is longer than fits, \(number)").utf8)
-        let room = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: text.count)
-        defer { unsafe room.deallocate() }
-        _ = unsafe room.initialize(from: text)
-        let start = unsafe UnsafeRawPointer(room.baseAddress.unsafelyUnwrapped)
+        let space = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: text.count)
+        defer { unsafe space.deallocate() }
+        _ = unsafe space.initialize(from: text)
+        let start = unsafe UnsafeRawPointer(space.baseAddress.unsafelyUnwrapped)
         let words = unsafe KeyWords(start, count: text.count, isText: true)
         try body(unsafe StateKey(words, longKey: words.isLong ? start : nil))
     }

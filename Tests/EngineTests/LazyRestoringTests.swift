@@ -6,7 +6,7 @@ import Testing
 @testable import Engine
 
 /// What one subtask had in a checkpoint, as a test kept it.
-struct RecordedChunks: AwaitedState {
+struct RecordedChunks: LazilyRestoredState {
     private var rest: ArraySlice<(piece: StatePiece, chunk: [UInt8])>
     private let failsAtSlices: Bool
 

@@ -84,7 +84,7 @@ import Testing
         }
         let rank = max(1, Int((share * Double(numbers.count)).rounded(.up)))
         let expected = sorted.isEmpty ? Value.nil : sorted[rank - 1].element
-        let answer = search.answer
-        #expect(answer.bits == expected.bits && answer.meta == expected.meta, "replay with seed \(seed)")
+        let reply = search.reply
+        #expect(reply.bits == expected.bits && reply.meta == expected.meta, "replay with seed \(seed)")
     }
 }

@@ -65,10 +65,10 @@ import Testing
         var bytes = Array((value ?? "").utf8) + Array(repeating: 0, count: SourceBlock.padding)
         let count = value?.utf8.count
         var keyBytes = Array(key.utf8)
-        let result = unsafe bytes.withUnsafeMutableBytes { room in
+        let result = unsafe bytes.withUnsafeMutableBytes { space in
             unsafe keyBytes.withUnsafeMutableBytes { key in
                 let message = unsafe StreamMessage(
-                    value: count.map { unsafe UnsafeRawBufferPointer(rebasing: room[..<$0]) },
+                    value: count.map { unsafe UnsafeRawBufferPointer(rebasing: space[..<$0]) },
                     key: UnsafeRawBufferPointer(key),
                     timestamp: nil,
                     position: Int64(position),

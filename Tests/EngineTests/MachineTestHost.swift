@@ -69,10 +69,10 @@ extension Value {
 extension [Value] {
     /// Lends the values as elements.
     func withElements<Result>(_ body: (Elements) throws(ValueWalkError) -> Result) throws(ValueWalkError) -> Result {
-        let room = UnsafeMutablePointer<Value>.allocate(capacity: Swift.max(self.count, 1))
-        defer { unsafe room.deallocate() }
-        for index in self.indices { unsafe room[index] = self[index] }
-        return try unsafe body(Elements(start: room, count: self.count))
+        let space = UnsafeMutablePointer<Value>.allocate(capacity: Swift.max(self.count, 1))
+        defer { unsafe space.deallocate() }
+        for index in self.indices { unsafe space[index] = self[index] }
+        return try unsafe body(Elements(start: space, count: self.count))
     }
 }
 

@@ -62,10 +62,10 @@ import Testing
             stage.advance(isComplete: false, isForced: true)
         }
 
-        #expect(stage.figures.shippedRows == 2)
+        #expect(stage.metrics.shippedRows == 2)
     }
 
-    @Test(arguments: [StreamRun.Restoring.anew, .keepingPieces, .lazily])
+    @Test(arguments: [StreamRun.Restoring.restarted, .keepingPieces, .lazily])
     func `many windows go on from a checkpoint, and get more then`(restoring: StreamRun.Restoring) throws {
         let before = try StreamRun(Self.shape, parallelism: 1)
         try before.read(Self.events.filter { $0.value % 3 == 0 })

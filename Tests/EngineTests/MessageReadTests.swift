@@ -11,10 +11,10 @@ import Testing
     private static let key: StaticString = "k1"
 
     @Test func `a message has a key, a topic, a partition, an offset, and its reader's headers`() throws {
-        let surroundings = RecordSurroundings(tables: [])
+        let context = RecordContext(tables: [])
         let reader = HeaderReader()
 
-        unsafe surroundings.begin(
+        unsafe context.begin(
             StreamMessage(
                 value: nil,
                 key: UnsafeRawBufferPointer(start: Self.key.utf8Start, count: Self.key.utf8CodeUnitCount),
@@ -26,25 +26,25 @@ import Testing
             origin: SplitOrigin(sourceName: "eu", message: MessageOrigin(split: "clicks/old/3"))
         )
 
-        #expect(try Self.texts(surroundings) == ["k1", "k1", "clicks/old", "3", "42", "eu"])
+        #expect(try Self.texts(context) == ["k1", "k1", "clicks/old", "3", "42", "eu"])
         #expect(reader.asked == ["tenant"])
     }
 
     @Test func `a record of a file has its source alone`() throws {
-        let surroundings = RecordSurroundings(tables: [])
+        let context = RecordContext(tables: [])
 
-        surroundings.begin(nil, reader: nil, origin: SplitOrigin(sourceName: "asia:clicks"))
+        context.begin(nil, reader: nil, origin: SplitOrigin(sourceName: "asia:clicks"))
 
-        #expect(try Self.texts(surroundings) == ["nil", "nil", "nil", "nil", "nil", "asia:clicks"])
+        #expect(try Self.texts(context) == ["nil", "nil", "nil", "nil", "nil", "asia:clicks"])
     }
 
     @Test(arguments: [nil, SplitOrigin(sourceName: "")])
     func `a record of a file of a source without a name has nothing of that`(origin: SplitOrigin?) throws {
-        let surroundings = RecordSurroundings(tables: [])
+        let context = RecordContext(tables: [])
 
-        surroundings.begin(nil, reader: nil, origin: origin)
+        context.begin(nil, reader: nil, origin: origin)
 
-        #expect(try Self.texts(surroundings) == ["nil", "nil", "nil", "nil", "nil", "nil"])
+        #expect(try Self.texts(context) == ["nil", "nil", "nil", "nil", "nil", "nil"])
     }
 
     @Test(arguments: ["clicks", "clicks/", "clicks/x", ""])
@@ -53,11 +53,11 @@ import Testing
     }
 
     @Test func `a function that reads nothing of its message costs nothing`() throws {
-        #expect(try StreamShape(window: .global).compiled(parallelism: 1).plan.usesSurroundings == false)
+        #expect(try StreamShape(window: .global).compiled(parallelism: 1).plan.usesRecordContext == false)
     }
 
     /// The message's key, header, topic, partition, offset, and source.
-    private static func texts(_ surroundings: RecordSurroundings) throws -> [String] {
+    private static func texts(_ context: RecordContext) throws -> [String] {
         var arena = Arena(limitBytes: 1 << 20)
         let made = arena.makeText(.string, utf8: "tenant")
         let name = try #require(made)
@@ -66,7 +66,7 @@ import Testing
         ]
         return try builtins.map { builtin in
             let found = unsafe try [name].withUnsafeBufferPointer { arguments in
-                unsafe try surroundings.perform(builtin, arguments, at: SourceRange(start: 0, end: 0), in: &arena)
+                unsafe try context.perform(builtin, arguments, at: SourceRange(start: 0, end: 0), in: &arena)
             }
             if found.has(.nil) { return "nil" }
             return found.has(.integer) ? "\(found.integer)" : found.text.string

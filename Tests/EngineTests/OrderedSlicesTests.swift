@@ -5,7 +5,7 @@ import Testing
 @testable import Engine
 
 @Suite struct OrderedSlicesTests {
-    private struct Entry: BeginsAtTime, Equatable {
+    private struct Entry: HasStartTime, Equatable {
         let start: Int64
         var note = 0
     }
@@ -36,8 +36,8 @@ import Testing
         #expect(slices.map(\.start) == model.map(\.start), "seed \(seed)")
         #expect(slices.reversed().map(\.note) == model.reversed().map { $0.note + 1 }, "seed \(seed)")
         for start in -1...Int64(span) {
-            let behind = slices[slices.position(of: start)...].first?.start
-            #expect(behind == model.first { $0.start >= start }?.start, "seed \(seed)")
+            let after = slices[slices.position(of: start)...].first?.start
+            #expect(after == model.first { $0.start >= start }?.start, "seed \(seed)")
         }
     }
 }

@@ -99,7 +99,7 @@ import Testing
         try formatter.append(key: key, value: Self.literal("{:b 3 :a 4}", in: &arena))
         for value in ["{:a 1}", "{:a 1 :c 2}", "[1 2 3]"] {
             let value = try Self.literal(value, in: &arena)
-            #expect(throws: ValueWalkError.unlikeHeader) { try formatter.append(key: key, value: value) }
+            #expect(throws: ValueWalkError.headerMismatch) { try formatter.append(key: key, value: value) }
         }
 
         #expect(formatter.buffer.bytes.string.hasPrefix("key,a,b\n1,1,2\n1,4,3\n"))

@@ -29,7 +29,7 @@ import Testing
         let expected = try PlainRun.result(of: window, blocks, seed: seed, kernelsEnabled: false)
 
         #expect(firstDifference(found.lines, expected.lines) == nil, "seed \(seed)")
-        #expect(found.figures == expected.figures, "seed \(seed)")
+        #expect(found.metrics == expected.metrics, "seed \(seed)")
         #expect(strangeness > 2 || found.lines.count > 20, "seed \(seed)")
     }
 
@@ -39,7 +39,7 @@ import Testing
 
         let result = try PlainRun.result(of: window, [Array(text.utf8)], seed: 0, kernelsEnabled: true)
 
-        #expect(result.figures.prefix(3) == [2, 1, 1])
+        #expect(result.metrics.prefix(3) == [2, 1, 1])
     }
 }
 
@@ -97,7 +97,7 @@ private struct PlainRun {
     var lines: [String] = []
 
     /// Records, pairs, those that were rejected, those that were late, and the largest time.
-    var figures: [Int] = []
+    var metrics: [Int] = []
 
     static func result(
         of window: String,
@@ -129,9 +129,9 @@ private struct PlainRun {
         map.end()
         try run.deliver(map.takeReady(), to: &keeper)
         run.lines.sort()
-        let figures = map.figures
-        run.figures = [
-            figures.records, figures.pairs, figures.rejected, keeper.lateCount, Int(map.clock.latest(of: number)),
+        let metrics = map.metrics
+        run.metrics = [
+            metrics.records, metrics.pairs, metrics.rejected, keeper.lateCount, Int(map.clock.latest(of: number)),
         ]
         return run
     }

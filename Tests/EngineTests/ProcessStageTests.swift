@@ -9,8 +9,8 @@ import Testing
     @Test(arguments: Seeds.first(30))
     func `functions see the state and timers of their key, whatever the parallelism`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
-        let life: Int64? = random.chance(percent: 50) ? nil : Int64(random.next(in: 1..<60))
-        try Self.compare(.process(timeToLive: life), random: &random, seed: seed)
+        let ttl: Int64? = random.chance(percent: 50) ? nil : Int64(random.next(in: 1..<60))
+        try Self.compare(.process(timeToLive: ttl), random: &random, seed: seed)
     }
 
     @Test(arguments: 0..<UInt64(100))
@@ -88,9 +88,9 @@ import Testing
     @Test(arguments: 0..<UInt64(6))
     func `keys on disk are handed on in the same order as those in memory`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
-        let life: Int64? = random.chance(percent: 50) ? nil : Int64(random.next(in: 1..<60))
+        let ttl: Int64? = random.chance(percent: 50) ? nil : Int64(random.next(in: 1..<60))
         let worlds: [StoreWorld] = [.memory, .tiers(bytes: 1), .tiers(bytes: 5_000), .rocks(bytes: 1)]
-        let runs = try worlds.map { try KeyedRun(.process(timeToLive: life), parallelism: 1, in: $0) }
+        let runs = try worlds.map { try KeyedRun(.process(timeToLive: ttl), parallelism: 1, in: $0) }
         var time: Int64 = 0
         for _ in 0..<20 {
             let events = StreamEvent.random(random.next(in: 1..<60), from: &time, disorder: 20, &random)

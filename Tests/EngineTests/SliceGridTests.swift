@@ -41,13 +41,13 @@ import Testing
 
         for time in -40..<Int64(40) {
             let ends = model.windowStarts.filter { $0 <= time && time < $0 + grid.size }.map { $0 + grid.size }
-            let endsBehind = model.windowStarts.map { $0 + grid.size }.filter { $0 > time }
+            let endsAfter = model.windowStarts.map { $0 + grid.size }.filter { $0 > time }
             let endsBefore = model.windowStarts.map { $0 + grid.size }.filter { $0 <= time }
             let lastBegun = model.windowStarts.last { $0 <= time }.map { $0 + grid.size }
 
             #expect(grid.contains(time) == !ends.isEmpty, "\(grid) at \(time), seed \(seed)")
-            #expect(grid.firstWindowEnd(holding: time) == endsBehind.min(), "\(grid) at \(time), seed \(seed)")
-            #expect(grid.windowEnd(after: time) == endsBehind.min(), "\(grid) at \(time), seed \(seed)")
+            #expect(grid.firstWindowEnd(holding: time) == endsAfter.min(), "\(grid) at \(time), seed \(seed)")
+            #expect(grid.windowEnd(after: time) == endsAfter.min(), "\(grid) at \(time), seed \(seed)")
             #expect(grid.lastWindowEnd(by: time) == endsBefore.max(), "\(grid) at \(time), seed \(seed)")
             #expect(grid.lastWindowEnd(holding: time) == lastBegun, "\(grid) at \(time), seed \(seed)")
         }

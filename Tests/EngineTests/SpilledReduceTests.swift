@@ -49,12 +49,12 @@ import Testing
             output: random.chance(percent: 50) ? ":sorted true" : ""
         )
 
-        let (sink, figures) = try Self.run(program, texts, &random)
+        let (sink, metrics) = try Self.run(program, texts, &random)
 
         let lines = model.map { "\($0.key)\t\(Self.expected(reduction, $0.value))" }.sorted()
         #expect(firstDifference(sink.lines, lines) == nil, "replay with seed \(seed)")
-        #expect(figures.keys == model.count, "replay with seed \(seed)")
-        #expect(figures.spilledRuns > 0, "replay with seed \(seed)")
+        #expect(metrics.keys == model.count, "replay with seed \(seed)")
+        #expect(metrics.spilledRuns > 0, "replay with seed \(seed)")
     }
 
     @Test(arguments: 0..<UInt64(5))
@@ -73,11 +73,11 @@ import Testing
         }
         let program = try JobProgram.make(map: Self.splitMap, reduce: "(lambda (key values) (emit key (sum values)))")
 
-        let (sink, figures) = try Self.run(program, [lines.joined()], &random)
+        let (sink, metrics) = try Self.run(program, [lines.joined()], &random)
 
         let expected = model.map { "\($0.key)\t\($0.value)" }.sorted()
         #expect(firstDifference(sink.lines, expected) == nil, "replay with seed \(seed)")
-        #expect(figures.spilledRuns > 0, "replay with seed \(seed)")
+        #expect(metrics.spilledRuns > 0, "replay with seed \(seed)")
     }
 
     @Test(arguments: 0..<UInt64(12))
@@ -105,14 +105,14 @@ import Testing
             output: ":format 'json"
         )
 
-        let (sink, figures) = try Self.run(program, [text], &random)
+        let (sink, metrics) = try Self.run(program, [text], &random)
 
         let lines = model.map { key, values in
             let sum = values.reduce(0, +)
             return #"{"key":\#(key),"value":[\#(values.count),\#(floats.contains(key) ? "\(sum)" : "\(Int(sum))")]}"#
         }
         #expect(firstDifference(sink.lines, lines.sorted()) == nil, "replay with seed \(seed)")
-        #expect(figures.spilledRuns > 0, "replay with seed \(seed)")
+        #expect(metrics.spilledRuns > 0, "replay with seed \(seed)")
     }
 
     @Test(arguments: 0..<UInt64(6))
@@ -132,11 +132,11 @@ import Testing
             reduce: "(lambda (key values) (emit key [(min values) (max values)]))"
         )
 
-        let (sink, figures) = try Self.run(program, [text], &random)
+        let (sink, metrics) = try Self.run(program, [text], &random)
 
         let lines = model.map { #"\#($0.key)\#t["\#($0.value.min() ?? "")","\#($0.value.max() ?? "")"]"# }
         #expect(firstDifference(sink.lines, lines.sorted()) == nil, "replay with seed \(seed)")
-        #expect(figures.spilledRuns > 0, "replay with seed \(seed)")
+        #expect(metrics.spilledRuns > 0, "replay with seed \(seed)")
     }
 
     @Test func `more runs than are merged at a time are merged in levels`() throws {
@@ -149,14 +149,14 @@ import Testing
         )
         let options = PlanOptions(parallelism: 1, tableBytes: 1 << 10)
 
-        let (sink, figures) = try Self.run(program, [text], &random, options: options)
+        let (sink, metrics) = try Self.run(program, [text], &random, options: options)
 
         // Values of a key are in the order they came, however often they were merged.
         let lines = (0..<1_500).map { key in
             "key-\(key)\t" + (0..<4).map { "\((key + 1_500 * $0) % 7)" }.joined(separator: ",")
         }
         #expect(firstDifference(sink.lines, lines.sorted()) == nil)
-        #expect(figures.spilledRuns > 24 + 24 / 24)
+        #expect(metrics.spilledRuns > 24 + 24 / 24)
     }
 
     @Test func `sorted partitions are sorted after a merge too`() throws {
@@ -185,10 +185,10 @@ import Testing
             reduce: #"(lambda (key values) (emit key (join "," values)))"#
         )
 
-        let (sink, figures) = try Self.run(program, [text], &random)
+        let (sink, metrics) = try Self.run(program, [text], &random)
 
         #expect(firstDifference(sink.lines, ["a\t1,2", "b\t\(large),y"]) == nil)
-        #expect(figures.spilledRuns > 0)
+        #expect(metrics.spilledRuns > 0)
     }
 
     // MARK: Running
@@ -199,7 +199,7 @@ import Testing
         _ texts: [String],
         _ random: inout SplitMix64,
         options: PlanOptions? = nil
-    ) throws -> (InMemorySink, StageRun.Figures) {
+    ) throws -> (InMemorySink, StageRun.Metrics) {
         let options =
             options
             ?? PlanOptions(
@@ -209,9 +209,9 @@ import Testing
             )
         let store = InMemorySpillStore()
         let run = StageRun(try program.compiled(options), store: store)
-        let figures = try run.run(over: InMemorySource(texts, blockBytes: random.next(in: 64..<4_096)))
+        let metrics = try run.run(over: InMemorySource(texts, blockBytes: random.next(in: 64..<4_096)))
         #expect(store.calls.alive == 0, "every run is given back")
-        return (run.sink, figures)
+        return (run.sink, metrics)
     }
 
     private static func key(_ random: inout SplitMix64) -> String {

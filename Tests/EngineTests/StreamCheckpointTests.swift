@@ -33,15 +33,15 @@ import Testing
             before = run.takeResults()
         }
         try run.deliverAll()
-        let behind = run.takeResults()
+        let after = run.takeResults()
 
         var model = WindowModel(shape)
-        #expect((before + behind).sorted() == model.read(block), "seed \(seed)")
+        #expect((before + after).sorted() == model.read(block), "seed \(seed)")
         guard let taken else { return #expect(block.count <= 128) }
         let again = try StreamRun(shape, parallelism: random.next(in: 1..<5), from: taken.snapshot)
         try again.read(Array(block[taken.count...]))
         try again.deliverAll()
-        #expect(again.takeResults() == behind, "seed \(seed)")
+        #expect(again.takeResults() == after, "seed \(seed)")
     }
 
     @Test(arguments: Seeds.first(50))
@@ -86,7 +86,7 @@ import Testing
                 shape,
                 parallelism: parallelism,
                 from: snapshot,
-                restoring: isSame ? restoring : .anew
+                restoring: isSame ? restoring : .restarted
             )
         }
         for checkpoint in taken {

@@ -212,7 +212,7 @@ final class StreamRun {
     /// How a run goes on from a snapshot.
     enum Restoring {
         /// As anybody would: later checkpoints write everything again.
-        case anew
+        case restarted
 
         /// At its own parallelism: later checkpoints may name its pieces.
         case keepingPieces
@@ -230,7 +230,7 @@ final class StreamRun {
         readerCount: Int = 1,
         parallelism: Int,
         from snapshot: Snapshot? = nil,
-        restoring: Restoring = .anew,
+        restoring: Restoring = .restarted,
         spill: InMemorySpillStore = InMemorySpillStore(),
         cold: InMemoryColdTier = InMemoryColdTier()
     ) throws {
@@ -257,14 +257,14 @@ final class StreamRun {
         from snapshot: Snapshot,
         _ restoring: Restoring
     ) throws {
-        if restoring != .anew { (self.shelf, self.checkpoint) = (snapshot.shelf, snapshot.number) }
+        if restoring != .restarted { (self.shelf, self.checkpoint) = (snapshot.shelf, snapshot.number) }
         if restoring == .lazily || restoring == .lazilyOnce {
             let (pieces, chunks) = (snapshot.pieces[subtask], RecordedChunks(snapshot, subtask: subtask))
             if try stage.restore(pieces, lazilyFrom: chunks, isShared: restoring == .lazily) { return }
         }
         for piece in snapshot.pieces.joined() { stage.expect(piece.keyCount, of: piece.name) }
         for chunk in snapshot.states.joined() { try stage.restore(chunk.chunk, of: chunk.piece) }
-        guard restoring != .anew else { return }
+        guard restoring != .restarted else { return }
         for piece in snapshot.pieces[subtask] {
             try stage.noteStored(piece.id, name: piece.name, keyCount: piece.keyCount)
         }

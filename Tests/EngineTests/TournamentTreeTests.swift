@@ -24,7 +24,7 @@ import Testing
 
             let smallest = model.min() ?? TournamentTree.absent
             #expect(tree.smallest == smallest, "seed \(seed)")
-            #expect(tree.placeOfSmallest == (smallest == TournamentTree.absent ? nil : model.firstIndex(of: smallest)))
+            #expect(tree.indexOfSmallest == (smallest == TournamentTree.absent ? nil : model.firstIndex(of: smallest)))
         }
     }
 }

@@ -83,7 +83,7 @@ import Testing
         tracker.setIdle(idle)
         tracker.finish(finished)
 
-        #expect(tracker.isWhollyIdle)
+        #expect(tracker.isFullyIdle)
         #expect(tracker.advance(isComplete: true) == 19)
     }
 
@@ -147,7 +147,7 @@ import Testing
         tracker.setIdle(done)
 
         #expect(!tracker.isIdle(done))
-        #expect(!tracker.isWhollyIdle)
+        #expect(!tracker.isFullyIdle)
         #expect(tracker.advance(isComplete: true) == 69)
         #expect(tracker.slowest == open)
     }

@@ -32,11 +32,11 @@ enum ExchangeCommand {
     }
 
     private static func receive(_ trial: ExchangeTrial) throws {
-        let figures = try trial.receive(clock: SystemMonotonicClock()) { port in
+        let metrics = try trial.receive(clock: SystemMonotonicClock()) { port in
             print(port)
             fflush(nil)
         }
-        print(figures.byteCount, figures.duration / .seconds(1))
+        print(metrics.byteCount, metrics.duration / .seconds(1))
     }
 
     private static func fail() -> Never {

@@ -28,7 +28,7 @@ import Testing
         ("(define (make) USE) (println (make))", [nil]),
     ])
     func `a call is asked about in each role that the text gives it`(text: String, roles: [ConnectorRole?]) {
-        let connectors = Answers([])
+        let connectors = Checker([])
 
         _ = Frontend.check(.make(text.replacing("USE", with: "(kafka-topic \"t\")")), connectors: connectors)
 
@@ -36,7 +36,7 @@ import Testing
     }
 
     @Test func `connectors that the language doesn't name are called like its own`() {
-        let connectors = Answers([], names: ["directory", "split"])
+        let connectors = Checker([], names: ["directory", "split"])
         let map = "(define-mapreduce j :input (directory \"x\") :output (stdout) \(Self.map))"
 
         let checked = Frontend.check(.make("\(map) (println (split \"a b\" \" \"))"), connectors: connectors)
@@ -49,7 +49,7 @@ import Testing
     }
 
     @Test func `a format has the role of the call that it is in`() {
-        let connectors = Answers([])
+        let connectors = Checker([])
         let output = ":output (distributed-path \"out\" :format (csv :separator \";\"))"
 
         _ = Frontend.check(
@@ -61,7 +61,7 @@ import Testing
     }
 
     @Test func `what only a running program knows is unknown`() throws {
-        let connectors = Answers([])
+        let connectors = Checker([])
         let call = "(distributed-files topic [\"a\" topic] :recursive (param \"r\" true) :format 'csv :header first)"
 
         _ = Frontend.check(.make("(define topic (param \"t\"))\n(println \(call))"), connectors: connectors)
@@ -78,7 +78,7 @@ import Testing
     func `an answer is an error at its place`(place: ConnectorProblem.Place, marked: String) throws {
         let text = "(println (distributed-files \"a\" \"b\" :recursive 7))"
 
-        let checked = Frontend.check(.make(text), connectors: Answers([ConnectorProblem(place, code: "odd", "is odd")]))
+        let checked = Frontend.check(.make(text), connectors: Checker([ConnectorProblem(place, code: "odd", "is odd")]))
 
         let diagnostic = try #require(checked.diagnostics.first)
         #expect(checked.diagnostics.map(\.code) == ["odd"])
@@ -88,14 +88,14 @@ import Testing
     }
 
     @Test func `answers come with the other errors, and not about what is wrong already`() {
-        let answers = [
+        let replies = [
             ConnectorProblem(.optionValue("format"), code: "again", "is wrong"),
             ConnectorProblem(.optionName("recursive"), code: "odd", "is odd"),
         ]
 
         let checked = Frontend.check(
             .make("(prinln 1)\n(println (distributed-files \"a\" :format 'cvs :recursive 7))"),
-            connectors: Answers(answers)
+            connectors: Checker(replies)
         )
 
         #expect(checked.diagnostics.map(\.code) == ["unknown-name", "option-value", "odd"])
@@ -113,14 +113,14 @@ import Testing
 }
 
 /// Writes down what it is asked, and always answers the same.
-private final class Answers: ConnectorChecking {
-    private let answers: [ConnectorProblem]
+private final class Checker: ConnectorChecking {
+    private let replies: [ConnectorProblem]
     private let asked = Mutex<[ConnectorUse]>([])
 
     let names: Set<String>
 
-    init(_ answers: [ConnectorProblem], names: Set<String> = []) {
-        self.answers = answers
+    init(_ replies: [ConnectorProblem], names: Set<String> = []) {
+        self.replies = replies
         self.names = names
     }
 
@@ -128,7 +128,7 @@ private final class Answers: ConnectorChecking {
 
     func problems(with use: ConnectorUse) -> [ConnectorProblem] {
         self.asked.withLock { $0.append(use) }
-        return self.answers
+        return self.replies
     }
 
     func givesTime(_ name: String) -> Bool { true }

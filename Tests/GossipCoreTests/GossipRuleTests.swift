@@ -21,7 +21,7 @@ import Testing
     private static func member(knowing count: UInt32) -> GossipMember {
         var member = GossipMember(id: Self.own, seed: 5)
         let others = (1..<(count + 1)).map { MemberRecord(id: Self.node($0)) }
-        _ = member.step(.received(Self.message(.sync(isAnswer: true), from: 1, others)))
+        _ = member.step(.received(Self.message(.sync(isReply: true), from: 1, others)))
         return member
     }
 
@@ -47,8 +47,8 @@ import Testing
             for message in messages {
                 guard case .ping(let sequence) = message.body else { continue }
                 targets.append(message.receiver)
-                let answer = Self.message(.acknowledgement(sequence: sequence), from: message.receiver.node)
-                _ = member.step(.received(answer))
+                let reply = Self.message(.acknowledgement(sequence: sequence), from: message.receiver.node)
+                _ = member.step(.received(reply))
             }
         }
 
@@ -113,8 +113,8 @@ import Testing
         for now in stride(from: Int64(1_100), to: 60_000, by: 50) {
             for message in Self.sent(member.step(.tick(now: now))) {
                 guard case .ping(let sequence) = message.body else { continue }
-                let answer = Self.message(.acknowledgement(sequence: sequence), from: message.receiver.node)
-                _ = member.step(.received(answer))
+                let reply = Self.message(.acknowledgement(sequence: sequence), from: message.receiver.node)
+                _ = member.step(.received(reply))
             }
         }
 
@@ -131,8 +131,8 @@ import Testing
         let again = Self.sent(member.step(.received(Self.message(.ping(sequence: 2), from: 3, [suspicion]))))
 
         #expect(member.refutation == 5)
-        for answer in [first, again] {
-            #expect(answer.first?.updates.contains(MemberRecord(id: Self.own, refutation: 5)) == true)
+        for reply in [first, again] {
+            #expect(reply.first?.updates.contains(MemberRecord(id: Self.own, refutation: 5)) == true)
         }
     }
 
@@ -162,7 +162,7 @@ import Testing
         let earlier = GossipMember(id: Self.node(2), seed: 1, startCount: 1).refutation + 1_000
         let accusation = MemberRecord(id: Self.node(2), status: .unreachable, refutation: earlier, accuser: Self.own)
         let restarted = GossipMember(id: Self.node(2), seed: 1, startCount: 2)
-        _ = member.step(.received(Self.message(.sync(isAnswer: true), from: 2, [restarted.ownRecord])))
+        _ = member.step(.received(Self.message(.sync(isReply: true), from: 2, [restarted.ownRecord])))
 
         _ = member.step(.received(Self.message(.ping(sequence: 1), from: 1, [accusation])))
 
@@ -198,9 +198,9 @@ import Testing
         // Whatever was new has gone out to others by then.
         for sequence in 2..<UInt64(12) { _ = member.step(.received(Self.message(.ping(sequence: sequence), from: 1))) }
 
-        let answer = Self.sent(member.step(.received(Self.message(.ping(sequence: 99), from: 2))))
+        let reply = Self.sent(member.step(.received(Self.message(.ping(sequence: 99), from: 2))))
 
-        #expect(answer.first?.updates.contains { $0.id == Self.node(2) && $0.status == .suspect } == true)
+        #expect(reply.first?.updates.contains { $0.id == Self.node(2) && $0.status == .suspect } == true)
     }
 
     /// SWIM §4.1.
@@ -211,8 +211,8 @@ import Testing
 
         var count = 1
         for sequence in 100..<UInt64(150) {
-            let answer = Self.sent(member.step(.received(Self.message(.ping(sequence: sequence), from: 1))))
-            if answer.first?.updates.contains(where: { $0.id == Self.node(9) }) == true { count += 1 }
+            let reply = Self.sent(member.step(.received(Self.message(.ping(sequence: sequence), from: 1))))
+            if reply.first?.updates.contains(where: { $0.id == Self.node(9) }) == true { count += 1 }
         }
 
         // 4 · log10(11), rounded up.

@@ -55,11 +55,11 @@ import Testing
 
         let job = try self.folder.summary()
 
-        let letters = try self.folder.lines(of: "rejected")
+        let deadLetters = try self.folder.lines(of: "rejected")
         #expect(job.rejectedRecords == 1)
-        #expect(letters.count == 1)
+        #expect(deadLetters.count == 1)
         expect(
-            letters.first ?? "",
+            deadLetters.first ?? "",
             contains: [#""file":"in/text""#, #""offset":0"#, #""bytes":[120,255]"#, "quot needs an integer"]
         )
         #expect(try self.folder.lines() == ["all\t20"])
@@ -134,10 +134,10 @@ import Testing
 
         try self.folder.summary()
 
-        let letters = try self.folder.lines(of: "rejected")
-        #expect(letters.count == 1)
-        expect(letters.first ?? "", contains: [#""key":"0""#, #""error":"quot by zero"#])
-        #expect(letters.first?.contains(#""values":6"#) == reduce.contains("count"))
+        let deadLetters = try self.folder.lines(of: "rejected")
+        #expect(deadLetters.count == 1)
+        expect(deadLetters.first ?? "", contains: [#""key":"0""#, #""error":"quot by zero"#])
+        #expect(deadLetters.first?.contains(#""values":6"#) == reduce.contains("count"))
     }
 
     @Test func `a key whose values were spilled is a dead letter with their number`() throws {
@@ -152,10 +152,10 @@ import Testing
 
         let job = try self.folder.summary("--memory", "16MiB")
 
-        let letters = try self.folder.lines(of: "rejected")
+        let deadLetters = try self.folder.lines(of: "rejected")
         #expect(job.spilledBytes > 0)
-        #expect(letters.count == 1)
-        expect(letters.first ?? "", contains: [#""key":"1""#, #""values":20000"#, #""error":"uncaught throw: 1xxx"#])
+        #expect(deadLetters.count == 1)
+        expect(deadLetters.first ?? "", contains: [#""key":"1""#, #""values":20000"#, #""error":"uncaught throw: 1xxx"#])
         #expect(try self.folder.lines() == ["0\t20000", "2\t20000"])
     }
 

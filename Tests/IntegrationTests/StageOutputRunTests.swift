@@ -66,13 +66,13 @@ import Testing
 
         #expect(outcome.code == 0, "\(outcome.notes)")
         #expect(try self.folder.lines() == [#"{"user":"eve","spent":5,"ts":3000,"share":2.0}"#])
-        let letters = try self.folder.lines(of: "rejected")
-        #expect(letters.count == 4, "\(letters)")
+        let deadLetters = try self.folder.lines(of: "rejected")
+        #expect(deadLetters.count == 4, "\(deadLetters)")
         let bob = #"{"key":"bob","time":2000,"record":"{\"user\":\"bob\",\"spent\":0,\"ts\":2000}","error":"#
-        #expect(letters.contains { $0.hasPrefix(bob) })
-        #expect(letters.contains { $0.hasPrefix(#"{"key":"eve","time":3010,"error":"#) && $0.contains("no more") })
-        #expect(letters.contains { $0.hasPrefix(#"{"time":1000,"record":"{\"user\":\"ann\""#) })
-        #expect(letters.contains { $0.contains(#""record":"not json""#) && $0.contains("in/events.jsonl") })
+        #expect(deadLetters.contains { $0.hasPrefix(bob) })
+        #expect(deadLetters.contains { $0.hasPrefix(#"{"key":"eve","time":3010,"error":"#) && $0.contains("no more") })
+        #expect(deadLetters.contains { $0.hasPrefix(#"{"time":1000,"record":"{\"user\":\"ann\""#) })
+        #expect(deadLetters.contains { $0.contains(#""record":"not json""#) && $0.contains("in/events.jsonl") })
     }
 
     @Test func `a window that is left out is a dead letter with its key and bounds`() throws {
@@ -94,9 +94,9 @@ import Testing
 
         #expect(outcome.code == 0, "\(outcome.notes)")
         #expect(try self.folder.lines() == ["bob\t-6.0"])
-        let letters = try self.folder.lines(of: "rejected")
-        #expect(letters.count == 1)
+        let deadLetters = try self.folder.lines(of: "rejected")
+        #expect(deadLetters.count == 1)
         let expected = #"{"key":"ann","window-start":0,"window-end":100,"error":"#
-        #expect(letters[0].hasPrefix(expected), "\(letters)")
+        #expect(deadLetters[0].hasPrefix(expected), "\(deadLetters)")
     }
 }

@@ -47,7 +47,7 @@ import Testing
         )
     }
 
-    private func killBehindUnaligned(_ options: String...) throws {
+    private func killAfterUnaligned(_ options: String...) throws {
         let process = try WeirProcess(["run", "job.fl"] + Self.options + options, in: self.folder)
         let known = self.unaligned
         try process.wait(until: "a checkpoint has overtaken something") {
@@ -64,7 +64,7 @@ import Testing
     ) throws {
         try self.write(spin: spin)
         for round in 0..<3 {
-            try self.killBehindUnaligned("--parallelism", parallelism, round == 0 ? "--quiet" : "--resume")
+            try self.killAfterUnaligned("--parallelism", parallelism, round == 0 ? "--quiet" : "--resume")
         }
         try self.write(spin: 1)
 
@@ -116,7 +116,7 @@ import Testing
 
     @Test func `it restores at its own parallelism, and says so`() throws {
         try self.write(spin: 2_000)
-        try self.killBehindUnaligned("--parallelism", "2", "--retained-checkpoints", "1")
+        try self.killAfterUnaligned("--parallelism", "2", "--retained-checkpoints", "1")
 
         let outcome = try self.folder.run("--state", "state", "--resume", "--parallelism", "3")
 

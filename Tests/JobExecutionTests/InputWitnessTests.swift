@@ -20,7 +20,7 @@ import WorkerService
     }
 
     @Test func `where nothing could be told, the next checkpoint asks for the same`() throws {
-        self.log.answers = [.success(false), .success(true), .success(true)]
+        self.log.replies = [.success(false), .success(true), .success(true)]
         let witness = self.witness(beginning: 5)
 
         for position in [10, 20, 30] as [Int64] { try witness.check([0: [Self.split(position)]]) }
@@ -29,7 +29,7 @@ import WorkerService
     }
 
     @Test func `a log that isn't the one that was read ends the job, and the checkpoint doesn't exist`() {
-        self.log.answers = [.failure(ConnectorError(.external, retry: .never, "the topic was made anew"))]
+        self.log.replies = [.failure(ConnectorError(.external, retry: .never, "the topic was made anew"))]
         let witness = self.witness(beginning: 5)
 
         #expect(throws: CheckpointError.state("the topic was made anew")) {
@@ -59,7 +59,7 @@ private final class Failures: Sendable {
 /// Answers as it is told, otherwise that all is there.
 private final class ScriptedWitness: StreamWitness, Sendable {
     private struct State {
-        var answers: [Result<Bool, ConnectorError>] = []
+        var replies: [Result<Bool, ConnectorError>] = []
         var asked: [[StreamSplit]] = []
     }
 
@@ -67,17 +67,17 @@ private final class ScriptedWitness: StreamWitness, Sendable {
 
     var asked: [[StreamSplit]] { self.state.withLock { $0.asked } }
 
-    var answers: [Result<Bool, ConnectorError>] {
-        get { self.state.withLock { $0.answers } }
-        set { self.state.withLock { $0.answers = newValue } }
+    var replies: [Result<Bool, ConnectorError>] {
+        get { self.state.withLock { $0.replies } }
+        set { self.state.withLock { $0.replies = newValue } }
     }
 
     func check(_ splits: [StreamSplit]) throws(ConnectorError) -> Bool {
-        let answer = self.state.withLock { state in
+        let reply = self.state.withLock { state in
             state.asked.append(splits)
-            return state.answers.isEmpty ? .success(true) : state.answers.removeFirst()
+            return state.replies.isEmpty ? .success(true) : state.replies.removeFirst()
         }
-        return try answer.get()
+        return try reply.get()
     }
 
     func close() {}

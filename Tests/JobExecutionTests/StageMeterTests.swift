@@ -7,17 +7,17 @@ import WorkerService
 struct StageMeterTests {
     @Test func `a stage is as busy as its subtasks were in the last period`() {
         var meter = StageMeter()
-        var figures = WorkFigures.sum(of: [])
-        figures.inputRecords = 7
-        figures.mapNanoseconds = 2_000_000_000
-        meter.take(figures, at: 1_000)
-        figures.mapNanoseconds += 1_500_000_000
-        figures.reduceNanoseconds = 250_000_000
-        meter.take(figures, at: 2_000)
+        var metrics = WorkMetrics.sum(of: [])
+        metrics.inputRecords = 7
+        metrics.mapNanoseconds = 2_000_000_000
+        meter.take(metrics, at: 1_000)
+        metrics.mapNanoseconds += 1_500_000_000
+        metrics.reduceNanoseconds = 250_000_000
+        meter.take(metrics, at: 2_000)
         // Too early to be a period of its own.
-        meter.take(WorkFigures.sum(of: []), at: 2_500)
+        meter.take(WorkMetrics.sum(of: []), at: 2_500)
 
-        let operators = meter.operators(figures, of: [3, 1])
+        let operators = meter.operators(metrics, of: [3, 1])
 
         #expect(operators.map(\.name) == ["map", "reduce"])
         #expect(operators.map(\.busyPercent) == [50, 25])
@@ -27,9 +27,9 @@ struct StageMeterTests {
     @Test func `a rate is that of five seconds, as slow maps count a block now and then`() {
         var meter = StageMeter()
         for second in 1...Int64(10) {
-            var figures = WorkFigures.sum(of: [])
-            figures.inputRecords = 400 * (second / 4)
-            meter.take(figures, at: 1_000 * second)
+            var metrics = WorkMetrics.sum(of: [])
+            metrics.inputRecords = 400 * (second / 4)
+            meter.take(metrics, at: 1_000 * second)
         }
 
         #expect(meter.perSecond(\.inputRecords) == 80)
@@ -37,7 +37,7 @@ struct StageMeterTests {
     }
 
     @Test func `nothing is known of a job that has just begun, and a job without a reduce has only a map`() {
-        let operators = StageMeter().operators(WorkFigures.sum(of: []), of: [2])
+        let operators = StageMeter().operators(WorkMetrics.sum(of: []), of: [2])
 
         #expect(operators.map(\.busyPercent) == [0])
     }

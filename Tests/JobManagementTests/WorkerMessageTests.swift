@@ -14,14 +14,14 @@ import Testing
         ]
     )
     func `the end of a worker is told as the sentence that older nodes know`(end: ProcessEnd, text: String) {
-        let bytes = WorkerMessage.news(of: 7, end: end).bytes
+        let bytes = WorkerMessage.event(of: 7, end: end).bytes
 
         #expect(String(decoding: bytes, as: UTF8.self).hasSuffix(text))
-        #expect(WorkerMessage(bytes) == .news(of: 7, end: end))
+        #expect(WorkerMessage(bytes) == .event(of: 7, end: end))
     }
 
     @Test func `a worker that runs has no end`() {
-        let message = WorkerMessage.news(of: 7, end: nil)
+        let message = WorkerMessage.event(of: 7, end: nil)
 
         #expect(WorkerMessage(message.bytes) == message)
     }

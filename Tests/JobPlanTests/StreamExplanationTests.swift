@@ -13,7 +13,7 @@ struct StreamExplanationTests {
     @Test func `every step of the specification's processor is shown`() throws {
         let text = try Self.explain(StreamText.clickstream).text
 
-        let optimised = text.components(behind: "optimised plan\n", before: "\n\nrewrites")
+        let optimised = text.components(after: "optimised plan\n", before: "\n\nrewrites")
         #expect(
             optimised == """
                   source (kafka-topic "clicks")
@@ -87,7 +87,7 @@ struct StreamExplanationTests {
 
 extension String {
     /// The text between two others.
-    fileprivate func components(behind start: String, before end: String) -> String? {
+    fileprivate func components(after start: String, before end: String) -> String? {
         guard let head = self.firstRange(of: start) else { return nil }
         guard let tail = self[head.upperBound...].firstRange(of: end) else { return nil }
         return String(self[head.upperBound..<tail.lowerBound])

@@ -26,7 +26,7 @@ import Testing
                 (emit (get record :id) [true record])))
                 """
         )
-        #expect(plan.usesSurroundings)
+        #expect(plan.usesRecordContext)
         #expect(plan.stages.map(\.isKeyed) == [true])
     }
 

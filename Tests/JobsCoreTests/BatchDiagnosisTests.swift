@@ -3,7 +3,7 @@ import Testing
 
 @Suite struct BatchDiagnosisTests {
     @Test func `a job whose subtasks are busy and evenly loaded has nothing amiss`() {
-        #expect(BatchDiagnosis(.healthy).verdicts == [.nothingAmiss])
+        #expect(BatchDiagnosis(.healthy).verdicts == [.noProblems])
     }
 
     @Test func `one that has read nothing is starting, and nothing else is said of it`() {
@@ -16,7 +16,7 @@ import Testing
 
     @Test func `a reduce that few keys keep busy is named with its subtask`() {
         var status = BatchStatus.healthy
-        status.operators[1].tell(of: [SubtaskStatus.with(90_000, number: 0), .with(5_000, number: 1)])
+        status.operators[1].notify(of: [SubtaskStatus.with(90_000, number: 0), .with(5_000, number: 1)])
 
         let verdicts = BatchDiagnosis(status).verdicts
 
@@ -29,13 +29,13 @@ import Testing
         #expect(BatchDiagnosis(status).verdicts == [.slowInput(busyPercent: 12)])
 
         status.finishedSplitCount = status.splitCount - 1
-        #expect(BatchDiagnosis(status).verdicts == [.nothingAmiss], "some subtasks have nothing left to read")
+        #expect(BatchDiagnosis(status).verdicts == [.noProblems], "some subtasks have nothing left to read")
     }
 
     @Test func `every verdict has a text that ends without a full stop`() {
         let verdicts: [BatchDiagnosis.Verdict] = [
             .starting, .uneven(operator: "reduce", subtask: 3, count: 8, percent: 71), .slowInput(busyPercent: 3),
-            .spilling(bytes: 1 << 30), .nothingAmiss,
+            .spilling(bytes: 1 << 30), .noProblems,
         ]
 
         #expect(Set(verdicts.map { "\($0)" }).count == verdicts.count)
@@ -47,7 +47,7 @@ import Testing
     @Test func `of many subtasks those are told of that got most, in their order`() {
         var status = BatchStatus.healthy.operators[1]
 
-        status.tell(of: (0..<100).map { .with($0 == 7 ? 1_000 : $0, number: $0) })
+        status.notify(of: (0..<100).map { .with($0 == 7 ? 1_000 : $0, number: $0) })
 
         #expect(status.subtaskCount == 100)
         #expect(status.subtasks?.map(\.number) == [7] + (85..<100).map { Int64($0) })
@@ -56,7 +56,7 @@ import Testing
     @Test func `a stream's status carries the subtasks of each operator`() {
         var status = StreamStatus()
         status.operators = BatchStatus.healthy.operators
-        status.operators[1].tell(of: [.with(5, number: 0), .with(7, number: 1)])
+        status.operators[1].notify(of: [.with(5, number: 0), .with(7, number: 1)])
 
         #expect(StreamStatus(parsing: status.text) == status)
     }
@@ -85,7 +85,7 @@ extension BatchStatus {
                 pressurePercent: 0,
                 watermark: nil
             )
-            known.tell(of: [.with(50_000, number: 0), .with(50_000, number: 1)])
+            known.notify(of: [.with(50_000, number: 0), .with(50_000, number: 1)])
             return known
         }
         return status

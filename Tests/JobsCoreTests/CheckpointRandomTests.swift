@@ -91,15 +91,15 @@ private struct CheckpointWorld {
         self.isFaulty = false
         self.parts = []
         let before = self.completedCount
-        let patience = self.configuration.timeout + 2 * (self.configuration.interval ?? 0) + 10_000
-        let deadline = self.now + patience
+        let timeout = self.configuration.timeout + 2 * (self.configuration.interval ?? 0) + 10_000
+        let deadline = self.now + timeout
         self.apply(.requested(now: self.now))
         while self.completedCount == before, self.now < deadline { self.act() }
         self.check(self.completedCount > before, "a checkpoint is taken once nothing breaks any more")
         self.check(self.kept.count <= self.configuration.retainedCount, "no more are kept than are wanted")
         self.check(self.coordinator.newest == self.kept.last, "the newest is known")
         self.apply(.stopRequested(now: self.now))
-        let end = self.now + patience
+        let end = self.now + timeout
         while !self.hasStopped, self.now < end { self.act() }
         self.check(self.hasStopped, "a stop comes once nothing breaks any more")
     }

@@ -14,7 +14,7 @@ struct JobMasterLossTests {
             restartLimit: 1
         )
 
-        let lost = coordinator.step(.workerLost(WorkerID(place: 0, life: 1), [.make(0, 1)], Self.lost))
+        let lost = coordinator.step(.workerLost(WorkerID(place: 0, incarnation: 1), [.make(0, 1)], Self.lost))
         _ = coordinator.step(.subtaskCancelled(.make(0, 0)))
         let stopped = coordinator.step(.subtaskCancelled(.make(1, 0)))
 
@@ -34,7 +34,7 @@ struct JobMasterLossTests {
     @Test func `a worker with several subtasks is lost once`() {
         var coordinator = BatchCoordinator.makeRunning(stages: [(3, true)], weights: [1, 1], restartLimit: 1)
 
-        let effects = coordinator.step(.workerLost(WorkerID(place: 0, life: 1), [.make(0, 0), .make(0, 2)], Self.lost))
+        let effects = coordinator.step(.workerLost(WorkerID(place: 0, incarnation: 1), [.make(0, 0), .make(0, 2)], Self.lost))
 
         #expect(
             effects == [
@@ -52,7 +52,7 @@ struct JobMasterLossTests {
         for attempt in 1...3 {
             _ = coordinator.step(.splitsRequested(.make(0, 0, attempt: attempt)))
             effects = coordinator.step(
-                .workerLost(WorkerID(place: 0, life: 1), [.make(0, 0, attempt: attempt)], Self.lost)
+                .workerLost(WorkerID(place: 0, incarnation: 1), [.make(0, 0, attempt: attempt)], Self.lost)
             )
         }
 
@@ -70,7 +70,7 @@ struct JobMasterLossTests {
                 _ = coordinator.step(.splitFinished(.make(split), by: reader))
             }
             _ = coordinator.step(.splitsRequested(reader))
-            _ = coordinator.step(.workerLost(WorkerID(place: 0, life: 1), [reader], Self.lost))
+            _ = coordinator.step(.workerLost(WorkerID(place: 0, incarnation: 1), [reader], Self.lost))
         }
 
         #expect(coordinator.state == .running)
@@ -84,7 +84,7 @@ struct JobMasterLossTests {
             _ = coordinator.step(.splitsRequested(.make(0, 0, attempt: attempt)))
             _ = coordinator.step(.subtaskFinished(.make(0, 0, attempt: attempt)))
             effects = coordinator.step(
-                .workerLost(WorkerID(place: 0, life: 1), [.make(1, 0, attempt: attempt)], Self.lost)
+                .workerLost(WorkerID(place: 0, incarnation: 1), [.make(1, 0, attempt: attempt)], Self.lost)
             )
         }
 
@@ -97,7 +97,7 @@ struct JobMasterLossTests {
         var coordinator = BatchCoordinator.makeRunning(stages: [(1, true)], weights: [1], restartLimit: 10)
         _ = coordinator.step(.cancelRequested)
 
-        let effects = coordinator.step(.workerLost(WorkerID(place: 0, life: 1), [.make(0, 0)], Self.lost))
+        let effects = coordinator.step(.workerLost(WorkerID(place: 0, incarnation: 1), [.make(0, 0)], Self.lost))
 
         #expect(effects == [.abortSinks])
     }

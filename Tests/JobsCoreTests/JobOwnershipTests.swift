@@ -20,17 +20,17 @@ import Testing
 
     /// The nodes that would begin a run of a job.
     ///
-    /// They have known it since 0 s, and heard last of its manager at `heardAt`.
+    /// They have known it since 0 s, and heard last of its manager at `lastContactAt`.
     private static func owners(
         of job: JobCatalog.Job,
         leader: UInt32,
         up: [UInt32] = [1, 2, 3],
-        heardAt: Int = 0,
+        lastContactAt: Int = 0,
         now: Int = 0
     ) -> [UInt32] {
         var watch = ManagerWatch()
         watch.note([job], at: .zero)
-        watch.heard(of: [job.id], at: .seconds(heardAt))
+        watch.heard(of: [job.id], at: .seconds(lastContactAt))
         watch.note([job], at: .seconds(now))
         return Self.nodes.filter { node in
             let managers = up.map { ReplicaID(node: $0) }
@@ -55,9 +55,9 @@ import Testing
     @Test func `the leader takes on a job whose manager is up and doesn't say that it drives it`() throws {
         let job = try Self.job(managedBy: 1)
 
-        #expect(Self.owners(of: job, leader: 2, heardAt: 20, now: 29) == [1])
-        #expect(Self.owners(of: job, leader: 2, heardAt: 20, now: 30) == [1, 2])
-        #expect(Self.owners(of: job, leader: 1, heardAt: 20, now: 30) == [1])
+        #expect(Self.owners(of: job, leader: 2, lastContactAt: 20, now: 29) == [1])
+        #expect(Self.owners(of: job, leader: 2, lastContactAt: 20, now: 30) == [1, 2])
+        #expect(Self.owners(of: job, leader: 1, lastContactAt: 20, now: 30) == [1])
     }
 
     @Test func `whoever has begun a run is given time to say so`() throws {
@@ -68,7 +68,7 @@ import Testing
     }
 
     @Test func `the leader takes on at once what its manager has given up`() throws {
-        let job = try Self.job(managedBy: 1, .manage(1, epoch: 2, JobCatalog.nobody))
+        let job = try Self.job(managedBy: 1, .manage(1, epoch: 2, JobCatalog.noManager))
 
         #expect(Self.owners(of: job, leader: 2) == [2])
     }

@@ -84,7 +84,7 @@ struct RandomWorld {
         let parity = self.random.next(in: 0..<2)
         let lost = self.started.filter { self.live[$0] != nil && $0.subtask.index % 2 == parity }
         for attempt in lost { self.end(attempt) }
-        self.apply(.workerLost(WorkerID(place: 0, life: 1), lost, .transient))
+        self.apply(.workerLost(WorkerID(place: 0, incarnation: 1), lost, .transient))
     }
 
     private mutating func runErrand() {

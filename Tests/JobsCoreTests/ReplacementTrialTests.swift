@@ -6,7 +6,7 @@ import Testing
 @Suite struct ReplacementTrialTests {
     private static let published = StreamSupervisor.Input.published(
         StreamCheckpoint(job: 1, stream: "a", number: 3, digest: 0),
-        life: 1
+        incarnation: 1
     )
 
     private static func statuses(_ states: KeyValuePairs<String, String>) -> [StreamStatus] {

@@ -22,7 +22,7 @@ import Testing
     }
 
     @Test mutating func `a source that never answers isn't waited for without end`() {
-        let times = [0, SilenceWatch.answerLimit - 1, SilenceWatch.answerLimit]
+        let times = [0, SilenceWatch.responseTimeout - 1, SilenceWatch.responseTimeout]
 
         let verdicts = times.map { self.watch.verdict(count: 0, advance: .unanswered, now: $0) }
 
@@ -31,14 +31,14 @@ import Testing
 
     @Test mutating func `as long as some splits have records nobody misses the answer of others`() {
         let verdicts = (0..<20).map { turn in
-            self.watch.verdict(count: turn, advance: .unanswered, now: turn * SilenceWatch.answerLimit / 2)
+            self.watch.verdict(count: turn, advance: .unanswered, now: turn * SilenceWatch.responseTimeout / 2)
         }
 
         #expect(verdicts.allSatisfy { $0 == .ongoing })
     }
 
     @Test mutating func `what is still to be read is no silence, however slowly it is read`() {
-        let verdicts = [0, 2_000, 10 * SilenceWatch.answerLimit].map {
+        let verdicts = [0, 2_000, 10 * SilenceWatch.responseTimeout].map {
             self.watch.verdict(count: 7, advance: .reading, now: $0)
         }
 
@@ -46,7 +46,7 @@ import Testing
     }
 
     @Test mutating func `a source that is lost while there is something to read isn't waited for without end`() {
-        let verdicts = [0, SilenceWatch.answerLimit - 1, SilenceWatch.answerLimit].map {
+        let verdicts = [0, SilenceWatch.responseTimeout - 1, SilenceWatch.responseTimeout].map {
             self.watch.verdict(count: 7, advance: .reading, isHindered: true, now: $0)
         }
 

@@ -6,7 +6,7 @@ import Testing
 /// Jobs that store their shuffle.
 struct StoredShuffleTests {
     private static let lost = JobFailure(.transient, message: "worker 0 was ended by signal 9 (Killed)")
-    private static let workers = [WorkerID(place: 0, life: 1), WorkerID(place: 1, life: 1)]
+    private static let workers = [WorkerID(place: 0, incarnation: 1), WorkerID(place: 1, incarnation: 1)]
 
     @Test(arguments: [UInt64(0), 1000, 2000, 3000])
     func `whatever is lost, every subtask behind the shuffle gets every split once`(firstSeed: UInt64) {
@@ -96,7 +96,7 @@ struct StoredShuffleTests {
 
     @Test func `what the next worker finds on the disk of a lost one isn't read again`() {
         var coordinator = Self.makeReducing()
-        let next = WorkerID(place: 0, life: 2)
+        let next = WorkerID(place: 0, incarnation: 2)
         _ = coordinator.step(.workerLost(Self.workers[0], [], Self.lost))
         for index in 0..<2 { _ = coordinator.step(.subtaskCancelled(.make(1, index))) }
 

@@ -37,7 +37,7 @@ struct StoredShuffleWorld {
 
     private struct Worker {
         var isReady = false
-        var orders: [Order] = []
+        var commands: [Order] = []
         var opened: [RegionNumber: [SubtaskAttempt]] = [:]
         var subtasks: [SubtaskAttempt: Subtask] = [:]
     }
@@ -126,8 +126,8 @@ struct StoredShuffleWorld {
         let worker = known[self.random.next(in: 0..<known.count)]
         if worker.place == self.slowPlace, self.random.chance(percent: 90) { return }
         guard self.workers[worker]?.isReady == true else { return self.begin(worker) }
-        if self.random.chance(percent: 50), let order = self.workers[worker]?.orders.first {
-            self.workers[worker]?.orders.removeFirst()
+        if self.random.chance(percent: 50), let order = self.workers[worker]?.commands.first {
+            self.workers[worker]?.commands.removeFirst()
             return self.carryOut(order, worker)
         }
         let attempts = self.attempts(on: worker)
@@ -310,9 +310,9 @@ struct StoredShuffleWorld {
             case .open(let run, let worker):
                 let attempts = self.fleet.attempts(of: run, on: worker)
                 let served = self.fleet.consumers(of: run).isEmpty ? [] : self.coordinator.outputs(on: worker)
-                self.workers[worker]?.orders.append(.open(run, attempts, served: served))
-            case .begin(let run, let worker): self.workers[worker]?.orders.append(.begin(run))
-            case .cancel(let attempts, let worker): self.workers[worker]?.orders.append(.cancel(attempts))
+                self.workers[worker]?.commands.append(.open(run, attempts, served: served))
+            case .begin(let run, let worker): self.workers[worker]?.commands.append(.begin(run))
+            case .cancel(let attempts, let worker): self.workers[worker]?.commands.append(.cancel(attempts))
             case .lost(let attempts, let worker): self.apply(.workerLost(worker, attempts, .transient))
             case .cancelled(let attempts): for attempt in attempts { self.apply(.subtaskCancelled(attempt)) }
             }
@@ -321,7 +321,7 @@ struct StoredShuffleWorld {
 
     private mutating func send(_ order: Order, to attempt: SubtaskAttempt) {
         guard let worker = self.fleet.worker(at: self.fleet.place(of: attempt)) else { return }
-        self.workers[worker]?.orders.append(order)
+        self.workers[worker]?.commands.append(order)
     }
 
     private mutating func commit(_ attempts: [SubtaskAttempt]) {

@@ -6,7 +6,7 @@ import Testing
     private static let now: Int64 = 1_700_000_000_000
 
     @Test func `a stream that reads, writes and takes checkpoints has nothing amiss`() {
-        #expect(StreamDiagnosis(.healthy(Self.now), now: Self.now + 900).verdicts == [.nothingAmiss])
+        #expect(StreamDiagnosis(.healthy(Self.now), now: Self.now + 900).verdicts == [.noProblems])
     }
 
     @Test(arguments: StreamStatus.ailments)
@@ -50,7 +50,7 @@ import Testing
         status.closingTime = 1_700_000_717_000
         #expect(StreamDiagnosis(status, now: Self.now).verdicts.count == 1, "nothing has come out yet")
         status.outputRecords = 7
-        #expect(StreamDiagnosis(status, now: Self.now).verdicts == [.nothingAmiss])
+        #expect(StreamDiagnosis(status, now: Self.now).verdicts == [.noProblems])
         (status.silence, status.inputPerSecond, status.lagRecords) = (41_000, 0, 0)
         (status.silentCount, status.splitSilence) = (2, 40_000)
 
@@ -72,7 +72,7 @@ import Testing
 
         #expect(
             StreamDiagnosis(status, now: Self.now).verdicts == [
-                .brokerAway(reason: "can't reach b:9092"), .slowSink(percent: 90),
+                .sourceUnavailable(reason: "can't reach b:9092"), .slowSink(percent: 90),
                 .lag(records: 1_000_000, seconds: 1_000),
             ]
         )
@@ -159,7 +159,7 @@ extension StreamStatus {
 
     fileprivate static let ailments: [Ailment] = [
         Ailment(.stopping) { $0.state = "stopping" },
-        Ailment(.brokerAway(reason: "no route")) { $0.warning = "no route" },
+        Ailment(.sourceUnavailable(reason: "no route")) { $0.warning = "no route" },
         Ailment(.checkpointsFailing(reason: "disk full")) { $0.checkpointProblem = "disk full" },
         Ailment(.checkpointOverdue(age: 40_000)) { $0.checkpointAge = 40_000 },
         Ailment(.checkpointOverdue(age: nil)) {
@@ -183,7 +183,7 @@ extension StreamStatus {
                     pressurePercent: 0,
                     watermark: nil
                 )
-                known.tell(of: [5_000, 80_000, 5_000, 10_000].enumerated().map { .with($1, number: Int64($0)) })
+                known.notify(of: [5_000, 80_000, 5_000, 10_000].enumerated().map { .with($1, number: Int64($0)) })
                 return known
             }
         },
@@ -195,7 +195,7 @@ extension StreamStatus {
             $0.inputPerSecond = 0
             $0.lagRecords = 0
         },
-        Ailment(.readingStands(milliseconds: 15_000, lag: 40)) {
+        Ailment(.readingStalled(milliseconds: 15_000, lag: 40)) {
             $0.silence = 15_000
             $0.inputPerSecond = 0
             $0.lagRecords = 40

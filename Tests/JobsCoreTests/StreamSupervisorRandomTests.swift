@@ -16,16 +16,16 @@ import Testing
     /// So that the invariants aren't about worlds in which nothing happens.
     @Test func `the worlds lose nodes, workers and copies, and come to checkpoints`() {
         var committed = 0
-        var lives = 0
+        var incarnations = 0
 
         for seed in 0..<UInt64(500) {
             var world = SupervisedWorld(seed: seed)
             world.run()
             committed += world.log.count
-            lives += world.lifeCount
+            incarnations += world.incarnationCount
         }
 
-        #expect(committed > 5_000 && lives > 2_000)
+        #expect(committed > 5_000 && incarnations > 2_000)
     }
 }
 
@@ -41,9 +41,9 @@ private struct SupervisedWorld {
     /// The checkpoints that each node has.
     private var disks: [ReplicaID: Set<Int64>] = [:]
     private(set) var log: [StreamCheckpoint] = []
-    private var worker: (life: Int, node: ReplicaID, number: Int64, waits: Bool)?
+    private var worker: (incarnation: Int, node: ReplicaID, number: Int64, waits: Bool)?
     private var inputs: [StreamSupervisor.Input] = []
-    private(set) var lifeCount = 0
+    private(set) var incarnationCount = 0
     private(set) var problem: String?
 
     init(seed: UInt64) {
@@ -93,19 +93,19 @@ private struct SupervisedWorld {
     private mutating func loseWorker(isNodeLost: Bool) {
         guard let worker = self.worker else { return }
         self.worker = nil
-        self.inputs.append(.workerEnded(life: worker.life, how: "was killed", isNodeLost: isNodeLost))
+        self.inputs.append(.workerEnded(incarnation: worker.incarnation, how: "was killed", isNodeLost: isNodeLost))
     }
 
     private mutating func work() {
         guard let worker = self.worker else { return }
-        self.inputs.append(.heard(life: worker.life))
+        self.inputs.append(.heard(incarnation: worker.incarnation))
         guard !worker.waits, self.random.chance(percent: 30) else { return }
         self.worker?.number += 1
         self.worker?.waits = true
         let number = worker.number + 1
         self.disks[worker.node, default: []].insert(number)
         self.inputs.append(
-            .published(StreamCheckpoint(job: self.seed, stream: "s", number: number, digest: 0), life: worker.life)
+            .published(StreamCheckpoint(job: self.seed, stream: "s", number: number, digest: 0), incarnation: worker.incarnation)
         )
     }
 
@@ -118,13 +118,13 @@ private struct SupervisedWorld {
     private mutating func perform(_ effect: StreamSupervisor.Effect) {
         switch effect {
         case .copy(let order): self.copy(order)
-        case .launch(let life, let node):
-            self.lifeCount += 1
+        case .launch(let incarnation, let node):
+            self.incarnationCount += 1
             let newest = self.log.last?.number ?? 0
             if self.disks[node, default: []].max() ?? 0 != newest {
-                self.problem = "life \(life) begins on node \(node) with \(self.disks[node] ?? []), not with \(newest)"
+                self.problem = "life \(incarnation) begins on node \(node) with \(self.disks[node] ?? []), not with \(newest)"
             }
-            self.worker = (life, node, newest, false)
+            self.worker = (incarnation, node, newest, false)
             if !self.up.contains(node) { self.loseWorker(isNodeLost: true) }
         case .log(let checkpoint):
             for holder in checkpoint.holders where !self.disks[holder, default: []].contains(checkpoint.number) {
@@ -135,7 +135,7 @@ private struct SupervisedWorld {
             }
             self.log.append(checkpoint)
             self.inputs.append(.logged(checkpoint, isCommitted: true))
-        case .answer(let checkpoint, _):
+        case .reply(let checkpoint, _):
             if self.log.last != checkpoint { self.problem = "\(checkpoint.number) isn't the newest" }
             self.worker?.waits = false
         case .endWorker: self.loseWorker(isNodeLost: false)
@@ -145,7 +145,7 @@ private struct SupervisedWorld {
     }
 
     /// Reads from holders that are up, as a node does.
-    private mutating func copy(_ order: StreamSupervisor.CopyOrder) {
+    private mutating func copy(_ order: StreamSupervisor.CopyCommand) {
         let wanted = Set(order.checkpoints.map(\.number)), spared = Set(order.spared.map(\.number))
         guard self.up.contains(order.node), self.random.chance(percent: 90) else {
             return self.inputs.append(.copied(order.number, problem: "it failed"))

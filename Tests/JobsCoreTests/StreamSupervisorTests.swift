@@ -17,8 +17,8 @@ import Testing
         guard case .copy(let order) = supervisor.step(.present(self.nodes)).first else {
             throw TestFailure("no node was prepared")
         }
-        Self.check(&supervisor, .copied(order.number, problem: nil), gives: [.launch(life: 1, node: node)])
-        _ = supervisor.step(.heard(life: 1))
+        Self.check(&supervisor, .copied(order.number, problem: nil), gives: [.launch(incarnation: 1, node: node)])
+        _ = supervisor.step(.heard(incarnation: 1))
         return supervisor
     }
 
@@ -32,7 +32,7 @@ import Testing
         #expect(effects == expected, sourceLocation: location)
     }
 
-    private static func orders(_ effects: [StreamSupervisor.Effect]) -> [StreamSupervisor.CopyOrder] {
+    private static func commands(_ effects: [StreamSupervisor.Effect]) -> [StreamSupervisor.CopyCommand] {
         effects.compactMap { if case .copy(let order) = $0 { order } else { nil } }
     }
 
@@ -40,12 +40,12 @@ import Testing
         var supervisor = StreamSupervisor(job: 7, checkpoints: [Self.checkpoint(3, on: [Self.nodes[2]])])
         Self.check(&supervisor, .tick(now: 0), gives: [])
 
-        let orders = Self.orders(supervisor.step(.present(Self.nodes)))
-        let order = try #require(orders.first)
+        let commands = Self.commands(supervisor.step(.present(Self.nodes)))
+        let order = try #require(commands.first)
 
         #expect(order.node == Self.nodes[2] && order.isForWorker)
         #expect(order.checkpoints == [Self.checkpoint(3, on: [Self.nodes[2]])])
-        Self.check(&supervisor, .copied(order.number, problem: nil), gives: [.launch(life: 1, node: Self.nodes[2])])
+        Self.check(&supervisor, .copied(order.number, problem: nil), gives: [.launch(incarnation: 1, node: Self.nodes[2])])
     }
 
     @Test func `a program waits for a node with its labels, and others keep copies`() throws {
@@ -54,13 +54,13 @@ import Testing
         Self.check(&supervisor, .present(Self.nodes, lacking: Set(Self.nodes)), gives: [])
         #expect(supervisor.situation == "waits for a node with its labels")
 
-        let orders = Self.orders(supervisor.step(.present(Self.nodes, lacking: [Self.nodes[1], Self.nodes[2]])))
-        let order = try #require(orders.first)
+        let commands = Self.commands(supervisor.step(.present(Self.nodes, lacking: [Self.nodes[1], Self.nodes[2]])))
+        let order = try #require(commands.first)
         #expect(order.node == Self.nodes[0])
-        Self.check(&supervisor, .copied(order.number, problem: nil), gives: [.launch(life: 1, node: Self.nodes[0])])
-        _ = supervisor.step(.heard(life: 1))
+        Self.check(&supervisor, .copied(order.number, problem: nil), gives: [.launch(incarnation: 1, node: Self.nodes[0])])
+        _ = supervisor.step(.heard(incarnation: 1))
 
-        let copies = Self.orders(supervisor.step(.published(Self.checkpoint(4), life: 1)))
+        let copies = Self.commands(supervisor.step(.published(Self.checkpoint(4), incarnation: 1)))
         #expect(copies.map(\.node) == [Self.nodes[2], Self.nodes[1]])
     }
 
@@ -69,27 +69,27 @@ import Testing
 
         let effects = supervisor.step(.present(Self.nodes, lacking: [Self.nodes[1]]))
 
-        #expect(effects.contains(.endWorker(life: 1)))
-        #expect(Self.orders(effects).first.map { $0.node != Self.nodes[1] && $0.isForWorker } == true)
+        #expect(effects.contains(.endWorker(incarnation: 1)))
+        #expect(Self.commands(effects).first.map { $0.node != Self.nodes[1] && $0.isForWorker } == true)
     }
 
     @Test func `a checkpoint exists when others have copies and the log says so`() throws {
         var supervisor = try Self.running()
 
-        let orders = Self.orders(supervisor.step(.published(Self.checkpoint(4), life: 1)))
-        #expect(orders.map(\.node) == [Self.nodes[2], Self.nodes[0]])
-        Self.check(&supervisor, .copied(orders[0].number, problem: nil), gives: [])
+        let commands = Self.commands(supervisor.step(.published(Self.checkpoint(4), incarnation: 1)))
+        #expect(commands.map(\.node) == [Self.nodes[2], Self.nodes[0]])
+        Self.check(&supervisor, .copied(commands[0].number, problem: nil), gives: [])
         let logged = Self.checkpoint(4, on: [Self.nodes[1], Self.nodes[2], Self.nodes[0]])
-        Self.check(&supervisor, .copied(orders[1].number, problem: nil), gives: [.log(logged)])
+        Self.check(&supervisor, .copied(commands[1].number, problem: nil), gives: [.log(logged)])
 
-        Self.check(&supervisor, .logged(logged, isCommitted: true), gives: [.answer(logged, isStored: true)])
+        Self.check(&supervisor, .logged(logged, isCommitted: true), gives: [.reply(logged, isStored: true)])
     }
 
     @Test func `who can't take a copy doesn't hold the stream up`() throws {
         var supervisor = try Self.running()
-        let orders = Self.orders(supervisor.step(.published(Self.checkpoint(4), life: 1)))
+        let commands = Self.commands(supervisor.step(.published(Self.checkpoint(4), incarnation: 1)))
 
-        _ = supervisor.step(.copied(orders[0].number, problem: "its disk is full"))
+        _ = supervisor.step(.copied(commands[0].number, problem: "its disk is full"))
         let effects = supervisor.step(.present([Self.nodes[1], Self.nodes[2]]))
 
         #expect(effects.last == .log(Self.checkpoint(4, on: [Self.nodes[1]])))
@@ -97,14 +97,14 @@ import Testing
 
     @Test func `the next worker begins when it is known whether the last checkpoint exists`() throws {
         var supervisor = try Self.running()
-        let orders = Self.orders(supervisor.step(.published(Self.checkpoint(4), life: 1)))
-        _ = supervisor.step(.copied(orders[0].number, problem: nil))
-        _ = supervisor.step(.copied(orders[1].number, problem: nil))
+        let commands = Self.commands(supervisor.step(.published(Self.checkpoint(4), incarnation: 1)))
+        _ = supervisor.step(.copied(commands[0].number, problem: nil))
+        _ = supervisor.step(.copied(commands[1].number, problem: nil))
         let logged = Self.checkpoint(4, on: [Self.nodes[1], Self.nodes[2], Self.nodes[0]])
 
-        _ = supervisor.step(.workerEnded(life: 1, how: "died", isNodeLost: true))
+        _ = supervisor.step(.workerEnded(incarnation: 1, how: "died", isNodeLost: true))
         #expect(supervisor.situation == "starts again soon")
-        let next = Self.orders(supervisor.step(.logged(logged, isCommitted: true)))
+        let next = Self.commands(supervisor.step(.logged(logged, isCommitted: true)))
         let order = try #require(next.first)
 
         #expect(order.checkpoints == [logged])
@@ -116,17 +116,17 @@ import Testing
         _ = supervisor.step(.tick(now: 0))
         var effects = supervisor.step(.present(Self.nodes))
         var places: [ReplicaID] = []
-        for life in 1...3 {
-            let order = try #require(Self.orders(effects).first, "it begins at once")
+        for incarnation in 1...3 {
+            let order = try #require(Self.commands(effects).first, "it begins at once")
             places.append(order.node)
             _ = supervisor.step(.copied(order.number, problem: nil))
             // A checkpoint in between doesn't clear the node of suspicion.
-            let checkpoint = Self.checkpoint(Int64(3 + life))
-            let copies = Self.orders(supervisor.step(.published(checkpoint, life: life)))
+            let checkpoint = Self.checkpoint(Int64(3 + incarnation))
+            let copies = Self.commands(supervisor.step(.published(checkpoint, incarnation: incarnation)))
             for copy in copies { _ = supervisor.step(.copied(copy.number, problem: nil)) }
             _ = supervisor.step(.logged(Self.checkpoint(checkpoint.number, on: Self.nodes), isCommitted: true))
-            effects = supervisor.step(.workerEnded(life: life, how: "was ended by signal 9", isNodeLost: false))
-            effects += supervisor.step(.tick(now: Int64(life) * StreamSupervisor.Configuration().pauseMaximum))
+            effects = supervisor.step(.workerEnded(incarnation: incarnation, how: "was ended by signal 9", isNodeLost: false))
+            effects += supervisor.step(.tick(now: Int64(incarnation) * StreamSupervisor.Configuration().pauseMaximum))
         }
 
         #expect(places[0] == places[1])
@@ -141,10 +141,10 @@ import Testing
         var pauses: [Int64] = []
         var now: Int64 = 0
 
-        while let order = Self.orders(effects).first {
+        while let order = Self.commands(effects).first {
             _ = supervisor.step(.copied(order.number, problem: nil))
-            let (endedAt, life) = (now, pauses.count + 1)
-            effects = supervisor.step(.workerEnded(life: life, how: "died", isNodeLost: false))
+            let (endedAt, incarnation) = (now, pauses.count + 1)
+            effects = supervisor.step(.workerEnded(incarnation: incarnation, how: "died", isNodeLost: false))
             while effects.allSatisfy({ if case .restart = $0 { true } else { false } }) {
                 now += 500
                 effects = supervisor.step(.tick(now: now))
@@ -163,19 +163,19 @@ import Testing
     func `a program that fails at once isn't begun again, unless it ran before`(isNew: Bool) throws {
         var supervisor = StreamSupervisor(job: 1, checkpoints: [], isNew: isNew)
         _ = supervisor.step(.tick(now: 0))
-        let order = try #require(Self.orders(supervisor.step(.present([Self.nodes[0]]))).first)
+        let order = try #require(Self.commands(supervisor.step(.present([Self.nodes[0]]))).first)
         _ = supervisor.step(.copied(order.number, problem: nil))
 
-        let effects = supervisor.step(.programEnded(life: 1, .failed, detail: "another run writes there"))
+        let effects = supervisor.step(.programEnded(incarnation: 1, .failed, detail: "another run writes there"))
 
         #expect(effects.contains(.end(.failed, detail: "another run writes there")) == isNew)
-        #expect(Self.orders(effects).isEmpty == isNew)
+        #expect(Self.commands(effects).isEmpty == isNew)
     }
 
     @Test func `each restart says why, with what the program said`() throws {
         var supervisor = try Self.running()
 
-        let failed = supervisor.step(.programEnded(life: 1, .failed, detail: "{}"))
+        let failed = supervisor.step(.programEnded(incarnation: 1, .failed, detail: "{}"))
         _ = supervisor.step(.tick(now: 1_000))
 
         #expect(
@@ -190,7 +190,7 @@ import Testing
         var supervisor = try Self.running()
         _ = supervisor.step(.stopRequested)
 
-        let effects = supervisor.step(.workerEnded(life: 1, how: "died", isNodeLost: false))
+        let effects = supervisor.step(.workerEnded(incarnation: 1, how: "died", isNodeLost: false))
 
         #expect(effects == [.end(.cancelled, detail: "")])
     }
@@ -200,27 +200,27 @@ import Testing
 
         let effects = supervisor.step(.present([Self.nodes[0]]))
         #expect(effects.isEmpty)
-        let begun = Self.orders(supervisor.step(.workerEnded(life: 1, how: "died", isNodeLost: true)))
+        let begun = Self.commands(supervisor.step(.workerEnded(incarnation: 1, how: "died", isNodeLost: true)))
         #expect(begun.isEmpty)
 
         #expect(supervisor.situation == "waits for one of the nodes 2, which have checkpoint 3 of clicks")
-        let orders = Self.orders(supervisor.step(.present(Self.nodes)))
-        #expect(orders.first?.node == Self.nodes[1])
+        let commands = Self.commands(supervisor.step(.present(Self.nodes)))
+        #expect(commands.first?.node == Self.nodes[1])
     }
 
     @Test func `a program that always dies at the same place is given up, with the reason`() throws {
         var supervisor = try Self.running()
         var now: Int64 = 0
         var effects: [StreamSupervisor.Effect] = []
-        var life = 1
+        var incarnation = 1
         while !effects.contains(where: { if case .giveUp = $0 { true } else { false } }) {
-            effects = supervisor.step(.workerEnded(life: life, how: "was ended by signal 4", isNodeLost: false))
-            guard life <= StreamSupervisor.Configuration().fruitlessLimit else { break }
+            effects = supervisor.step(.workerEnded(incarnation: incarnation, how: "was ended by signal 4", isNodeLost: false))
+            guard incarnation <= StreamSupervisor.Configuration().fruitlessLimit else { break }
             now += StreamSupervisor.Configuration().pauseMaximum
-            for order in Self.orders(effects + supervisor.step(.tick(now: now))) {
+            for order in Self.commands(effects + supervisor.step(.tick(now: now))) {
                 _ = supervisor.step(.copied(order.number, problem: nil))
             }
-            life += 1
+            incarnation += 1
         }
 
         #expect(
@@ -233,12 +233,12 @@ import Testing
 
     @Test func `where the log can't say what exists, a new run begins from it`() throws {
         var supervisor = try Self.running()
-        let orders = Self.orders(supervisor.step(.published(Self.checkpoint(4), life: 1)))
-        for order in orders { _ = supervisor.step(.copied(order.number, problem: nil)) }
+        let commands = Self.commands(supervisor.step(.published(Self.checkpoint(4), incarnation: 1)))
+        for order in commands { _ = supervisor.step(.copied(order.number, problem: nil)) }
 
         let effects = supervisor.step(.logged(Self.checkpoint(4), isCommitted: false))
 
-        #expect(effects == [.endWorker(life: 1), .abandon])
+        #expect(effects == [.endWorker(incarnation: 1), .abandon])
         Self.check(&supervisor, .stopRequested, gives: [])
     }
 
@@ -248,18 +248,18 @@ import Testing
         Self.check(&supervisor, .tick(now: 9_999), gives: [])
         let effects = supervisor.step(.tick(now: 10_000))
 
-        #expect(effects.first == .endWorker(life: 1))
-        Self.check(&supervisor, .published(Self.checkpoint(4), life: 1), gives: [])
+        #expect(effects.first == .endWorker(incarnation: 1))
+        Self.check(&supervisor, .published(Self.checkpoint(4), incarnation: 1), gives: [])
     }
 
     @Test func `a program that fails behind a checkpoint begins again elsewhere, and then says why it failed`() throws {
         var supervisor = try Self.running()
         var effects: [StreamSupervisor.Effect] = []
         var now: Int64 = 0
-        for life in 1...StreamSupervisor.Configuration().fruitlessLimit {
-            effects = supervisor.step(.programEnded(life: life, .failed, detail: "{\(life)}"))
+        for incarnation in 1...StreamSupervisor.Configuration().fruitlessLimit {
+            effects = supervisor.step(.programEnded(incarnation: incarnation, .failed, detail: "{\(incarnation)}"))
             now += StreamSupervisor.Configuration().pauseMaximum
-            for order in Self.orders(effects + supervisor.step(.tick(now: now))) {
+            for order in Self.commands(effects + supervisor.step(.tick(now: now))) {
                 _ = supervisor.step(.copied(order.number, problem: nil))
             }
         }
@@ -270,12 +270,12 @@ import Testing
     @Test func `a program that fails at its first try has failed`() throws {
         var supervisor = StreamSupervisor(job: 7, checkpoints: [])
         _ = supervisor.step(.tick(now: 0))
-        let order = try #require(Self.orders(supervisor.step(.present(Self.nodes))).first)
+        let order = try #require(Self.commands(supervisor.step(.present(Self.nodes))).first)
         _ = supervisor.step(.copied(order.number, problem: nil))
 
         Self.check(
             &supervisor,
-            .programEnded(life: 1, .failed, detail: "{}"),
+            .programEnded(incarnation: 1, .failed, detail: "{}"),
             gives: [.end(.failed, detail: "{}")]
         )
     }
@@ -284,22 +284,22 @@ import Testing
         var supervisor = StreamSupervisor(job: 7, checkpoints: [])
         let nodes = (1...5).map { ReplicaID(node: $0) }
         _ = supervisor.step(.tick(now: 0))
-        let first = try #require(Self.orders(supervisor.step(.present(nodes))).first)
+        let first = try #require(Self.commands(supervisor.step(.present(nodes))).first)
         _ = supervisor.step(.copied(first.number, problem: nil))
-        let orders = Self.orders(supervisor.step(.published(Self.checkpoint(1), life: 1)))
-        _ = supervisor.step(.copied(orders[0].number, problem: nil))
+        let commands = Self.commands(supervisor.step(.published(Self.checkpoint(1), incarnation: 1)))
+        _ = supervisor.step(.copied(commands[0].number, problem: nil))
 
         var effects: [StreamSupervisor.Effect] = []
         for now in stride(from: 5_000, through: 60_000, by: 5_000) as StrideThrough<Int64> {
-            _ = supervisor.step(.heard(life: 1))
+            _ = supervisor.step(.heard(incarnation: 1))
             effects = supervisor.step(.tick(now: now))
         }
-        let logged = Self.checkpoint(1, on: [first.node, orders[0].node])
+        let logged = Self.checkpoint(1, on: [first.node, commands[0].node])
         #expect(effects.last == .log(logged))
         _ = supervisor.step(.logged(logged, isCommitted: true))
 
-        let next = Self.orders(supervisor.step(.published(Self.checkpoint(2), life: 1))).map(\.node)
-        #expect(next.contains(orders[0].node) && !next.contains(orders[1].node))
+        let next = Self.commands(supervisor.step(.published(Self.checkpoint(2), incarnation: 1))).map(\.node)
+        #expect(next.contains(commands[0].node) && !next.contains(commands[1].node))
     }
 
     @Test func `a program goes where streams leave the most slots free`() throws {
@@ -307,7 +307,7 @@ import Testing
         supervisor.freeSlots = FreeSlots([Self.nodes[0]: 3, Self.nodes[1]: -1, Self.nodes[2]: 4])
         _ = supervisor.step(.tick(now: 0))
 
-        let order = try #require(Self.orders(supervisor.step(.present(Self.nodes))).first)
+        let order = try #require(Self.commands(supervisor.step(.present(Self.nodes))).first)
 
         #expect(order.node == Self.nodes[2])
         #expect(supervisor.place == Self.nodes[2])
@@ -318,10 +318,10 @@ import Testing
         let hour: Int64 = 3_600_000
         func store(_ number: Int64, at now: Int64, free: [Int]) -> [StreamSupervisor.Effect] {
             supervisor.freeSlots = FreeSlots(Dictionary(uniqueKeysWithValues: zip(Self.nodes, free)))
-            _ = supervisor.step(.heard(life: 1))
+            _ = supervisor.step(.heard(incarnation: 1))
             _ = supervisor.step(.tick(now: now))
-            _ = supervisor.step(.heard(life: 1))
-            for order in Self.orders(supervisor.step(.published(Self.checkpoint(number), life: 1))) {
+            _ = supervisor.step(.heard(incarnation: 1))
+            for order in Self.commands(supervisor.step(.published(Self.checkpoint(number), incarnation: 1))) {
                 _ = supervisor.step(.copied(order.number, problem: nil))
             }
             let logged = Self.checkpoint(number, on: [Self.nodes[1], Self.nodes[2], Self.nodes[0]])
@@ -330,26 +330,26 @@ import Testing
 
         let early = store(4, at: 9_000, free: [9, 0, 0])
         for now in stride(from: 10_000, through: hour, by: 9_000) as StrideThrough<Int64> {
-            _ = supervisor.step(.heard(life: 1))
+            _ = supervisor.step(.heard(incarnation: 1))
             _ = supervisor.step(.tick(now: now))
         }
         let equal = store(5, at: hour, free: [1, 0, 0])
         let worthwhile = store(6, at: hour + 1, free: [2, 0, 0])
 
         #expect([early.count, equal.count] == [1, 1])
-        #expect(worthwhile.dropFirst().first == .endWorker(life: 1))
-        #expect(Self.orders(worthwhile).map(\.node) == [Self.nodes[0]])
+        #expect(worthwhile.dropFirst().first == .endWorker(incarnation: 1))
+        #expect(Self.commands(worthwhile).map(\.node) == [Self.nodes[0]])
     }
 
     @Test func `a stop that the worker couldn't hear yet is said again`() throws {
         var supervisor = StreamSupervisor(job: 7, checkpoints: [])
         _ = supervisor.step(.tick(now: 0))
-        let order = try #require(Self.orders(supervisor.step(.present(Self.nodes))).first)
+        let order = try #require(Self.commands(supervisor.step(.present(Self.nodes))).first)
         _ = supervisor.step(.copied(order.number, problem: nil))
         Self.check(&supervisor, .stopRequested, gives: [.stop])
 
-        Self.check(&supervisor, .heard(life: 1), gives: [.stop])
-        Self.check(&supervisor, .heard(life: 1), gives: [])
+        Self.check(&supervisor, .heard(incarnation: 1), gives: [.stop])
+        Self.check(&supervisor, .heard(incarnation: 1), gives: [])
     }
 
     @Test func `a stop waits for the last checkpoint, and for nothing where no worker runs`() throws {
@@ -357,7 +357,7 @@ import Testing
         Self.check(&supervisor, .stopRequested, gives: [.stop])
         Self.check(
             &supervisor,
-            .programEnded(life: 1, .cancelled, detail: "{}"),
+            .programEnded(incarnation: 1, .cancelled, detail: "{}"),
             gives: [.end(.cancelled, detail: "{}")]
         )
 

@@ -7,23 +7,23 @@ struct WorkerFleetTests {
     private static let nodes = [2, 3, 5].map { ReplicaID(node: $0) }
 
     @Test func `workers take turns at the nodes, and their successors stay once`() {
-        let chosen = (0..<4).map { WorkerID(place: $0, life: 1).node(among: Self.nodes, before: [])?.node }
-        let successors = (1...4).map { WorkerID(place: 1, life: $0).node(among: Self.nodes, before: [])?.node }
+        let chosen = (0..<4).map { WorkerID(place: $0, incarnation: 1).node(among: Self.nodes, before: [])?.node }
+        let successors = (1...4).map { WorkerID(place: 1, incarnation: $0).node(among: Self.nodes, before: [])?.node }
 
         #expect(chosen == [2, 3, 5, 2])
         #expect(successors == [3, 3, 5, 5])
-        #expect(WorkerID(place: 0, life: 1).node(among: [], before: Self.nodes) == nil)
+        #expect(WorkerID(place: 0, incarnation: 1).node(among: [], before: Self.nodes) == nil)
     }
 
     @Test func `a job that begins anew has its workers where they were, but for nodes that are gone`() {
         let before = [5, 4, 5].map { ReplicaID(node: $0) }
 
-        let chosen = (0..<4).map { WorkerID(place: $0, life: 1).node(among: Self.nodes, before: before)?.node }
+        let chosen = (0..<4).map { WorkerID(place: $0, incarnation: 1).node(among: Self.nodes, before: before)?.node }
 
         #expect(chosen == [5, 3, 5, 2])
     }
 
-    private static let first = [WorkerID(place: 0, life: 1), WorkerID(place: 1, life: 1)]
+    private static let first = [WorkerID(place: 0, incarnation: 1), WorkerID(place: 1, incarnation: 1)]
     private static let region = RegionNumber(rawValue: 1)
 
     @Test func `subtasks are spread over all workers, those of a stage first`() {
@@ -57,13 +57,13 @@ struct WorkerFleetTests {
         let lost = fleet.step(.lost(Self.first[0]))
         let again = fleet.step(.lost(Self.first[0]))
         let restarted = fleet.step(.start([.make(1, 0, attempt: 2), .make(0, 0, attempt: 2)], senders: []))
-        let ready = fleet.step(.ready(WorkerID(place: 0, life: 2)))
+        let ready = fleet.step(.ready(WorkerID(place: 0, incarnation: 2)))
 
         #expect(lost == [.lost([.make(0, 0)], with: Self.first[0])])
         #expect(again == [])
-        #expect(restarted == [.launch(WorkerID(place: 0, life: 2))])
+        #expect(restarted == [.launch(WorkerID(place: 0, incarnation: 2))])
         // The next attempt behind the shuffle is on another worker than the first.
-        #expect(ready == [.open(RegionNumber(rawValue: 2), on: WorkerID(place: 0, life: 2))])
+        #expect(ready == [.open(RegionNumber(rawValue: 2), on: WorkerID(place: 0, incarnation: 2))])
     }
 
     @Test func `a run that lost a worker before it began never begins`() {
@@ -87,7 +87,7 @@ struct WorkerFleetTests {
         let restarted = fleet.step(.start([.make(0, 1, attempt: 2)], senders: []))
 
         #expect(lost == [.open(Self.region, on: Self.first[0]), .lost([.make(0, 1)], with: Self.first[1])])
-        #expect(restarted == [.launch(WorkerID(place: 1, life: 2))])
+        #expect(restarted == [.launch(WorkerID(place: 1, incarnation: 2))])
         #expect(fleet.step(.opened(Self.region, by: Self.first[0])) == [.begin(Self.region, on: Self.first[0])])
     }
 

@@ -29,7 +29,7 @@ struct PlannedExampleTests {
                 let isAggregated = if case .aggregates = plan.reduce { true } else { false }
                 #expect(isAggregated, "in the block at \(block.place): \(plan.rewrites)")
                 // What is enriched or handed on is a whole record.
-                let isProjected = plan.decode.fields != nil || plan.usesSurroundings
+                let isProjected = plan.decode.fields != nil || plan.usesRecordContext
                 #expect(isProjected, "in the block at \(block.place)")
             }
         }

@@ -11,9 +11,9 @@ import Testing
 @Suite struct ProgramNodeTests {
     private static func configuration(
         host: String?,
-        prepare: (inout JoinWish) -> Void = { _ in }
+        prepare: (inout JoinParameters) -> Void = { _ in }
     ) throws -> ClusterConfiguration {
-        var wish = JoinWish(clusterName: "shop")
+        var wish = JoinParameters(clusterName: "shop")
         wish.host = host
         prepare(&wish)
         let directory = FileManager.default.temporaryDirectory.path + "/weir-none-\(UUID().uuidString)"

@@ -16,17 +16,17 @@ import Testing
     @Test func `a program is looked at no longer than somebody wants that`() {
         let forms = (0..<1_000).map { "(define x\($0) (go 0))" }.joined()
         let program = JobSubmission(name: "a.fl", source: Array("(define (go n) (go (+ n 1)))\(forms)".utf8))
-        let questions = Mutex(0)
+        let requests = Mutex(0)
 
         let review = Self.runtime.review(program) {
-            questions.withLock { count in
+            requests.withLock { count in
                 count += 1
                 return count < 10
             }
         }
 
         #expect(review.problem == nil)
-        #expect(questions.withLock { $0 } >= 10)
+        #expect(requests.withLock { $0 } >= 10)
     }
 
     @Test func `what is wrong with a program is said, and whether it has streams`() {

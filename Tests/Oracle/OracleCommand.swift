@@ -28,32 +28,32 @@ enum OracleCommand {
     private static func comparePrograms(_ seeds: Range<UInt64>) {
         var comparison = ProgramComparison()
         for seed in seeds {
-            Self.tell("seed \(seed)")
+            Self.notify("seed \(seed)")
             comparison.compare(seed..<seed + 1, with: MachineSubject.outcome)
             Self.stop(at: comparison.mismatches.first)
         }
-        Self.tell("compared \(comparison.comparedCount)")
+        Self.notify("compared \(comparison.comparedCount)")
     }
 
     private static func compareMaps(_ seeds: Range<UInt64>) {
         var comparison = MapComparison()
         for seed in seeds {
-            Self.tell("seed \(seed)")
+            Self.notify("seed \(seed)")
             comparison.compare(seed..<seed + 1)
             Self.stop(at: comparison.mismatches.first)
         }
-        Self.tell("compared \(comparison.comparedCount)")
-        Self.tell("kernels \(comparison.kernelCount)")
+        Self.notify("compared \(comparison.comparedCount)")
+        Self.notify("kernels \(comparison.kernelCount)")
     }
 
-    private static func tell(_ line: String) {
+    private static func notify(_ line: String) {
         print(line)
         fflush(nil)
     }
 
     private static func stop(at mismatch: String?) {
         guard let mismatch else { return }
-        Self.tell(mismatch)
+        Self.notify(mismatch)
         exit(1)
     }
 }

@@ -92,10 +92,10 @@ struct StagedMap {
         }
         try stage.finish()
         batches += stage.takeReady()
-        let figures = stage.figures
-        written.recordCount += figures.records
-        written.pairCount += figures.pairs
-        written.rejectedCount += figures.rejected
+        let metrics = stage.metrics
+        written.recordCount += metrics.records
+        written.pairCount += metrics.pairs
+        written.rejectedCount += metrics.rejected
         written.rejected += stage.rejectedExamples.map { MapOutcome.Failure($0) }
     }
 
@@ -129,12 +129,12 @@ extension SourceBlock {
     /// A block with something behind its end, which nobody may take for its own.
     fileprivate convenience init(holding bytes: [UInt8], at position: Int64) {
         self.init(capacity: max(bytes.count, 1))
-        let behind: [UInt8] = Array("behind the end\r\n, é ".utf8)
+        let after: [UInt8] = Array("behind the end\r\n, é ".utf8)
         for (index, byte) in bytes.enumerated() {
             unsafe self.base.storeBytes(of: byte, toByteOffset: index, as: UInt8.self)
         }
         for index in 0..<Self.padding {
-            let byte = behind[index % behind.count]
+            let byte = after[index % after.count]
             unsafe self.base.storeBytes(of: byte, toByteOffset: bytes.count + index, as: UInt8.self)
         }
         self.count = bytes.count

@@ -99,7 +99,7 @@ import Testing
 
 private struct UnreachableCluster: ClusterJoining {
     func join(
-        _ wish: JoinWish,
+        _ wish: JoinParameters,
         log: @escaping @Sendable (String) -> Void
     ) throws(ClusterError) -> any ClusterMembership { throw .node("no seed answers") }
 }

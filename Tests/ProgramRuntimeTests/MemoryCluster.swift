@@ -21,7 +21,7 @@ final class MemoryCluster: ClusterAccess {
 
         /// Who is up at each look; the last goes on.
         var looks: [[UInt32]] = [[1, 2]]
-        var onLastLook: (@Sendable () -> Void)?
+        var onLastPoll: (@Sendable () -> Void)?
     }
 
     private let state = Mutex(State())
@@ -46,7 +46,7 @@ final class MemoryCluster: ClusterAccess {
         let observer = Recorder()
         let outcome = try Self.outcome(of: text, options: options, observer: observer) { program in
             guard looks.count > 1 else { return }
-            self.state.withLock { state in state.onLastLook = { program.cancel() } }
+            self.state.withLock { state in state.onLastPoll = { program.cancel() } }
         }
         if case .failed(let text) = outcome { Issue.record("\(text)") }
         let isCancelled = if case .cancelled = outcome { true } else { false }
@@ -68,18 +68,18 @@ final class MemoryCluster: ClusterAccess {
     // MARK: ClusterAccess
 
     func status() throws(ClusterError) -> NodeStatus {
-        let (up, onLastLook) = self.state.withLock { state in
-            guard state.looks.count > 1 else { return (state.looks[0], state.onLastLook) }
+        let (up, onLastPoll) = self.state.withLock { state in
+            guard state.looks.count > 1 else { return (state.looks[0], state.onLastPoll) }
             return (state.looks.removeFirst(), nil)
         }
-        defer { onLastLook?() }
+        defer { onLastPoll?() }
         let nodes = up.map { id in
             NodeStatus.Node(
                 id: id,
                 address: "a:\(id)",
                 http: "",
                 status: "up",
-                answers: true,
+                replies: true,
                 votes: true,
                 leads: id == up.last,
                 works: true
@@ -108,8 +108,8 @@ final class MemoryCluster: ClusterAccess {
     }
 
     func entries(of group: String, after key: [UInt8]?) throws(ClusterError) -> KeyValuePage {
-        let answer = self.state.withLock { $0.groups[group]?.answer(KeyValueQuery.items(after: key).encoded) }
-        return answer.flatMap { KeyValuePage($0) } ?? KeyValuePage()
+        let reply = self.state.withLock { $0.groups[group]?.reply(KeyValueQuery.items(after: key).encoded) }
+        return reply.flatMap { KeyValuePage($0) } ?? KeyValuePage()
     }
 
     func submit(_ program: JobSubmission, isStream: Bool) throws(ClusterError) -> String {

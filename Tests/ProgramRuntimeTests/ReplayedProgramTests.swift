@@ -96,6 +96,6 @@ import Testing
         let second = try self.run(text, on: DyingLog(log, with: .max), epoch: 2, parameters: ["key": "b"])
 
         #expect("\(second.outcome)".contains("does something else here"))
-        #expect(log.look { $0.keys(in: "map:m", prefix: []).count } == 1)
+        #expect(log.inspect { $0.keys(in: "map:m", prefix: []).count } == 1)
     }
 }

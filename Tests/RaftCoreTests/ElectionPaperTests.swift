@@ -12,7 +12,7 @@ import Testing
         for _ in 0..<50 {
             now += 100
             _ = replica.step(.tick(now: now))
-            replica.append([], behind: LogPosition(1, 1), term: 1)
+            replica.append([], after: LogPosition(1, 1), term: 1)
         }
 
         #expect(replica.role == .follower)
@@ -134,7 +134,7 @@ import Testing
         replica.receive(.preVote(isGranted: true), from: ReplicaID(2), term: 2)
         replica.storeAll()
 
-        replica.append([], behind: LogPosition(1, 1), from: 3, term: 2)
+        replica.append([], after: LogPosition(1, 1), from: 3, term: 2)
 
         #expect(replica.role == .follower)
         #expect(replica.leader == ReplicaID(3))
@@ -153,7 +153,7 @@ import Testing
     @Test func `who speaks of an older term is told the newer one`() {
         var replica = RaftReplica.make(term: 4)
 
-        #expect(replica.append([], behind: .zero, term: 3) == [replica.message(.newerTerm, to: 2)])
+        #expect(replica.append([], after: .zero, term: 3) == [replica.message(.newerTerm, to: 2)])
         #expect(
             replica.receive(.requestVote(lastEntry: LogPosition(3, 9), isTransfer: false), from: ReplicaID(3), term: 3)
                 == [replica.message(.vote(isGranted: false), to: 3)]
@@ -178,7 +178,7 @@ import Testing
 @Suite struct LeaderContactTests {
     @Test func `who hears a leader answers nobody who wants to be one`() {
         var replica = RaftReplica.make()
-        replica.append([], behind: LogPosition(1, 1), term: 1)
+        replica.append([], after: LogPosition(1, 1), term: 1)
 
         #expect(replica.receive(.requestPreVote(lastEntry: LogPosition(9, 9)), from: ReplicaID(3), term: 2) == [])
         let request = RaftMessage.Body.requestVote(lastEntry: LogPosition(9, 9), isTransfer: false)
@@ -188,7 +188,7 @@ import Testing
 
     @Test func `unless the leader itself asked for the election`() {
         var replica = RaftReplica.make()
-        replica.append([], behind: LogPosition(1, 1), term: 1)
+        replica.append([], after: LogPosition(1, 1), term: 1)
 
         let request = RaftMessage.Body.requestVote(lastEntry: LogPosition(1, 1), isTransfer: true)
         replica.receive(request, from: ReplicaID(3), term: 2)
@@ -219,7 +219,7 @@ import Testing
 
     @Test func `a leader that is silent on a connection that stands is waited for longer`() {
         var replica = RaftReplica.make(silenceGrace: 450)
-        replica.append([], behind: LogPosition(1, 1), term: 1)
+        replica.append([], after: LogPosition(1, 1), term: 1)
 
         for time in stride(from: 10 as Int64, through: 600, by: 10) { _ = replica.step(.tick(now: time)) }
         #expect(replica.role == .follower)
@@ -230,7 +230,7 @@ import Testing
 
     @Test func `when the connection to its leader breaks, nobody waits any longer than without one`() {
         var replica = RaftReplica.make(silenceGrace: 450)
-        replica.append([], behind: LogPosition(1, 1), term: 1)
+        replica.append([], after: LogPosition(1, 1), term: 1)
 
         _ = replica.step(.connectionLost(ReplicaID(3)))
         let deadline = replica.electionDeadline

@@ -111,7 +111,7 @@ extension RaftReplica {
     @discardableResult
     mutating func append(
         _ terms: [UInt64],
-        behind previous: LogPosition,
+        after previous: LogPosition,
         commit: UInt64 = 0,
         from sender: UInt32 = 2,
         term: UInt64

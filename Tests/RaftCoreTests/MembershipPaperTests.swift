@@ -40,7 +40,7 @@ import Testing
 
         replica.receive(.append(request), from: ReplicaID(2), term: 2)
         #expect(replica.membership == wider)
-        replica.append([3], behind: LogPosition(1, 1), from: 3, term: 3)
+        replica.append([3], after: LogPosition(1, 1), from: 3, term: 3)
 
         #expect(replica.membership == .make(3))
     }
@@ -175,7 +175,7 @@ import Testing
     @Test func `a learner that held others up doesn't stand once there is a leader`() {
         var learner = Self.makeNeededLearner()
 
-        learner.append([], behind: LogPosition(2, 2), term: 3)
+        learner.append([], after: LogPosition(2, 2), term: 3)
 
         #expect(learner.step(.tick(now: 5_000)) == [])
         #expect(learner.role == .follower)
@@ -209,7 +209,7 @@ import Testing
         _ = leader.step(.transferLeadership(to: ReplicaID(3)))
 
         for time in stride(from: leader.now, through: leader.now + 160, by: 20) {
-            leader.receive(.heartbeatAnswer(session: leader.session(of: 2), round: 0), from: ReplicaID(2), term: 2)
+            leader.receive(.heartbeatReply(session: leader.session(of: 2), round: 0), from: ReplicaID(2), term: 2)
             _ = leader.step(.tick(now: time))
         }
         let effects = leader.step(.propose([Proposal(id: ProposalID(rawValue: 2), command: [1])]))

@@ -20,12 +20,12 @@ import Testing
 
         let asked = replica.step(.read([self.id]))
         let old = replica.receive(
-            .heartbeatAnswer(session: replica.session(of: 2), round: 0),
+            .heartbeatReply(session: replica.session(of: 2), round: 0),
             from: ReplicaID(2),
             term: 2
         )
         let new = replica.receive(
-            .heartbeatAnswer(session: replica.session(of: 2), round: 1),
+            .heartbeatReply(session: replica.session(of: 2), round: 1),
             from: ReplicaID(2),
             term: 2
         )
@@ -47,9 +47,9 @@ import Testing
 
         #expect(replica.step(.read([others[0]])) == [])
         #expect(replica.step(.read([others[1]])) == [])
-        replica.receive(.heartbeatAnswer(session: replica.session(of: 2), round: 1), from: ReplicaID(2), term: 2)
+        replica.receive(.heartbeatReply(session: replica.session(of: 2), round: 1), from: ReplicaID(2), term: 2)
         let served = replica.receive(
-            .heartbeatAnswer(session: replica.session(of: 3), round: 2),
+            .heartbeatReply(session: replica.session(of: 3), round: 2),
             from: ReplicaID(3),
             term: 2
         )
@@ -72,7 +72,7 @@ import Testing
         _ = replica.step(.read([self.id]))
 
         let confirmed = replica.receive(
-            .heartbeatAnswer(session: replica.session(of: 2), round: 1),
+            .heartbeatReply(session: replica.session(of: 2), round: 1),
             from: ReplicaID(2),
             term: 2
         )
@@ -106,7 +106,7 @@ import Testing
         var replica = Self.makeLeader { $0.readsLimit = 1 }
         _ = replica.step(.read([self.id]))
         var follower = RaftReplica.make()
-        follower.append([], behind: LogPosition(1, 1), term: 1)
+        follower.append([], after: LogPosition(1, 1), term: 1)
 
         let second = ReadID(rawValue: 2)
         #expect(replica.step(.read([second])) == [.refuseReads([second], leader: nil)])

@@ -31,7 +31,7 @@ import Testing
     }
 
     @Test func `followers that want to know it hear at once what is committed, each when it has it`() {
-        var replica = RaftReplica.makeLeader(configure: { $0.tellsCommits = true })
+        var replica = RaftReplica.makeLeader(configure: { $0.notifiesCommits = true })
         let commits = { (effects: [RaftReplica.Effect]) in
             effects.sent.compactMap { body -> LogIndex? in
                 if case .heartbeat(_, let index, _) = body { index } else { nil }
@@ -82,8 +82,8 @@ import Testing
     @Test func `a follower without the entry before refuses, and says where the logs may agree`() {
         var replica = RaftReplica.make(term: 3, terms: [1, 2, 2])
 
-        let effects = replica.append([3], behind: LogPosition(3, 9), term: 3)
-        let conflict = replica.append([3], behind: LogPosition(1, 4), term: 3)
+        let effects = replica.append([3], after: LogPosition(3, 9), term: 3)
+        let conflict = replica.append([3], after: LogPosition(1, 4), term: 3)
 
         let session = ReplicationSession(rawValue: 1)
         let nine = LogIndex(rawValue: 9)
@@ -125,7 +125,7 @@ import Testing
     @Test func `a conflicting entry and all behind it are replaced`() {
         var replica = RaftReplica.make(term: 3, terms: [1, 2, 2])
 
-        let effects = replica.append([3], behind: LogPosition(1, 2), term: 3)
+        let effects = replica.append([3], after: LogPosition(1, 2), term: 3)
 
         #expect(effects.written?.entries.map(\.position) == [LogPosition(3, 3)])
         #expect(replica.lastPosition == LogPosition(3, 3))
@@ -134,7 +134,7 @@ import Testing
     @Test func `entries that are there are neither written again nor cut off`() {
         var replica = RaftReplica.make(term: 2, terms: [2, 2, 2])
 
-        let effects = replica.append([2], behind: LogPosition(1, 1), term: 2)
+        let effects = replica.append([2], after: LogPosition(1, 1), term: 2)
 
         #expect(effects.written == nil)
         #expect(replica.lastPosition == LogPosition(2, 4))
@@ -147,19 +147,19 @@ import Testing
         let session = ReplicationSession(rawValue: 1)
 
         // What it held before is durable, and that is all it says.
-        let first = replica.append([2], behind: LogPosition(1, 1), term: 2)
+        let first = replica.append([2], after: LogPosition(1, 1), term: 2)
         #expect(first.sent == [.appendAccepted(session: session, through: LogIndex(rawValue: 1))])
-        #expect(replica.append([2], behind: LogPosition(2, 2), term: 2).sent == [])
+        #expect(replica.append([2], after: LogPosition(2, 2), term: 2).sent == [])
 
         #expect(replica.storeAll().sent == [.appendAccepted(session: session, through: LogIndex(rawValue: 3))])
     }
 
     @Test func `a write that is overtaken by another leader's entries accepts nothing (ABA)`() {
         var replica = RaftReplica.make(term: 2)
-        replica.append([2, 2], behind: LogPosition(1, 1), from: 2, term: 2)
+        replica.append([2, 2], after: LogPosition(1, 1), from: 2, term: 2)
         let first = replica.storage.lastWrite
-        replica.append([3], behind: LogPosition(1, 1), from: 3, term: 3)
-        replica.append([2, 2], behind: LogPosition(1, 1), from: 2, term: 4)
+        replica.append([3], after: LogPosition(1, 1), from: 3, term: 3)
+        replica.append([2, 2], after: LogPosition(1, 1), from: 2, term: 4)
 
         // What it wrote is equal to what the log holds, but will be overwritten on the way there.
         let effects = replica.step(.stored(through: first))
@@ -173,7 +173,7 @@ import Testing
     @Test func `a follower commits what the leader has committed, as far as it has it`() {
         var replica = RaftReplica.make(term: 2)
 
-        let effects = replica.append([2], behind: LogPosition(1, 1), commit: 9, term: 2)
+        let effects = replica.append([2], after: LogPosition(1, 1), commit: 9, term: 2)
         #expect(replica.commitIndex == LogIndex(rawValue: 2))
         #expect(effects.applied == [LogPosition(1, 1)])
         replica.storeAll()
@@ -184,9 +184,9 @@ import Testing
 
     @Test func `what is committed isn't compared, let alone replaced`() {
         var replica = RaftReplica.make(term: 2, terms: [2])
-        replica.append([], behind: LogPosition(2, 2), commit: 2, term: 2)
+        replica.append([], after: LogPosition(2, 2), commit: 2, term: 2)
 
-        let effects = replica.append([3, 3], behind: LogPosition(1, 1), from: 3, term: 3)
+        let effects = replica.append([3, 3], after: LogPosition(1, 1), from: 3, term: 3)
 
         #expect(replica.term(at: LogIndex(rawValue: 2)) == Term(rawValue: 2))
         #expect(effects.written?.entries.map(\.position) == [LogPosition(3, 3)])
@@ -194,9 +194,9 @@ import Testing
 
     @Test func `two leaders of one term are a contradiction: the replica halts, and does nothing any more`() {
         var replica = RaftReplica.make()
-        replica.append([], behind: LogPosition(1, 1), from: 2, term: 1)
+        replica.append([], after: LogPosition(1, 1), from: 2, term: 1)
 
-        let effects = replica.append([], behind: LogPosition(1, 1), from: 3, term: 1)
+        let effects = replica.append([], after: LogPosition(1, 1), from: 3, term: 1)
 
         #expect(effects == [.halt(.inconsistent("3 leads term 1, and so does another"))])
         #expect(replica.step(.tick(now: 10_000)) == [])
@@ -238,7 +238,7 @@ import Testing
 
     @Test func `a follower refuses proposals and names the leader`() {
         var replica = RaftReplica.make()
-        replica.append([], behind: LogPosition(1, 1), term: 1)
+        replica.append([], after: LogPosition(1, 1), term: 1)
 
         let effects = replica.step(.propose([Proposal(id: ProposalID(rawValue: 1), command: [])]))
 
@@ -271,7 +271,7 @@ import Testing
         _ = replica.step(.propose([Proposal(id: ProposalID(rawValue: 1), command: [1])]))
 
         let effects = replica.receive(
-            .heartbeatAnswer(session: replica.session(of: 2), round: 0),
+            .heartbeatReply(session: replica.session(of: 2), round: 0),
             from: ReplicaID(2),
             term: 2
         )

@@ -227,7 +227,7 @@ extension RaftMessage.Body {
         case .appendAccepted(_, let index): "accepts through \(index)"
         case .appendRejected(_, let previous, let hint, _): "rejects behind \(previous), hint \(hint)"
         case .heartbeat(_, let commit, let round): "heartbeat commit \(commit) round \(round)"
-        case .heartbeatAnswer(_, let round): "answers round \(round)"
+        case .heartbeatReply(_, let round): "answers round \(round)"
         case .snapshotChunk(let chunk): "snapshot \(chunk.snapshot.position) \(chunk.offset)+\(chunk.bytes.count)"
         case .snapshotProgress(_, let position, let bytes): "has \(bytes) bytes of \(position)"
         case .newerTerm: "tells of a newer term"

@@ -173,7 +173,7 @@ import Testing
         var replica = RaftReplica.make(terms: [1])
         replica.receive(Self.chunk(Self.metadata(LogPosition(1, 9)), at: 0, 10), from: ReplicaID(2), term: 1)
 
-        let appended = replica.append([1], behind: LogPosition(1, 2), commit: 2, term: 1)
+        let appended = replica.append([1], after: LogPosition(1, 2), commit: 2, term: 1)
         let ticked = replica.step(.tick(now: 5_000))
 
         #expect(appended.applied == [] && ticked == [])
@@ -191,7 +191,7 @@ import Testing
         let metadata = SnapshotMetadata(position: LogPosition(2, 4), membership: .make(3), byteCount: 10)
         _ = replica.step(.snapshotSaved(metadata))
         let session = replica.session(of: 3)
-        func orders(_ effects: [RaftReplica.Effect]) -> [Int] {
+        func commands(_ effects: [RaftReplica.Effect]) -> [Int] {
             effects.compactMap { if case .sendSnapshotChunk(let order) = $0 { order.offset } else { nil } }
         }
 
@@ -213,7 +213,7 @@ import Testing
         replica.accept(4, from: 3)
         let after = replica.step(.propose([Proposal(id: ProposalID(rawValue: 1), command: [1])]))
 
-        #expect(orders(begun) == [0] && orders(more) == [6])
+        #expect(commands(begun) == [0] && commands(more) == [6])
         let requests = after.sent.compactMap { if case .append(let request) = $0 { request } else { nil } }
         #expect(requests.map(\.entries.count) == [1, 1])
     }
@@ -258,7 +258,7 @@ import Testing
         replica.storeAll()
         #expect(replica.step(.tick(now: 1_000)) == [])
 
-        replica.append([1, 1, 1, 2, 2], behind: LogPosition(1, 1), term: 2)
+        replica.append([1, 1, 1, 2, 2], after: LogPosition(1, 1), term: 2)
         replica.storeAll()
         replica.storeAll()
 
@@ -271,7 +271,7 @@ import Testing
         var replica = Self.make()
         replica.storeAll()
 
-        let effects = replica.append([], behind: LogPosition(2, 6), term: 2)
+        let effects = replica.append([], after: LogPosition(2, 6), term: 2)
 
         #expect(
             effects.sent == [

@@ -18,10 +18,10 @@ import Testing
         var store = KeyValueStore()
         let command = KeyValueCommand(key: [1], value: [2])
 
-        let answers = try (1...2).map { try store.apply(command.encoded, at: LogIndex(rawValue: $0)) }
+        let replies = try (1...2).map { try store.apply(command.encoded, at: LogIndex(rawValue: $0)) }
 
-        #expect(answers.map { KeyValueOutcome.isOfNewKey($0) } == [true, false])
-        #expect(answers.map { KeyValueOutcome($0) } == [.done(version: 1), .done(version: 2)])
+        #expect(replies.map { KeyValueOutcome.isOfNewKey($0) } == [true, false])
+        #expect(replies.map { KeyValueOutcome($0) } == [.done(version: 1), .done(version: 2)])
     }
 
     @Test(arguments: [
@@ -195,7 +195,7 @@ extension KeyValueStore {
         var pageCount = 0
         var last: [UInt8]?
         while true {
-            let page = try #require(KeyValuePage(store.answer(KeyValueQuery.items(after: last).encoded)))
+            let page = try #require(KeyValuePage(store.reply(KeyValueQuery.items(after: last).encoded)))
             found += page.entries.map { String(decoding: $0.key, as: UTF8.self) }
             pageCount += 1
             last = page.entries.last?.key
@@ -207,7 +207,7 @@ extension KeyValueStore {
     }
 
     @Test func `a query of another version is answered with nothing`() {
-        #expect(KeyValueStore().answer([]) == [])
-        #expect(KeyValueStore().answer([99, 1]) == [])
+        #expect(KeyValueStore().reply([]) == [])
+        #expect(KeyValueStore().reply([99, 1]) == [])
     }
 }

@@ -71,7 +71,7 @@ enum SimulateCommand {
         var unknownCount = 0
         var totals: [String: Int] = [:]
         for seed in seeds {
-            Self.tell("seed \(seed)")
+            Self.notify("seed \(seed)")
             let run = subject.run(seed)
             Self.stop(at: run)
             if seed.isMultiple(of: Self.repeatEvery), subject.run(seed).digest != run.digest {
@@ -82,25 +82,25 @@ enum SimulateCommand {
             for (name, count) in run.coverage.all { totals[name, default: 0] += count }
         }
         let seconds = start.duration(to: clock.now) / .seconds(1)
-        Self.tell("ran \(seeds.count) seeds, \(virtual / 1_000_000) s simulated in \(Int(seconds * 1_000)) ms")
-        Self.tell("histories whose search was given up: \(unknownCount)")
-        for (name, count) in totals.sorted(by: { $0.key < $1.key }) { Self.tell("covered \(count) \(name)") }
+        Self.notify("ran \(seeds.count) seeds, \(virtual / 1_000_000) s simulated in \(Int(seconds * 1_000)) ms")
+        Self.notify("histories whose search was given up: \(unknownCount)")
+        for (name, count) in totals.sorted(by: { $0.key < $1.key }) { Self.notify("covered \(count) \(name)") }
     }
 
     private static func show(_ seed: UInt64, _ subject: Subject) {
         let run = subject.run(seed, keepsLog: true)
         for line in run.eventLog.suffix(Self.shownLines) { print(line) }
         Self.stop(at: run)
-        Self.tell("seed \(seed): no violation, digest \(run.digest)")
+        Self.notify("seed \(seed): no violation, digest \(run.digest)")
     }
 
     private static func shrink(_ seed: UInt64, _ subject: Subject) {
         let run = subject.run(seed)
-        guard let violation = run.violation else { return Self.tell("seed \(seed): no violation") }
+        guard let violation = run.violation else { return Self.notify("seed \(seed): no violation") }
         var shrinker = ScheduleShrinker()
         let schedule = shrinker.shrink(run)
-        Self.tell("# \(run.schedule.faults.count) faults, \(schedule.faults.count) of them needed; \(violation)")
-        Self.tell(schedule.text)
+        Self.notify("# \(run.schedule.faults.count) faults, \(schedule.faults.count) of them needed; \(violation)")
+        Self.notify(schedule.text)
     }
 
     private static func replay(_ path: String) {
@@ -112,7 +112,7 @@ enum SimulateCommand {
             }
             let run = RaftSimulationResult.run(schedule, of: service)
             Self.stop(at: run)
-            Self.tell("\(path): no violation, digest \(run.digest)")
+            Self.notify("\(path): no violation, digest \(run.digest)")
         } catch {
             Self.fail("simulate: \(path): \(error)", status: 65)
         }
@@ -123,7 +123,7 @@ enum SimulateCommand {
         for service in Self.services where name == nil || service.name == name {
             for bug in Self.bugs(of: service) {
                 let hunt = MutantHunt.hunt(bug, in: service, seeds: seeds)
-                Self.tell("\(hunt)")
+                Self.notify("\(hunt)")
                 if hunt.run == nil { missedCount += 1 }
             }
         }
@@ -138,25 +138,25 @@ enum SimulateCommand {
     private static func contents(of path: String) -> String? {
         guard let file = unsafe fopen(path, "r") else { return nil }
         defer { unsafe fclose(file) }
-        let bytes = unsafe [UInt8](unsafeUninitializedCapacity: Self.scheduleLimit) { room, count in
-            count = unsafe fread(room.baseAddress, 1, Self.scheduleLimit, file)
+        let bytes = unsafe [UInt8](unsafeUninitializedCapacity: Self.scheduleLimit) { space, count in
+            count = unsafe fread(space.baseAddress, 1, Self.scheduleLimit, file)
         }
         return String(decoding: bytes, as: UTF8.self)
     }
 
     private static func stop(at run: RaftSimulationResult) {
         guard let violation = run.violation else { return }
-        Self.tell("violation: \(violation)")
+        Self.notify("violation: \(violation)")
         Self.fail(run.schedule.text, status: 1)
     }
 
-    private static func tell(_ line: String) {
+    private static func notify(_ line: String) {
         print(line)
         fflush(nil)
     }
 
     private static func fail(_ text: String, status: Int32) -> Never {
-        Self.tell(text)
+        Self.notify(text)
         exit(status)
     }
 }

@@ -273,9 +273,9 @@ import Testing
         let used = world.disk.usedBytes
         try second.write(to: world.store)
         let more = world.disk.usedBytes - used
-        for room in stride(from: 0, to: more, by: max(more / 20, 1)) {
+        for space in stride(from: 0, to: more, by: max(more / 20, 1)) {
             let world = try StoreWorld([first])
-            world.disk.limit(used + room)
+            world.disk.limit(used + space)
 
             let error = #expect(throws: CheckpointError.self) { try second.write(to: world.store) }
             world.store.remove(2)

@@ -37,10 +37,10 @@ import Testing
         let scratch = try ScratchDirectory()
         let store = DiskSpillStore(disk: LocalDisk(), directory: scratch.path)
 
-        let (spilled, figures) = try Self.run(reduction, store: store, tableBytes: 2 << 10)
+        let (spilled, metrics) = try Self.run(reduction, store: store, tableBytes: 2 << 10)
         let (held, _) = try Self.run(reduction, store: InMemorySpillStore(), tableBytes: nil)
 
-        #expect(figures.spilledRuns > 24)
+        #expect(metrics.spilledRuns > 24)
         #expect(spilled.lines.count == 700)
         #expect(firstDifference(spilled.partitions ?? [], held.partitions ?? []) == nil)
         #expect(try LocalDisk().list(scratch.path) == [])
@@ -89,7 +89,7 @@ import Testing
         _ reduction: String,
         store: any SpillStore,
         tableBytes: Int64?
-    ) throws -> (InMemorySink, StageRun.Figures) {
+    ) throws -> (InMemorySink, StageRun.Metrics) {
         let program = try JobProgram.make(
             map: #"(lambda (line) (let ((f (split line " "))) (emit (nth f 0) (parse-int (nth f 1)))))"#,
             reduce: "(lambda (key values) (emit key \(reduction)))",
@@ -97,8 +97,8 @@ import Testing
             output: ":sorted true"
         )
         let run = StageRun(try program.compiled(PlanOptions(parallelism: 1, tableBytes: tableBytes)), store: store)
-        let figures = try run.run(over: InMemorySource([Self.text], blockBytes: 3_000))
-        return (run.sink, figures)
+        let metrics = try run.run(over: InMemorySource([Self.text], blockBytes: 3_000))
+        return (run.sink, metrics)
     }
 }
 

@@ -50,8 +50,8 @@ import WireFormat
 
         _ = unsafe batch.append(1, 2, key: nil, keyBytes: 0, payloadBytes: 8)
 
-        #expect(batch.hasRoom(32))
-        #expect(!batch.hasRoom(33))
+        #expect(batch.hasCapacity(32))
+        #expect(!batch.hasCapacity(33))
     }
 
     @Test func `a row that is too large for the batch enlarges it and keeps the others`() {

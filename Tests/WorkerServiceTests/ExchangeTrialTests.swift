@@ -8,7 +8,7 @@ import WorkerService
         let byteCount = 3 << 20
         let sender = Mutex<PinnedThreads?>(nil)
 
-        let figures = try ExchangeTrial(nil).receive(clock: SystemMonotonicClock()) { port in
+        let metrics = try ExchangeTrial(nil).receive(clock: SystemMonotonicClock()) { port in
             try sender.withLock { thread in
                 thread = try PinnedThreads(count: 1, name: "sender", isPinned: false) { _ in
                     do {
@@ -22,7 +22,7 @@ import WorkerService
         sender.withLock { $0.take()?.join() }
 
         // Batches are sent as a whole.
-        #expect((byteCount..<byteCount + 65_536).contains(figures.byteCount))
-        #expect(figures.duration > .zero)
+        #expect((byteCount..<byteCount + 65_536).contains(metrics.byteCount))
+        #expect(metrics.duration > .zero)
     }
 }

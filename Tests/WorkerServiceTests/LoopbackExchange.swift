@@ -33,13 +33,13 @@ final class LoopbackExchange: Sendable {
             windowBytes: windowBytes
         )
         let notes = self.notes
-        let surroundings = ExchangeReceiver.Surroundings(
+        let context = ExchangeReceiver.Context(
             token: Self.token,
             batchBytesLimit: { batchBytesLimit },
             join: { frame, connection throws(ExchangeError) in try receiver.join(frame, connection) },
             note: { notes.add($0) }
         )
-        self.port = try self.transport.listen(on: "127.0.0.1") { ExchangeReceiver(surroundings) }
+        self.port = try self.transport.listen(on: "127.0.0.1") { ExchangeReceiver(context) }
         self.receiver = receiver
         self.sender = Exchange(
             Self.plan(region: sentRun, place: 0, port: self.port),

@@ -106,8 +106,8 @@ import WireFormat
 
         let stored = world.report.stored
         #expect(stored.map(\.output.splits) == [[0, 2], [1]].map { $0.map { SplitID(rawValue: $0) } })
-        #expect(stored.map(\.figures.mappedPairs) == [3, 1])
-        #expect(stored.map(\.figures.inputRecords) == [2, 1])
+        #expect(stored.map(\.metrics.mappedPairs) == [3, 1])
+        #expect(stored.map(\.metrics.inputRecords) == [2, 1])
         #expect(Set(store.find().map(\.output.id)) == Set(stored.map(\.output.id)))
         #expect(world.report.inputs.last == .splitsRequested(Self.attempt))
     }

@@ -83,7 +83,7 @@ import WireFormat
                 try writer.append(.make(key: key * 10 + UInt64(channel), rowCount: 3, payloadBytes: 8), to: channel)
             }
         }
-        try writer.finish(StoredOutput(ShuffleOutput(id: writer.id, splits: []), figures: WorkFigures()))
+        try writer.finish(StoredOutput(ShuffleOutput(id: writer.id, splits: []), metrics: WorkMetrics()))
         return writer.id
     }
 

@@ -15,7 +15,7 @@ final class RecordedReport: WorkerReport {
         var outputs: [SubtaskAttempt: SubtaskOutput] = [:]
         var stored: [StoredOutput] = []
         var lost: [ShuffleOutput.ID] = []
-        var answer: (@Sendable (BatchCoordinator.Input) -> Void)?
+        var reply: (@Sendable (BatchCoordinator.Input) -> Void)?
     }
 
     private let state = Mutex(State())
@@ -30,17 +30,17 @@ final class RecordedReport: WorkerReport {
     var stored: [StoredOutput] { self.state.withLock { $0.stored } }
     var lost: [ShuffleOutput.ID] { self.state.withLock { $0.lost } }
 
-    /// Calls `answer` with each report from now on, on the thread that reports.
-    func onReport(_ answer: @escaping @Sendable (BatchCoordinator.Input) -> Void) {
-        self.state.withLock { $0.answer = answer }
+    /// Calls `reply` with each report from now on, on the thread that reports.
+    func onReport(_ reply: @escaping @Sendable (BatchCoordinator.Input) -> Void) {
+        self.state.withLock { $0.reply = reply }
     }
 
     func report(_ input: BatchCoordinator.Input) {
-        let answer = self.state.withLock { state in
+        let reply = self.state.withLock { state in
             state.inputs.append(input)
-            return state.answer
+            return state.reply
         }
-        answer?(input)
+        reply?(input)
     }
 
     func deliver(_ output: SubtaskOutput, of attempt: SubtaskAttempt) {

@@ -145,9 +145,9 @@ import WireFormat
 
         /// Puts what the job's map makes of a text into the inbox.
         func send(_ text: String) throws {
-            var figures = StageRun.Figures()
+            var metrics = StageRun.Metrics()
             let source = InMemorySource([text])
-            for routed in try StageRun(self.job).map(source, &figures).batches {
+            for routed in try StageRun(self.job).map(source, &metrics).batches {
                 #expect(self.inbox.offer(routed.batch, producer: Wakeup()))
             }
         }

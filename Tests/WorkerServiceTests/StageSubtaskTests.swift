@@ -105,7 +105,7 @@ private struct LoggedStage: StageOperator {
 
     var next: (any KeyedOutput)? { nil }
     var waitingRecords: [UInt8]? { nil }
-    var figures: StageFigures { StageFigures() }
+    var metrics: StageMetrics { StageMetrics() }
     var rejectedExamples: [RejectedRecord] { [] }
 
     mutating func take(_ arrival: AlignedInput.Arrival, isIdle: Bool) {

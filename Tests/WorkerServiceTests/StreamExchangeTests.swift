@@ -38,13 +38,13 @@ private final class LoopbackStream: Sendable {
         let receiver = StreamExchange(receivers, token: Self.token) { losses.add($0) }
         self.sender = StreamExchange(senders, token: Self.token) { losses.add($0) }
         self.receiver = receiver
-        let surroundings = ExchangeReceiver.Surroundings(
+        let context = ExchangeReceiver.Context(
             token: Self.token,
             batchBytesLimit: { 1 << 21 },
             join: { frame, connection throws(ExchangeError) in try receiver.join(frame, connection) },
             note: { losses.add($0) }
         )
-        let port = try self.transport.listen(on: "127.0.0.1") { ExchangeReceiver(surroundings) }
+        let port = try self.transport.listen(on: "127.0.0.1") { ExchangeReceiver(context) }
         self.sender.connect(self.transport, to: [WorkerAddress(place: 1, host: "127.0.0.1", port: port)])
     }
 

@@ -7,7 +7,7 @@ import Engine
 
 /// One of each message between the manager of a stream and those that run some of its subtasks.
 enum StreamMessages {
-    static var orders: [StreamOrder] {
+    static var commands: [StreamWorkerCommand] {
         var opening = StreamOpening(share: StreamShare(counts: [2, 1], place: 1))
         opening.state = StreamOpening.State(
             manifest: [1, 2],
@@ -34,12 +34,12 @@ enum StreamMessages {
             .settle(3, isStored: false), .unalign(3), .alignSources([1, .max]), .stateTaken(9), .wake(writer: 4),
             .cancel,
             .encode(StateRequest(number: 1, checkpoint: 3, subtask: StreamSubtaskID(.keyed(1), 2), piece: 0)),
-            .answer(1, .number(-1)), .answer(2, .bytes([5])), .answer(3, .texts(["a", ""])),
-            .answer(4, .failure(SentFailure(.user, "no"))),
+            .reply(1, .number(-1)), .reply(2, .bytes([5])), .reply(3, .texts(["a", ""])),
+            .reply(4, .failure(SentFailure(.user, "no"))),
         ]
     }
 
-    static var news: [StreamNews] {
+    static var event: [StreamWorkerEvent] {
         let window = StreamSubtaskID(.window, 1)
         let output = WrittenOutput(sink: .deadLetters, subtask: 3, token: "part-3")
         let progress = SplitProgress(name: "in@0", position: 9, latest: 8, isFinished: true, recordTime: -7)
@@ -53,7 +53,7 @@ enum StreamMessages {
         return [
             .opened, .snapshot(snapshot), .failed(window, JobFailure(.userError, message: "no")), .cancelled(window),
             .finished(window, SentRemainder(outputs: [output], rejections: [rejection], splits: [progress])),
-            .figures(self.figures), .state(1, [1, 2], isLast: true), .stateEnd(1, problem: nil),
+            .metrics(self.metrics), .state(1, [1, 2], isLast: true), .stateEnd(1, problem: nil),
             .stateEnd(1, problem: "gone"),
             .ask(1, .fileSize("a")), .ask(2, .read("a", offset: 5, count: 6)), .ask(3, .flush(1)), .ask(4, .close(1)),
             .ask(5, .makeWriter(1, .alerts, subtask: 2, .json)), .ask(6, .write(1, records)), .ask(7, .endEpoch(1, 3)),
@@ -61,15 +61,15 @@ enum StreamMessages {
         ]
     }
 
-    private static var figures: CounterReport {
+    private static var metrics: CounterReport {
         let counters = StreamCounters(parallelism: 2, stageCount: 1)
         counters.addInput(records: 5, bytes: 6, pairs: 7, rejected: 1)
         counters.setWarning(1, "slow")
-        var kept = StageFigures()
+        var kept = StageMetrics()
         kept.bytes = (3, 4)
         kept.keyCount = 5
         var progress = StageProgress(slot: 1)
-        progress.tell(counters, kept)
+        progress.notify(counters, kept)
         counters.meter(slot: 1).add(records: 8, bytes: 9)
         counters.setBlocked(StreamSubtaskID(.source, 1), true)
         return counters.report(of: 1..<2, leastTimes: [1, 2])

@@ -130,7 +130,7 @@ private final class UnionWorld {
         return self.recordCount
     }
 
-    var recordCount: Int { self.held.stage.figures.records }
+    var recordCount: Int { self.held.stage.metrics.records }
 
     var positions: [Int64] { self.input.progress(self.held.stage).map(\.position) }
 

@@ -32,7 +32,7 @@ import WireFormat
                 to: Self.attempt,
                 isWatched: true
             ),
-        ] + StreamMessages.orders.map { .stream($0) }
+        ] + StreamMessages.commands.map { .stream($0) }
 
     private static var description: JobDescription {
         var description = JobDescription()
@@ -56,7 +56,7 @@ import WireFormat
         [
             .join(
                 token: JobToken(high: .max, low: 1),
-                worker: WorkerID(place: 2, life: 3),
+                worker: WorkerID(place: 2, incarnation: 3),
                 host: "10.0.0.1",
                 port: 4_711
             ),
@@ -69,12 +69,12 @@ import WireFormat
             .report(.subtaskCancelled(Self.attempt)),
             .output(Self.attempt, Self.result), .reading(SplitID(rawValue: 5), from: 1 << 40),
             .piece(RelayedPiece(partition: 1, attempt: 2, content: .csv, bytes: [7, 8])),
-            .figures([SubtaskFigures(attempt: Self.attempt, figures: WorkFigures(inputBytes: 5, rejectedRecords: 6))]),
-        ] + StreamMessages.news.map { .stream($0) }
+            .metrics([SubtaskMetrics(attempt: Self.attempt, metrics: WorkMetrics(inputBytes: 5, rejectedRecords: 6))]),
+        ] + StreamMessages.event.map { .stream($0) }
 
     private static let stored = StoredOutput(
         ShuffleOutput(id: ShuffleOutput.ID(rawValue: 1 << 63), splits: [SplitID(rawValue: 4)]),
-        figures: WorkFigures(inputBytes: 1 << 40)
+        metrics: WorkMetrics(inputBytes: 1 << 40)
     )
 
     private static var result: SubtaskResult {
@@ -98,7 +98,7 @@ import WireFormat
         for bytes in Self.workerMessages.map(\.bytes) {
             for count in bytes.indices {
                 // Earlier releases end their counters before the findings.
-                if case .stream(.figures(let report))? = try? WorkerMessage(Array(bytes[..<count])),
+                if case .stream(.metrics(let report))? = try? WorkerMessage(Array(bytes[..<count])),
                     report.findings.isEmpty
                 {
                     continue

@@ -13,7 +13,7 @@ import Testing
     @Test(arguments: [1, 2, 3])
     func `every subtask starts and finishes once, however many threads there are`(threadCount: Int) throws {
         let world = try World(texts: ["a b\n", "b\n", "c a\n"], parallelism: 3, threadCount: threadCount)
-        world.answerRequests()
+        world.replyToRequests()
 
         try world.worker.start()
         world.worker.join()
@@ -41,7 +41,7 @@ import Testing
 
     @Test func `a worker that is cancelled before it starts runs nothing`() throws {
         let world = try World(texts: ["a b\n"], parallelism: 2, threadCount: 2)
-        world.answerRequests()
+        world.replyToRequests()
 
         world.worker.cancelAll()
         try world.worker.start()
@@ -59,7 +59,7 @@ import Testing
             parallelism: 2,
             threadCount: 1
         )
-        world.answerRequests()
+        world.replyToRequests()
 
         try world.worker.start()
         world.worker.join()
@@ -102,7 +102,7 @@ import Testing
         }
 
         /// Gives all splits to whoever asks first, and tells everybody else that there are none.
-        func answerRequests() {
+        func replyToRequests() {
             let turn = FirstTurn()
             let splits = self.source.splits.map(\.id)
             self.report.onReport { [worker] input in

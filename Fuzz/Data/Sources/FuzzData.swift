@@ -14,16 +14,16 @@ public func fuzzData(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
         guard let command = DataCommand(piece.content) else { continue }
         precondition(DataCommand(command.encoded) == command, "a command must round-trip")
     }
-    beginFromSnapshot(pieces)
+    startFromSnapshot(pieces)
     continueFromSnapshot(pieces)
     return 0
 }
 
 /// One operation on the store, parsed from the input.
-private struct Piece {
+private struct Operation {
     enum Kind: UInt8 {
         case command
-        case question
+        case request
         /// A part of a snapshot.
         case part
     }
@@ -33,20 +33,20 @@ private struct Piece {
 }
 
 /// Splits the input into operations, each with a kind byte, a two-byte little-endian length and the content.
-private func pieces(of input: [UInt8]) -> [Piece] {
-    var pieces: [Piece] = []
+private func pieces(of input: [UInt8]) -> [Operation] {
+    var pieces: [Operation] = []
     var rest = input[...]
     while rest.count > 3 {
         let header = Array(rest.prefix(3))
         let content = rest.dropFirst(3).prefix(Int(header[1]) | Int(header[2]) << 8)
-        pieces.append(Piece(kind: Piece.Kind(rawValue: header[0] % 3) ?? .command, content: Array(content)))
+        pieces.append(Operation(kind: Operation.Kind(rawValue: header[0] % 3) ?? .command, content: Array(content)))
         rest = rest.dropFirst(3 + content.count)
     }
     return pieces
 }
 
 /// Restores an arbitrary snapshot and then applies the operations.
-private func beginFromSnapshot(_ pieces: [Piece]) {
+private func startFromSnapshot(_ pieces: [Operation]) {
     var store = DataStore()
     for piece in pieces where piece.kind == .part { _ = store.restore(piece.content[...]) }
     _ = run(pieces, on: &store, from: 1)
@@ -54,7 +54,7 @@ private func beginFromSnapshot(_ pieces: [Piece]) {
 }
 
 /// Compares a replica that applied the whole log with a replica restored from its snapshot.
-private func continueFromSnapshot(_ pieces: [Piece]) {
+private func continueFromSnapshot(_ pieces: [Operation]) {
     var first = DataStore()
     _ = run(pieces, on: &first, from: 1)
     var second = DataStore()
@@ -67,17 +67,17 @@ private func continueFromSnapshot(_ pieces: [Piece]) {
         "the restored store has a different size"
     )
     let next = UInt64(pieces.count) + 1
-    let answers = run(pieces, on: &first, from: next)
-    precondition(run(pieces, on: &second, from: next) == answers, "two replicas returned different replies")
+    let replies = run(pieces, on: &first, from: next)
+    precondition(run(pieces, on: &second, from: next) == replies, "two replicas returned different replies")
     precondition(snapshot(of: second, numbers) == snapshot(of: first, numbers), "two replicas have different contents")
 }
 
 /// Applies the operations, starting at log index `start`, and returns the replies.
-private func run(_ pieces: [Piece], on store: inout DataStore, from start: UInt64) -> [[UInt8]?] {
+private func run(_ pieces: [Operation], on store: inout DataStore, from start: UInt64) -> [[UInt8]?] {
     pieces.enumerated().map { place, piece in
         switch piece.kind {
         case .command: try? store.apply(piece.content, at: LogIndex(rawValue: start + UInt64(place)))
-        case .question: answer(piece.content, of: store)
+        case .request: reply(piece.content, of: store)
         case .part: nil
         }
     }
@@ -86,16 +86,16 @@ private func run(_ pieces: [Piece], on store: inout DataStore, from start: UInt6
 /// Returns the reply to a query, or nil for a query of changes.
 ///
 /// Replicas may differ there, because each records changes only from its own start.
-private func answer(_ question: [UInt8], of store: DataStore) -> [UInt8]? {
-    let answer = store.answer(question)
-    if case .changes? = try? DataQuery(question) { return nil }
-    return answer
+private func reply(_ request: [UInt8], of store: DataStore) -> [UInt8]? {
+    let reply = store.reply(request)
+    if case .changes? = try? DataQuery(request) { return nil }
+    return reply
 }
 
 /// Returns the numbers of the snapshot parts that may have contents.
 ///
 /// About a thousand other parts are empty.
-private func numbers(in pieces: [Piece]) -> [Int] {
+private func numbers(in pieces: [Operation]) -> [Int] {
     var numbers: Set<Int> = [0]
     for command in pieces.flatMap({ DataBatch.parts(of: $0.content) ?? [$0.content] }) {
         guard case .transact(let transaction) = DataCommand(command) else { continue }

@@ -18,9 +18,9 @@ public func fuzzHistory(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
             return 0
         }
     }
-    let answer = Array(history.answer(stepLimit: 1_000, isOrdered: count % 2 == 0).json.text.utf8)
+    let reply = Array(history.reply(stepLimit: 1_000, isOrdered: count % 2 == 0).json.text.utf8)
     var arena = Arena(limitBytes: 64 << 20)
-    unsafe answer.withUnsafeBufferPointer { buffer in
+    unsafe reply.withUnsafeBufferPointer { buffer in
         guard let start = buffer.baseAddress else { return }
         let text = unsafe Bytes(start: start, count: buffer.count)
         precondition((try? JSONReader.read(text, in: &arena)) != nil, "the result is not valid JSON")

@@ -16,11 +16,11 @@ public func fuzzMessages(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     if let message = try? WorkerMessage(input) {
         precondition((try? WorkerMessage(message.bytes)) == message, "a worker message must round-trip")
     }
-    if let order = try? ProgramOrder(input) {
-        precondition((try? ProgramOrder(order.bytes)) == order, "a command to a program must round-trip")
+    if let order = try? ProgramCommand(input) {
+        precondition((try? ProgramCommand(order.bytes)) == order, "a command to a program must round-trip")
     }
-    if let news = try? ProgramNews(input) {
-        precondition((try? ProgramNews(news.bytes)) == news, "an event from a program must round-trip")
+    if let event = try? ProgramEvent(input) {
+        precondition((try? ProgramEvent(event.bytes)) == event, "an event from a program must round-trip")
     }
     _ = try? ExchangeTrial.countFrames(in: input, piece: 1 + count % 100)
     if let values = try? options.decode(input) {

@@ -45,7 +45,7 @@ private func readRows(_ bytes: [UInt8], blockBytes: Int, form: RecordBatch.Form)
         while let cursor = merger.current {
             let row = cursor.row
             precondition(row.size <= 2 * bytes.count, "a row is larger than the whole input")
-            _ = look(at: row)
+            _ = checksum(at: row)
             try merger.advance()
         }
     } catch {
@@ -54,7 +54,7 @@ private func readRows(_ bytes: [UInt8], blockBytes: Int, form: RecordBatch.Form)
 }
 
 /// Reads every byte of a row, so that a sanitizer sees it.
-private func look(at row: RecordRow) -> UInt8 {
+private func checksum(at row: RecordRow) -> UInt8 {
     var sum: UInt8 = 0
     for index in 0..<row.keyBytes { sum &+= unsafe row.key.load(fromByteOffset: index, as: UInt8.self) }
     for index in 0..<row.payloadBytes { sum &+= unsafe row.payload.load(fromByteOffset: index, as: UInt8.self) }

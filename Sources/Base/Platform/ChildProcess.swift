@@ -167,7 +167,7 @@ package enum ProcessRank {
     /// Makes this process the preferred victim of the out-of-memory killer.
     ///
     /// Does nothing if that is not permitted.
-    package static func giveWayInMemory() { _ = weir_offer_to_out_of_memory() }
+    package static func preferForOutOfMemoryKill() { _ = weir_offer_to_out_of_memory() }
 
     /// Sets this process's nice value to that of its parent process.
     ///

@@ -36,14 +36,14 @@ package struct PinnedThreads: ~Copyable {
     ///   - count: The number of threads, at least 1.
     ///   - name: The thread name that tools show, of at most 12 bytes. The index is appended to it.
     ///   - isPinned: Whether to pin the threads. Pass false for threads that mostly wait.
-    ///   - givesWay: Whether the threads have a lower priority than threads that process records.
+    ///   - isLowPriority: Whether the threads have a lower priority than threads that process records.
     ///   - body: The closure to run, which must return eventually.
     /// - Throws: An error if a thread cannot be created, in which case `body` has not run on any thread.
     package init(
         count: Int,
         name: String,
         isPinned: Bool = true,
-        givesWay: Bool = false,
+        isLowPriority: Bool = false,
         body: @escaping @Sendable (_ index: Int) -> Void
     ) throws(EnvironmentError) {
         let allowed = isPinned ? Processors.allowed() : []
@@ -58,7 +58,7 @@ package struct PinnedThreads: ~Copyable {
                 let start = ThreadStart(
                     name: "\(name)-\(index)",
                     processor: processors.isEmpty ? nil : processors[index % processors.count],
-                    givesWay: givesWay,
+                    isLowPriority: isLowPriority,
                     gate: gate,
                     body: { body(index) }
                 )
@@ -114,7 +114,7 @@ package enum DetachedThread {
     /// Whether any detached thread is still running.
     ///
     /// If so, the process must exit without destroying what the threads use.
-    package static var areAtWork: Bool { self.runningCount.load(ordering: .relaxed) > 0 }
+    package static var areRunning: Bool { self.runningCount.load(ordering: .relaxed) > 0 }
 
     /// Starts a detached thread.
     ///
@@ -124,7 +124,7 @@ package enum DetachedThread {
         body: @escaping @Sendable () -> Void
     ) throws(EnvironmentError) {
         let gate = StartGate()
-        let start = ThreadStart(name: name, processor: nil, givesWay: false, gate: gate) {
+        let start = ThreadStart(name: name, processor: nil, isLowPriority: false, gate: gate) {
             body()
             self.runningCount.wrappingSubtract(1, ordering: .relaxed)
         }
@@ -141,24 +141,24 @@ package enum DetachedThread {
 private final class ThreadStart: Sendable {
     let name: String
     private let processor: Int32?
-    private let givesWay: Bool
+    private let isLowPriority: Bool
     private let gate: StartGate
     private let body: @Sendable () -> Void
 
     /// The nice value of a low-priority thread, which then gets about a quarter of a processor that it shares with a
     /// busy thread.
-    private static let givingWayNice: Int32 = 5
+    private static let lowPriorityNice: Int32 = 5
 
     init(
         name: String,
         processor: Int32?,
-        givesWay: Bool,
+        isLowPriority: Bool,
         gate: StartGate,
         body: @escaping @Sendable () -> Void
     ) {
         self.name = name
         self.processor = processor
-        self.givesWay = givesWay
+        self.isLowPriority = isLowPriority
         self.gate = gate
         self.body = body
     }
@@ -167,7 +167,7 @@ private final class ThreadStart: Sendable {
         unsafe weir_name_current_thread(self.name)
         // A thread inherits the processor affinity of the thread that created it.
         if let processor = self.processor { weir_pin_current_thread(processor) } else { weir_unpin_current_thread() }
-        if self.givesWay { weir_yield_to_other_threads(Self.givingWayNice) }
+        if self.isLowPriority { weir_yield_to_other_threads(Self.lowPriorityNice) }
         if self.gate.waitUntilDecided() { self.body() }
     }
 }

@@ -8,11 +8,11 @@ package enum Processors {
     /// Returns the numbers of the processors that this process may use, or an empty array if the kernel does not report
     /// them.
     package static func allowed() -> [Int32] {
-        let room = UnsafeMutableBufferPointer<Int32>.allocate(capacity: self.limit)
-        defer { unsafe room.deallocate() }
-        let count = unsafe weir_allowed_cpus(room.baseAddress, Int32(self.limit))
+        let buffer = UnsafeMutableBufferPointer<Int32>.allocate(capacity: self.limit)
+        defer { unsafe buffer.deallocate() }
+        let count = unsafe weir_allowed_cpus(buffer.baseAddress, Int32(self.limit))
         guard count > 0 else { return [] }
-        return unsafe Array(room[0..<Int(count)])
+        return unsafe Array(buffer[0..<Int(count)])
     }
 
     /// The number of processors that this process can keep busy, at least 1.

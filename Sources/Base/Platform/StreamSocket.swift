@@ -84,7 +84,7 @@ package final class StreamSocket: Sendable {
     /// Sets the timeout for reads.
     ///
     /// With nil, reads wait indefinitely.
-    package func waitsForInput(_ milliseconds: Int64?) {
+    package func setReadTimeout(_ milliseconds: Int64?) {
         let limit = milliseconds ?? 0
         var time = timeval(tv_sec: Int(limit / 1_000), tv_usec: Int(limit % 1_000) * 1_000)
         unsafe setsockopt(self.descriptor, SOL_SOCKET, SO_RCVTIMEO, &time, socklen_t(MemoryLayout<timeval>.size))

@@ -32,12 +32,12 @@ package final class WorkThread: Sendable {
 
     /// Starts the thread.
     ///
-    /// `name` is the thread name that tools show, of at most 12 bytes. If `givesWay` is true, the thread has a lower
+    /// `name` is the thread name that tools show, of at most 12 bytes. If `isLowPriority` is true, the thread has a lower
     /// priority than threads that process records.
-    package init(name: String, givesWay: Bool = false) throws(EnvironmentError) {
+    package init(name: String, isLowPriority: Bool = false) throws(EnvironmentError) {
         let queue = self.queue
         self.threads = Mutex(
-            try PinnedThreads(count: 1, name: name, isPinned: false, givesWay: givesWay) { _ in queue.run() }
+            try PinnedThreads(count: 1, name: name, isPinned: false, isLowPriority: isLowPriority) { _ in queue.run() }
         )
     }
 

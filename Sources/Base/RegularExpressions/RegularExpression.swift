@@ -31,10 +31,10 @@ package final class RegularExpression: Sendable {
         _ = unsafe pcre2_jit_compile_8(compiled, PCRE2_JIT_COMPLETE)
         var groups: UInt32 = 0
         _ = unsafe pcre2_pattern_info_8(compiled, UInt32(PCRE2_INFO_CAPTURECOUNT), &groups)
-        var (options, beginning): (UInt32, UInt32) = (0, 0)
+        var (options, firstCodeType): (UInt32, UInt32) = (0, 0)
         _ = unsafe pcre2_pattern_info_8(compiled, UInt32(PCRE2_INFO_ALLOPTIONS), &options)
-        _ = unsafe pcre2_pattern_info_8(compiled, UInt32(PCRE2_INFO_FIRSTCODETYPE), &beginning)
-        self.skipsFragments = options & PCRE2_ANCHORED != 0 || beginning == Self.lineStart
+        _ = unsafe pcre2_pattern_info_8(compiled, UInt32(PCRE2_INFO_FIRSTCODETYPE), &firstCodeType)
+        self.skipsFragments = options & PCRE2_ANCHORED != 0 || firstCodeType == Self.lineStart
         unsafe self.code = compiled
         self.groupCount = Int(groups)
     }

@@ -72,13 +72,13 @@ public final class RecordBatch {
     }
 
     @inlinable
-    public func hasRoom(_ rowBytes: Int) -> Bool {
+    public func hasCapacity(_ rowBytes: Int) -> Bool {
         self.count + rowBytes <= self.capacity
     }
 
     /// Appends a row's header and key, and returns the address at which to write its payload.
     ///
-    /// The batch grows for a row that does not fit even when it is empty. Otherwise, the caller checks ``hasRoom(_:)``
+    /// The batch grows for a row that does not fit even when it is empty. Otherwise, the caller checks ``hasCapacity(_:)``
     /// first.
     @inlinable
     @inline(__always)

@@ -17,7 +17,7 @@ extension ClusterDirectory {
             let versions = member.labels.versions
             common = common?.common(with: versions) ?? versions
         }
-        return common ?? .unsaid
+        return common ?? .unreported
     }
 
     /// Returns the members that lack a service, ordered by node number.
@@ -37,10 +37,10 @@ extension ClusterDirectory {
     /// Returns the reason to reject a joining node, or nil if it may join.
     ///
     /// `labels` is nil if the node is admitted by a command that every release can read.
-    func refusal(ofNewcomerWith labels: NodeLabels?) -> DirectoryOutcome? {
+    func refusal(ofJoiningNodeWith labels: NodeLabels?) -> DirectoryOutcome? {
         if labels != nil, let node = self.members.filter({ !$0.labels.haveVersions }).min(by: { $0.id < $1.id }) {
             return .outdated(number: node.id.node)
         }
-        return self.service(beyond: labels?.versions ?? .unsaid) == nil ? nil : .outdated(number: 0)
+        return self.service(beyond: labels?.versions ?? .unreported) == nil ? nil : .outdated(number: 0)
     }
 }

@@ -73,7 +73,7 @@ package struct ClusterDirectory: StateMachine {
     package private(set) var groups: [String: Group] = [:]
 
     /// The node number assigned to each join request, so that a retry gets the same number.
-    private var births: [IdempotencyKey: UInt32] = [:]
+    private var joinRequests: [IdempotencyKey: UInt32] = [:]
     private var lastNumber: UInt32 = 0
 
     package init() {}
@@ -101,8 +101,8 @@ package struct ClusterDirectory: StateMachine {
     private mutating func perform(_ command: DirectoryCommand, at index: LogIndex) -> DirectoryOutcome {
         switch command {
         case .admit(let birth, let address, let httpAddress, let roles, let labels):
-            if let number = self.births[birth] { return .done(number: number) }
-            if let refusal = self.refusal(ofNewcomerWith: labels) { return refusal }
+            if let number = self.joinRequests[birth] { return .done(number: number) }
+            if let refusal = self.refusal(ofJoiningNodeWith: labels) { return refusal }
             let outcome = self.admit(birth, address, httpAddress, roles, index)
             if let labels, case .done(let number) = outcome { self.nodes[number]?.labels = labels }
             return outcome
@@ -147,10 +147,10 @@ package struct ClusterDirectory: StateMachine {
                 return .refused
             }
             self.nodes[oldest] = nil
-            self.births = self.births.filter { $0.value != oldest }
+            self.joinRequests = self.joinRequests.filter { $0.value != oldest }
         }
         self.lastNumber += 1
-        self.births[birth] = self.lastNumber
+        self.joinRequests[birth] = self.lastNumber
         self.nodes[self.lastNumber] = Node(
             id: ReplicaID(node: self.lastNumber),
             address: address,
@@ -163,7 +163,7 @@ package struct ClusterDirectory: StateMachine {
     }
 
     /// Returns one byte if the group that `query` names exists, and no bytes otherwise.
-    package func answer(_ query: [UInt8]) -> [UInt8] {
+    package func reply(_ query: [UInt8]) -> [UInt8] {
         self.groups[String(decoding: query, as: UTF8.self)] == nil ? [] : [1]
     }
 
@@ -182,8 +182,8 @@ package struct ClusterDirectory: StateMachine {
             writer.append(group.founders, limit: Self.foundersLimit)
             writer.append(group.times)
         }
-        writer.append(UInt32(self.births.count))
-        for (birth, number) in self.births.sorted(by: { $0.value < $1.value }) {
+        writer.append(UInt32(self.joinRequests.count))
+        for (birth, number) in self.joinRequests.sorted(by: { $0.value < $1.value }) {
             birth.append(to: &writer)
             writer.append(number)
         }
@@ -237,7 +237,7 @@ package struct ClusterDirectory: StateMachine {
         var restored = ClusterDirectory()
         guard let lastNumber = reader.read(UInt32.self) else { return false }
         restored.lastNumber = lastNumber
-        guard restored.restoreNodes(&reader), restored.restoreGroups(&reader), restored.restoreBirths(&reader),
+        guard restored.restoreNodes(&reader), restored.restoreGroups(&reader), restored.restoreJoinRequests(&reader),
             reader.count == 0 || restored.restoreLabels(&reader),
             reader.count == 0 || restored.restoreServices(&reader), reader.count == 0
         else { return false }
@@ -298,11 +298,11 @@ package struct ClusterDirectory: StateMachine {
         return true
     }
 
-    private mutating func restoreBirths(_ reader: inout ByteReader) -> Bool {
+    private mutating func restoreJoinRequests(_ reader: inout ByteReader) -> Bool {
         guard let count = reader.read(UInt32.self), count <= Self.nodesLimit else { return false }
         for _ in 0..<count {
             guard let birth = IdempotencyKey(&reader), let number = reader.read(UInt32.self) else { return false }
-            self.births[birth] = number
+            self.joinRequests[birth] = number
         }
         return true
     }

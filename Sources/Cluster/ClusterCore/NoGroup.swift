@@ -8,7 +8,7 @@ package struct NoGroup: StateMachine {
         throw UnreadableCommand()
     }
 
-    package func answer(_ query: [UInt8]) -> [UInt8] { [] }
+    package func reply(_ query: [UInt8]) -> [UInt8] { [] }
     package func part(_ number: Int) -> [UInt8]? { nil }
     package mutating func restore(_ part: ArraySlice<UInt8>) -> Bool { false }
 }

@@ -83,11 +83,11 @@ package struct NodeLabels: Hashable, Sendable, CustomStringConvertible {
 
     /// The versions that a node with these labels can read.
     package var versions: ServiceVersions {
-        self.values[Self.versionsName].flatMap { ServiceVersions(text: $0) } ?? .unsaid
+        self.values[Self.versionsName].flatMap { ServiceVersions(text: $0) } ?? .unreported
     }
 
     /// Whether the node has reported the versions that it can read.
-    var haveVersions: Bool { self.versions != .unsaid }
+    var haveVersions: Bool { self.versions != .unreported }
 
     /// The labels that the user gave the node.
     package var given: NodeLabels { NodeLabels(values: self.values.filter { $0.key != Self.versionsName }) }

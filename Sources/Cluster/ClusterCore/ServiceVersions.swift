@@ -3,7 +3,7 @@ package struct ServiceVersions: Hashable, Sendable {
     /// The versions assumed for a node that has reported none.
     ///
     /// Every release can read version 1 of jobs and maps.
-    package static let unsaid = ServiceVersions(numbers: [NamelessService.jobs: 1, NamelessService.maps: 1])
+    package static let unreported = ServiceVersions(numbers: [NamelessService.jobs: 1, NamelessService.maps: 1])
 
     private static let numberLimit = 1_000_000
 
@@ -13,7 +13,7 @@ package struct ServiceVersions: Hashable, Sendable {
 
     /// Creates the versions of a node that has the given services.
     package init(of kinds: some Sequence<ServiceKind>) {
-        self = .unsaid
+        self = .unreported
         for kind in kinds { self.numbers[kind.name] = kind.version }
     }
 
@@ -36,17 +36,17 @@ package struct ServiceVersions: Hashable, Sendable {
 
     /// The string with which a node reports these versions, such as `data.1_jobs.2`.
     ///
-    /// It is empty for ``unsaid``.
+    /// It is empty for ``unreported``.
     ///
     /// The string is stored as a label; see ``NodeLabels/saying(_:)``.
     var text: String {
-        self.numbers.filter { $0.value > Self.unsaid[$0.key] }.sorted { $0.key < $1.key }
+        self.numbers.filter { $0.value > Self.unreported[$0.key] }.sorted { $0.key < $1.key }
             .map { "\($0.key).\($0.value)" }.joined(separator: String(Self.separator))
     }
 
     /// Parses the format of ``text``, or returns nil if the string is invalid.
     init?(text: String) {
-        self = .unsaid
+        self = .unreported
         for part in text.split(separator: Self.separator, omittingEmptySubsequences: false) {
             let words = part.split(separator: ".", omittingEmptySubsequences: false).map { String($0) }
             guard words.count == 2, ServiceKind.isName(words[0]), let number = Int(words[1]),

@@ -13,7 +13,7 @@ package protocol StateMachine: Sendable {
     mutating func apply(_ command: [UInt8], at index: LogIndex) throws(UnreadableCommand) -> [UInt8]
 
     /// Returns the reply to a query from the current state.
-    func answer(_ query: [UInt8]) -> [UInt8]
+    func reply(_ query: [UInt8]) -> [UInt8]
 
     /// Returns a part of the snapshot, numbered from 0, or nil after the last part.
     ///

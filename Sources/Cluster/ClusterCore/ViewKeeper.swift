@@ -76,7 +76,7 @@ package struct ViewKeeper: Sendable {
     /// Returns the changes to propose for a view.
     ///
     /// `now` is monotonic time in milliseconds.
-    package mutating func look(at view: View, now: Int64) -> [Decision] {
+    package mutating func inspect(at view: View, now: Int64) -> [Decision] {
         var decisions: [Decision] = []
         for node in view.nodes {
             if let status = Self.status(of: node, in: view), status != node.status {

@@ -6,14 +6,14 @@ package struct Weir_Cluster_ClusterMessage: ProtobufMessage {
         case gossip(Weir_Cluster_GossipUpdate)
         case raft(Weir_Cluster_RaftMessage)
         case call(Weir_Cluster_GroupCall)
-        case answer(Weir_Cluster_GroupAnswer)
+        case reply(Weir_Cluster_GroupReply)
         case hello(Weir_Cluster_Hello)
         case join(Weir_Cluster_JoinRequest)
-        case joined(Weir_Cluster_JoinAnswer)
+        case joined(Weir_Cluster_JoinReply)
         case workerOrder(Weir_Cluster_WorkerOrder)
-        case workerNews(Weir_Cluster_WorkerNews)
+        case workerEvent(Weir_Cluster_WorkerEvent)
         case nodeCall(Weir_Cluster_NodeCall)
-        case nodeAnswer(Weir_Cluster_NodeAnswer)
+        case nodeReply(Weir_Cluster_NodeReply)
         case serviceMessage(Weir_Cluster_ServiceMessage)
     }
 
@@ -30,9 +30,9 @@ package struct Weir_Cluster_ClusterMessage: ProtobufMessage {
         get { if case .call(let value)? = self.payload { value } else { Weir_Cluster_GroupCall() } }
         set { self.payload = .call(newValue) }
     }
-    package var answer: Weir_Cluster_GroupAnswer {
-        get { if case .answer(let value)? = self.payload { value } else { Weir_Cluster_GroupAnswer() } }
-        set { self.payload = .answer(newValue) }
+    package var reply: Weir_Cluster_GroupReply {
+        get { if case .reply(let value)? = self.payload { value } else { Weir_Cluster_GroupReply() } }
+        set { self.payload = .reply(newValue) }
     }
     package var hello: Weir_Cluster_Hello {
         get { if case .hello(let value)? = self.payload { value } else { Weir_Cluster_Hello() } }
@@ -51,25 +51,25 @@ package struct Weir_Cluster_ClusterMessage: ProtobufMessage {
     package var timestamp: UInt64 = 0
     package var signature: [UInt8] = []
     package var sequence: UInt64 = 0
-    package var joined: Weir_Cluster_JoinAnswer {
-        get { if case .joined(let value)? = self.payload { value } else { Weir_Cluster_JoinAnswer() } }
+    package var joined: Weir_Cluster_JoinReply {
+        get { if case .joined(let value)? = self.payload { value } else { Weir_Cluster_JoinReply() } }
         set { self.payload = .joined(newValue) }
     }
     package var workerOrder: Weir_Cluster_WorkerOrder {
         get { if case .workerOrder(let value)? = self.payload { value } else { Weir_Cluster_WorkerOrder() } }
         set { self.payload = .workerOrder(newValue) }
     }
-    package var workerNews: Weir_Cluster_WorkerNews {
-        get { if case .workerNews(let value)? = self.payload { value } else { Weir_Cluster_WorkerNews() } }
-        set { self.payload = .workerNews(newValue) }
+    package var workerEvent: Weir_Cluster_WorkerEvent {
+        get { if case .workerEvent(let value)? = self.payload { value } else { Weir_Cluster_WorkerEvent() } }
+        set { self.payload = .workerEvent(newValue) }
     }
     package var nodeCall: Weir_Cluster_NodeCall {
         get { if case .nodeCall(let value)? = self.payload { value } else { Weir_Cluster_NodeCall() } }
         set { self.payload = .nodeCall(newValue) }
     }
-    package var nodeAnswer: Weir_Cluster_NodeAnswer {
-        get { if case .nodeAnswer(let value)? = self.payload { value } else { Weir_Cluster_NodeAnswer() } }
-        set { self.payload = .nodeAnswer(newValue) }
+    package var nodeReply: Weir_Cluster_NodeReply {
+        get { if case .nodeReply(let value)? = self.payload { value } else { Weir_Cluster_NodeReply() } }
+        set { self.payload = .nodeReply(newValue) }
     }
     package var serviceMessage: Weir_Cluster_ServiceMessage {
         get { if case .serviceMessage(let value)? = self.payload { value } else { Weir_Cluster_ServiceMessage() } }
@@ -83,7 +83,7 @@ package struct Weir_Cluster_ClusterMessage: ProtobufMessage {
         case 18: self.gossip = try reader.readMessage(into: self.gossip)
         case 26: self.raft = try reader.readMessage(into: self.raft)
         case 50: self.call = try reader.readMessage(into: self.call)
-        case 58: self.answer = try reader.readMessage(into: self.answer)
+        case 58: self.reply = try reader.readMessage(into: self.reply)
         case 66: self.hello = try reader.readMessage(into: self.hello)
         case 74: self.join = try reader.readMessage(into: self.join)
         case 82: self.sender = try reader.readMessage(into: self.sender)
@@ -92,9 +92,9 @@ package struct Weir_Cluster_ClusterMessage: ProtobufMessage {
         case 112: self.sequence = try reader.readVarint()
         case 122: self.joined = try reader.readMessage(into: self.joined)
         case 130: self.workerOrder = try reader.readMessage(into: self.workerOrder)
-        case 138: self.workerNews = try reader.readMessage(into: self.workerNews)
+        case 138: self.workerEvent = try reader.readMessage(into: self.workerEvent)
         case 146: self.nodeCall = try reader.readMessage(into: self.nodeCall)
-        case 154: self.nodeAnswer = try reader.readMessage(into: self.nodeAnswer)
+        case 154: self.nodeReply = try reader.readMessage(into: self.nodeReply)
         case 162: self.serviceMessage = try reader.readMessage(into: self.serviceMessage)
         default: return false
         }
@@ -105,7 +105,7 @@ package struct Weir_Cluster_ClusterMessage: ProtobufMessage {
         if case .gossip(let value)? = self.payload { writer.write(message: value, tag: 18) }
         if case .raft(let value)? = self.payload { writer.write(message: value, tag: 26) }
         if case .call(let value)? = self.payload { writer.write(message: value, tag: 50) }
-        if case .answer(let value)? = self.payload { writer.write(message: value, tag: 58) }
+        if case .reply(let value)? = self.payload { writer.write(message: value, tag: 58) }
         if case .hello(let value)? = self.payload { writer.write(message: value, tag: 66) }
         if case .join(let value)? = self.payload { writer.write(message: value, tag: 74) }
         if let value = self.storedSender { writer.write(message: value, tag: 82) }
@@ -114,9 +114,9 @@ package struct Weir_Cluster_ClusterMessage: ProtobufMessage {
         if self.sequence != 0 { writer.write(varint: self.sequence, tag: 112) }
         if case .joined(let value)? = self.payload { writer.write(message: value, tag: 122) }
         if case .workerOrder(let value)? = self.payload { writer.write(message: value, tag: 130) }
-        if case .workerNews(let value)? = self.payload { writer.write(message: value, tag: 138) }
+        if case .workerEvent(let value)? = self.payload { writer.write(message: value, tag: 138) }
         if case .nodeCall(let value)? = self.payload { writer.write(message: value, tag: 146) }
-        if case .nodeAnswer(let value)? = self.payload { writer.write(message: value, tag: 154) }
+        if case .nodeReply(let value)? = self.payload { writer.write(message: value, tag: 154) }
         if case .serviceMessage(let value)? = self.payload { writer.write(message: value, tag: 162) }
     }
 }
@@ -208,7 +208,7 @@ package struct Weir_Cluster_JoinRequest: ProtobufMessage {
     }
 }
 
-package struct Weir_Cluster_JoinAnswer: ProtobufMessage {
+package struct Weir_Cluster_JoinReply: ProtobufMessage {
     package var refusal: String = ""
     package var cluster: String = ""
     private var storedID: Weir_Cluster_NodeID?
@@ -497,7 +497,7 @@ package struct Weir_Cluster_RaftMessage: ProtobufMessage {
         }
     }
 
-    package struct HeartbeatAnswer: ProtobufMessage {
+    package struct HeartbeatReply: ProtobufMessage {
         package var session: UInt64 = 0
         package var round: UInt64 = 0
 
@@ -599,7 +599,7 @@ package struct Weir_Cluster_RaftMessage: ProtobufMessage {
         case appendAccepted(AppendAccepted)
         case appendRejected(AppendRejected)
         case heartbeat(Heartbeat)
-        case heartbeatAnswer(HeartbeatAnswer)
+        case heartbeatReply(HeartbeatReply)
         case snapshotChunk(SnapshotChunk)
         case snapshotProgress(SnapshotProgress)
         case newerTerm(Bool)
@@ -653,9 +653,9 @@ package struct Weir_Cluster_RaftMessage: ProtobufMessage {
         get { if case .heartbeat(let value)? = self.body { value } else { Heartbeat() } }
         set { self.body = .heartbeat(newValue) }
     }
-    package var heartbeatAnswer: HeartbeatAnswer {
-        get { if case .heartbeatAnswer(let value)? = self.body { value } else { HeartbeatAnswer() } }
-        set { self.body = .heartbeatAnswer(newValue) }
+    package var heartbeatReply: HeartbeatReply {
+        get { if case .heartbeatReply(let value)? = self.body { value } else { HeartbeatReply() } }
+        set { self.body = .heartbeatReply(newValue) }
     }
     package var snapshotChunk: SnapshotChunk {
         get { if case .snapshotChunk(let value)? = self.body { value } else { SnapshotChunk() } }
@@ -690,7 +690,7 @@ package struct Weir_Cluster_RaftMessage: ProtobufMessage {
         case 82: self.appendAccepted = try reader.readMessage(into: self.appendAccepted)
         case 90: self.appendRejected = try reader.readMessage(into: self.appendRejected)
         case 98: self.heartbeat = try reader.readMessage(into: self.heartbeat)
-        case 106: self.heartbeatAnswer = try reader.readMessage(into: self.heartbeatAnswer)
+        case 106: self.heartbeatReply = try reader.readMessage(into: self.heartbeatReply)
         case 114: self.snapshotChunk = try reader.readMessage(into: self.snapshotChunk)
         case 122: self.snapshotProgress = try reader.readMessage(into: self.snapshotProgress)
         case 128: self.newerTerm = try reader.readVarint() != 0
@@ -713,7 +713,7 @@ package struct Weir_Cluster_RaftMessage: ProtobufMessage {
         if case .appendAccepted(let value)? = self.body { writer.write(message: value, tag: 82) }
         if case .appendRejected(let value)? = self.body { writer.write(message: value, tag: 90) }
         if case .heartbeat(let value)? = self.body { writer.write(message: value, tag: 98) }
-        if case .heartbeatAnswer(let value)? = self.body { writer.write(message: value, tag: 106) }
+        if case .heartbeatReply(let value)? = self.body { writer.write(message: value, tag: 106) }
         if case .snapshotChunk(let value)? = self.body { writer.write(message: value, tag: 114) }
         if case .snapshotProgress(let value)? = self.body { writer.write(message: value, tag: 122) }
         if case .newerTerm(let value)? = self.body { writer.write(varint: value ? 1 : 0, tag: 128) }
@@ -975,7 +975,7 @@ package struct Weir_Cluster_GroupCall: ProtobufMessage {
     }
 }
 
-package struct Weir_Cluster_GroupAnswer: ProtobufMessage {
+package struct Weir_Cluster_GroupReply: ProtobufMessage {
     package enum OneOf_Outcome: Equatable, Sendable {
         case result([UInt8])
         case notLeader(Weir_Cluster_NodeID)
@@ -1029,7 +1029,7 @@ package struct Weir_Cluster_WorkerOrder: ProtobufMessage {
     package var number: UInt64 = 0
     package var isEnd: Bool = false
     package var place: UInt32 = 0
-    package var life: UInt32 = 0
+    package var incarnation: UInt32 = 0
     package var host: String = ""
     package var port: UInt32 = 0
     package var token: String = ""
@@ -1043,7 +1043,7 @@ package struct Weir_Cluster_WorkerOrder: ProtobufMessage {
         case 8: self.number = try reader.readVarint()
         case 16: self.isEnd = try reader.readVarint() != 0
         case 24: self.place = UInt32(truncatingIfNeeded: try reader.readVarint())
-        case 32: self.life = UInt32(truncatingIfNeeded: try reader.readVarint())
+        case 32: self.incarnation = UInt32(truncatingIfNeeded: try reader.readVarint())
         case 42: self.host = try reader.readString()
         case 48: self.port = UInt32(truncatingIfNeeded: try reader.readVarint())
         case 58: self.token = try reader.readString()
@@ -1058,7 +1058,7 @@ package struct Weir_Cluster_WorkerOrder: ProtobufMessage {
         if self.number != 0 { writer.write(varint: self.number, tag: 8) }
         if self.isEnd != false { writer.write(varint: self.isEnd ? 1 : 0, tag: 16) }
         if self.place != 0 { writer.write(varint: UInt64(self.place), tag: 24) }
-        if self.life != 0 { writer.write(varint: UInt64(self.life), tag: 32) }
+        if self.incarnation != 0 { writer.write(varint: UInt64(self.incarnation), tag: 32) }
         if self.host != "" { writer.write(string: self.host, tag: 42) }
         if self.port != 0 { writer.write(varint: UInt64(self.port), tag: 48) }
         if self.token != "" { writer.write(string: self.token, tag: 58) }
@@ -1067,7 +1067,7 @@ package struct Weir_Cluster_WorkerOrder: ProtobufMessage {
     }
 }
 
-package struct Weir_Cluster_WorkerNews: ProtobufMessage {
+package struct Weir_Cluster_WorkerEvent: ProtobufMessage {
     package var number: UInt64 = 0
     package var isRunning: Bool = false
     package var end: String = ""
@@ -1136,7 +1136,7 @@ package struct Weir_Cluster_NodeCall: ProtobufMessage {
     }
 }
 
-package struct Weir_Cluster_NodeAnswer: ProtobufMessage {
+package struct Weir_Cluster_NodeReply: ProtobufMessage {
     package var id: UInt64 = 0
     package var result: [UInt8] = []
 

@@ -24,9 +24,9 @@ extension ClusterNode {
         _ request: GroupRequest,
         group: String
     ) throws(ClusterError) -> [UInt8] {
-        let answer = WaitedAnswer()
-        self.post { $0.call(request, group: group, answer.give) }
-        return try answer.take().get()
+        let reply = PendingReply()
+        self.post { $0.call(request, group: group, reply.give) }
+        return try reply.take().get()
     }
 
     /// Callback variant of ``call(_:group:)``.
@@ -41,12 +41,12 @@ extension ClusterNode {
     private func begin(_ request: GroupRequest, group: String, caller: Call.Caller) {
         let deadline = self.now + self.configuration.callTimeout
         let call = Call(group: group, request: request, caller: caller, deadline: deadline)
-        guard !self.isStopped else { return self.answer(call, .failure(.unavailable(group: group))) }
+        guard !self.isStopped else { return self.reply(call, .failure(.unavailable(group: group))) }
         if case .command(let bytes) = request, bytes.count > Frame.commandBytesLimit {
             let most = "the limit is \(Frame.commandBytesLimit >> 20) MiB per write; split it into smaller writes"
-            return self.answer(call, .failure(.refused("cannot write \(bytes.count) bytes: \(most)")))
+            return self.reply(call, .failure(.refused("cannot write \(bytes.count) bytes: \(most)")))
         }
-        guard self.calls.count < self.configuration.callsLimit else { return self.answer(call, .failure(.overloaded)) }
+        guard self.calls.count < self.configuration.callsLimit else { return self.reply(call, .failure(.overloaded)) }
         let number = self.calls.add(call)
         self.route(number)
     }
@@ -71,7 +71,7 @@ extension ClusterNode {
         }
         let leader = call.hint ?? host?.replica?.leader ?? self.someMember(of: call.group)
         self.calls.hint(number, nil)
-        let isReachable = leader.map { self.links[$0]?.isResting(at: self.now) != true } ?? false
+        let isReachable = leader.map { self.links[$0]?.isBackingOff(at: self.now) != true } ?? false
         guard let leader, isReachable, leader != self.id, self.addresses[leader] != nil else {
             self.calls.place(number, .waiting)
             self.calls.waiting.append(number)
@@ -141,7 +141,7 @@ extension ClusterNode {
     func serve(_ reads: [ReadID], from host: ReplicaHost) {
         for read in reads {
             guard case .query(let query) = self.calls[read.rawValue]?.request else { continue }
-            self.finish(read.rawValue, .success(host.machine.answer(query)))
+            self.finish(read.rawValue, .success(host.machine.reply(query)))
         }
     }
 
@@ -156,32 +156,32 @@ extension ClusterNode {
 
     private func finish(_ number: UInt64, _ result: Result<[UInt8], ClusterError>) {
         guard let call = self.calls.remove(number) else { return }
-        self.answer(call, result)
+        self.reply(call, result)
     }
 
-    private func answer(_ call: Call, _ result: Result<[UInt8], ClusterError>) {
+    private func reply(_ call: Call, _ result: Result<[UInt8], ClusterError>) {
         switch call.caller {
         case .local(let continuation): continuation.resume(returning: result)
-        case .thread(let answer): answer(result)
+        case .thread(let reply): reply(result)
         case .node(let node, let number):
-            var answer = Weir_Cluster_GroupAnswer()
-            answer.id = number
+            var reply = Weir_Cluster_GroupReply()
+            reply.id = number
             switch result {
-            case .success(let bytes): answer.result = .init(bytes)
-            case .failure(.unknownOutcome): answer.unknown = true
-            case .failure: answer.overloaded = true
+            case .success(let bytes): reply.result = .init(bytes)
+            case .failure(.unknownOutcome): reply.unknown = true
+            case .failure: reply.overloaded = true
             }
-            self.send(.answer(answer), to: node)
+            self.send(.reply(reply), to: node)
             self.scheduleFlush()
         }
     }
 
     private func finish(_ number: UInt64, notLeader leader: ReplicaID?, to caller: ReplicaID) {
         guard let call = self.calls.remove(number), case .node(_, let id) = call.caller else { return }
-        var answer = Weir_Cluster_GroupAnswer()
-        answer.id = id
-        answer.notLeader = Weir_Cluster_NodeID(leader ?? ReplicaID(node: 0))
-        self.send(.answer(answer), to: caller)
+        var reply = Weir_Cluster_GroupReply()
+        reply.id = id
+        reply.notLeader = Weir_Cluster_NodeID(leader ?? ReplicaID(node: 0))
+        self.send(.reply(reply), to: caller)
         self.scheduleFlush()
     }
 
@@ -196,13 +196,13 @@ extension ClusterNode {
         }
     }
 
-    func take(_ answer: Weir_Cluster_GroupAnswer, from node: ReplicaID) {
-        guard let call = self.calls[answer.id], call.place == .sent(to: node) else { return }
-        switch answer.outcome {
-        case .result(let bytes): self.finish(answer.id, .success(Array(bytes)))
-        case .notLeader(let leader): self.tryAgain(answer.id, leader.node == 0 ? nil : ReplicaID(leader))
-        case .overloaded: self.finish(answer.id, .failure(.overloaded))
-        case .unknown, nil: self.finish(answer.id, .failure(.unknownOutcome))
+    func take(_ reply: Weir_Cluster_GroupReply, from node: ReplicaID) {
+        guard let call = self.calls[reply.id], call.place == .sent(to: node) else { return }
+        switch reply.outcome {
+        case .result(let bytes): self.finish(reply.id, .success(Array(bytes)))
+        case .notLeader(let leader): self.tryAgain(reply.id, leader.node == 0 ? nil : ReplicaID(leader))
+        case .overloaded: self.finish(reply.id, .failure(.overloaded))
+        case .unknown, nil: self.finish(reply.id, .failure(.unknownOutcome))
         }
     }
 
@@ -277,7 +277,7 @@ extension ClusterNode {
 }
 
 /// A reply that the event loop passes to a waiting thread.
-final class WaitedAnswer: Sendable {
+final class PendingReply: Sendable {
     private let result = Mutex<Result<[UInt8], ClusterError>?>(nil)
     private let wakeup = Wakeup()
 

@@ -126,12 +126,12 @@ extension ClusterNode {
             if isRefused { self.perform(self.gossip.step(.refused(peer))) }
             self.callsLost(to: peer, wereSent: false)
             for service in self.services { service.lostConnection(to: peer, wereSent: false) }
-            self.questionsLost(to: peer)
+            self.requestsLost(to: peer)
         // The next message opens a new connection, which is refused if the peer is gone.
         case .closed:
             self.callsLost(to: peer, wereSent: true)
             for service in self.services { service.lostConnection(to: peer, wereSent: true) }
-            self.questionsLost(to: peer)
+            self.requestsLost(to: peer)
         }
     }
 
@@ -174,15 +174,15 @@ extension ClusterNode {
             try self.take(encoded, from: sender)
             self.clocks.note(message.timestamp, of: sender, at: self.configuration.clock.millisecondsSince1970)
         case .call(let call): self.take(call, from: sender)
-        case .answer(let answer): self.take(answer, from: sender)
+        case .reply(let reply): self.take(reply, from: sender)
         // Tasks bridge from the event loop.
         case .join(let request): Task { await self.renewCertificate(of: sender, request) }  // tidy:allow see above
-        case .joined(let answer): Task { await self.takeCertificate(answer) }  // tidy:allow see above
+        case .joined(let reply): Task { await self.takeCertificate(reply) }  // tidy:allow see above
         case .nodeCall(let call): self.take(call, from: sender)
-        case .nodeAnswer(let answer): self.take(answer, from: sender)
+        case .nodeReply(let reply): self.take(reply, from: sender)
         case .serviceMessage(let message): self.take(message, from: sender)
-        case .workerOrder, .workerNews:
-            if let payload = message.payload { self.takeMessageOfJobs(payload, from: sender) }
+        case .workerOrder, .workerEvent:
+            if let payload = message.payload { self.takeJobMessage(payload, from: sender) }
         case .hello, nil: break
         }
     }
@@ -221,8 +221,8 @@ extension ClusterNode {
     }
 
     /// Handles a member's notice that this node was removed from the cluster while it was down or partitioned.
-    func heardOfRemoval(_ answer: Weir_Cluster_JoinAnswer) {
-        guard ReplicaID(answer.id) == self.id, answer.cluster == self.identity.cluster, !answer.refusal.isEmpty else {
+    func handleRemovalNotice(_ reply: Weir_Cluster_JoinReply) {
+        guard ReplicaID(reply.id) == self.id, reply.cluster == self.identity.cluster, !reply.refusal.isEmpty else {
             return
         }
         self.leave()
@@ -245,7 +245,7 @@ final class InboundConnection: ChannelInboundHandler {
     /// The timer that closes a silent connection, or the connection of a joining node after its reply.
     private var deadline: Scheduled<Void>?
     private static let silenceLimit = TimeAmount.seconds(10)
-    private static let answerLimit = TimeAmount.seconds(60)
+    private static let replyTimeout = TimeAmount.seconds(60)
     private var hasAskedToJoin = false
 
     /// Whether a message was rejected, in which case the messages that arrived with it are ignored.
@@ -300,9 +300,9 @@ final class InboundConnection: ChannelInboundHandler {
                     throw TransportError.unexpected("a joining node sent two join requests")
                 }
                 self.hasAskedToJoin = true
-                self.close(context.channel, in: Self.answerLimit)
+                self.close(context.channel, in: Self.replyTimeout)
                 let (node, channel) = (self.node, context.channel)
-                Task { await node.admit(request, answering: channel) }  // tidy:allow bridges from the event loop
+                Task { await node.admit(request, replying: channel) }  // tidy:allow bridges from the event loop
             } else {
                 let sender = ReplicaID(message.sender)
                 guard self.isProven(sender) else {
@@ -321,12 +321,12 @@ final class InboundConnection: ChannelInboundHandler {
     private func refuse(_ error: any Error, _ context: ChannelHandlerContext) {
         guard !self.isRefused else { return }
         self.isRefused = true
-        let answer = self.node.assumeIsolated { [address = self.address] node -> Weir_Cluster_ClusterMessage? in
+        let reply = self.node.assumeIsolated { [address = self.address] node -> Weir_Cluster_ClusterMessage? in
             node.refuse(error, from: address)
             guard case .removed(let id) = error as? TransportError else { return nil }
             return node.removal(of: id)
         }
-        guard let answer, let buffer = try? Frame.encode(answer, context.channel.allocator) else {
+        guard let reply, let buffer = try? Frame.encode(reply, context.channel.allocator) else {
             return context.close(promise: nil)
         }
         let channel = context.channel
@@ -367,8 +367,8 @@ private final class OutboundConnection: ChannelInboundHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard case .joined(let answer) = self.unwrapInboundIn(data).payload else { return }
-        self.node.assumeIsolated { $0.heardOfRemoval(answer) }
+        guard case .joined(let reply) = self.unwrapInboundIn(data).payload else { return }
+        self.node.assumeIsolated { $0.handleRemovalNotice(reply) }
     }
 
     func channelInactive(context: ChannelHandlerContext) {

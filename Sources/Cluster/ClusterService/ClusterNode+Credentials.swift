@@ -72,21 +72,21 @@ extension ClusterNode {
                 try store.loadAuthority()?.certify(request, as: node, at: time)
             }
             guard let certificate else { return }
-            var answer = Weir_Cluster_JoinAnswer()
-            answer.certificate = Array(certificate.bytes)
-            self.send(.joined(answer), to: node)
+            var reply = Weir_Cluster_JoinReply()
+            reply.certificate = Array(certificate.bytes)
+            self.send(.joined(reply), to: node)
             self.flushLinks()
         } catch {
             self.log("cannot renew the certificate of node \(node): \(error)")
         }
     }
 
-    func takeCertificate(_ answer: Weir_Cluster_JoinAnswer) async {
+    func takeCertificate(_ reply: Weir_Cluster_JoinReply) async {
         // Several nodes may have replied.
         guard self.credentials?.certificate.isRenewalDue(at: self.time) == true else { return }
         let (store, time) = (self.store, self.time)
         do {
-            try self.use(try await self.files.runIfActive { try store.renew(Array(answer.certificate), at: time) })
+            try self.use(try await self.files.runIfActive { try store.renew(Array(reply.certificate), at: time) })
             self.log("this node's certificate was renewed")
         } catch {
             self.log("cannot use the received certificate: \(error)")
@@ -114,12 +114,12 @@ extension ClusterNode {
         }
     }
 
-    func keepCredentials(_ answer: Weir_Cluster_JoinAnswer, _ key: PrivateKey?) throws {
+    func keepCredentials(_ reply: Weir_Cluster_JoinReply, _ key: PrivateKey?) throws {
         guard let token = self.configuration.joinToken, key != nil else { return }
         _ = try self.store.join(
             token,
-            authority: Array(answer.authority),
-            certificate: Array(answer.certificate),
+            authority: Array(reply.authority),
+            certificate: Array(reply.certificate),
             at: self.time
         )
         try self.loadCredentials()
@@ -149,7 +149,7 @@ extension ClusterNode {
     func certify(
         _ id: ReplicaID,
         _ request: Weir_Cluster_JoinRequest,
-        _ answer: inout Weir_Cluster_JoinAnswer
+        _ reply: inout Weir_Cluster_JoinReply
     ) async throws {
         guard self.credentials != nil else { return }
         let (store, time) = (self.store, self.time)
@@ -164,8 +164,8 @@ extension ClusterNode {
             let certificate = try authority.certify(newcomer.request, as: id, at: time)
             return (authority.certificate.bytes, certificate.bytes)
         }
-        answer.authority = Array(authority)
-        answer.certificate = Array(certificate)
+        reply.authority = Array(authority)
+        reply.certificate = Array(certificate)
     }
 
     private static func newcomer(

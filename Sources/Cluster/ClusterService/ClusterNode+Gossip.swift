@@ -82,7 +82,7 @@ extension ClusterNode {
             guard self.unreachable.insert(record.id).inserted else { return }
             self.log("node \(record.id) is unreachable")
         }
-        self.tellMembers()
+        self.notifyMembersChanged()
     }
 
     /// The largest phi that is reported, because a long silence makes it infinite.

@@ -42,7 +42,7 @@ extension ClusterNode {
             )
         }
         var configuration = self.configuration.raft
-        configuration.tellsCommits = service.flatMap { self.kinds[$0]?.isFollowed } ?? false
+        configuration.notifiesCommits = service.flatMap { self.kinds[$0]?.isFollowed } ?? false
         do {
             self.hosts[group] = try ReplicaHost(
                 group: group,
@@ -107,7 +107,7 @@ extension ClusterNode {
             case .serve(let reads): self.serve(reads, from: host)
             case .refused(let reads, let leader): for read in reads { self.tryAgain(read.rawValue, leader) }
             case .changed:
-                if host.group == Self.metadataGroup { self.directoryChanged() } else { self.tellService(of: host) }
+                if host.group == Self.metadataGroup { self.directoryChanged() } else { self.notifyService(of: host) }
                 self.wakeWaiters { $0.group == host.group }
             case .opened: if host.group == Self.metadataGroup { self.noteMetadata() }
             case .becameLeader(let term):
@@ -116,7 +116,7 @@ extension ClusterNode {
                 }
             case .steppedDown(let term):
                 self.log("this node is no longer the leader of \(self.title(of: host)), as of term \(term)")
-                self.tellService(of: host)
+                self.notifyService(of: host)
             case .missesLeader(let leader, let silence): self.noteMissing(leader, of: host, silence)
             case .failed(let reason, let mayRestart): self.failed(host, reason, mayRestart: mayRestart)
             }
@@ -178,14 +178,14 @@ extension ClusterNode {
                 let before = self.listedAddresses.updateValue(node.address, forKey: node.id)
                 // Otherwise keep the known address, because a node that restarts at a new address announces it before
                 // the directory has it.
-                let isNews = before == nil ? !self.greeters.contains(node.id) : before != node.address
-                if isNews { self.learn(node.id, node.address) }
+                let hasChanged = before == nil ? !self.greeters.contains(node.id) : before != node.address
+                if hasChanged { self.learn(node.id, node.address) }
             }
         }
         self.introduce()
-        self.tellMembers()
+        self.notifyMembersChanged()
         // The set of voters that are up may have changed.
-        for host in self.sortedHosts { self.tellService(of: host) }
+        for host in self.sortedHosts { self.notifyService(of: host) }
         self.noteIdentity()
         for (name, group) in directory.sortedGroups where group.founders.contains(self.id) && self.hosts[name] == nil {
             let founding = RecoveredState.founding(Membership(voters: group.founders))
@@ -215,10 +215,10 @@ extension ClusterNode {
             throw .refused("cannot remove node \(number): the cluster has no such node; 'weir nodes' lists them")
         }
         let voters = self.hosts[Self.metadataGroup]?.replica?.membership.voters ?? []
-        let hasHeir = self.directory.nodes.values.contains {
+        let hasSuccessor = self.directory.nodes.values.contains {
             $0.id != node.id && $0.status == .up && $0.roles.contains(.voter)
         }
-        guard voters != [node.id] || hasHeir else {
+        guard voters != [node.id] || hasSuccessor else {
             throw .refused(
                 "cannot remove node \(number): it is the only voter; add a node that can vote, or stop the cluster"
             )
@@ -238,7 +238,7 @@ extension ClusterNode {
     private static let idleMilliseconds: Int64 = 1_000
 
     /// Leaves the cluster if this node was asked to and is no longer a voter.
-    private func goIfAsked() {
+    private func leaveIfAsked() {
         guard self.directory.nodes[self.id.node]?.status == .leaving, self.onRemoval != nil else { return }
         // A replica that is still being opened may turn out to be a voter.
         guard !self.hosts.values.contains(where: { $0.replica?.membership.voters.contains(self.id) != false }) else {
@@ -285,13 +285,13 @@ extension ClusterNode {
 
     /// Returns the reply of this node's replica to a query, which may be stale, or nil if the node has no usable
     /// replica.
-    package func knownAnswer(to query: [UInt8], in group: String) -> [UInt8]? {
+    package func localReply(to query: [UInt8], in group: String) -> [UInt8]? {
         guard let host = self.hosts[group] else { return nil }
         // A replica that was removed from its group would return its last state forever. If the cluster has no leader
         // either, nothing better is available.
         let isLed = { (host: ReplicaHost) in self.now - host.ledAt < Self.leaderlessMilliseconds }
         guard isLed(host) || self.hosts[Self.metadataGroup].map({ !isLed($0) }) ?? false else { return nil }
-        return host.machine.answer(query)
+        return host.machine.reply(query)
     }
 
     /// Returns the leader of a group if it is known, or otherwise all voters.
@@ -359,7 +359,7 @@ extension ClusterNode {
     // MARK: Views
 
     /// Proposes changes of node status and group membership for the groups that this node leads.
-    func lookAtViews() {
+    func checkViews() {
         self.introduceIfNeeded()
         guard let metadata = self.hosts[Self.metadataGroup], let replica = metadata.replica else { return }
         if metadata.isLeader {
@@ -370,13 +370,13 @@ extension ClusterNode {
                 learners: replica.membership.learners,
                 leader: self.id
             )
-            for decision in self.keeper.look(at: view, now: self.now) { self.carryOut(decision, metadata) }
+            for decision in self.keeper.inspect(at: view, now: self.now) { self.carryOut(decision, metadata) }
         }
-        self.goIfAsked()
-        if !replica.membership.isJoint, replica.membership.voters != self.toldVoters {
-            self.toldVoters = replica.membership.voters
-            let names = self.toldVoters.map(\.description).joined(separator: ", ")
-            let title = "\(self.toldVoters.count == 1 ? "node" : "nodes") \(names)"
+        self.leaveIfAsked()
+        if !replica.membership.isJoint, replica.membership.voters != self.loggedVoters {
+            self.loggedVoters = replica.membership.voters
+            let names = self.loggedVoters.map(\.description).joined(separator: ", ")
+            let title = "\(self.loggedVoters.count == 1 ? "node" : "nodes") \(names)"
             if !self.configuration.isAlone { self.log("the cluster's voters are now: \(title)") }
         }
         for host in self.sortedHosts where host !== metadata && host.isLeader {
@@ -422,8 +422,8 @@ extension ClusterNode {
         let labels = self.ownLabels
         // Send them even if this node has no replica of the directory, or if an older version skipped them in its
         // replica.
-        if !self.hasSaidLabels, !labels.isEmpty || own.map({ !$0.labels.isEmpty }) ?? false {
-            self.introduce(.label(self.id, labels)) { self.hasSaidLabels = true }
+        if !self.hasReportedLabels, !labels.isEmpty || own.map({ !$0.labels.isEmpty }) ?? false {
+            self.introduce(.label(self.id, labels)) { self.hasReportedLabels = true }
         }
     }
 

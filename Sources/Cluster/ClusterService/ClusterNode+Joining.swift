@@ -35,7 +35,7 @@ extension ClusterNode {
             try file.write(self.identity)
         }
         if self.configuration.seeds.isEmpty {
-            if !self.configuration.isAlone { self.tellOfFounding() }
+            if !self.configuration.isAlone { self.logFounding() }
             self.found()
         } else {
             do {
@@ -66,7 +66,7 @@ extension ClusterNode {
     }
 
     /// Logs that a new cluster is being created, because a mistyped data directory looks like a new one.
-    private func tellOfFounding() {
+    private func logFounding() {
         let directory = self.configuration.directory
         let own = [IdentityFile.name, Self.groupsFolder, "credentials", "lock"]
         let others = ((try? self.disk.list(directory)) ?? []).filter { !own.contains($0) }
@@ -119,10 +119,10 @@ extension ClusterNode {
         while true {
             for seed in seeds {
                 do {
-                    let answer = try await self.ask(seed, request)
-                    guard !answer.refusal.isEmpty else { return try self.become(answer, key) }
-                    if !answer.cluster.isEmpty { self.hasFoundMember = true }
-                    failure = answer.refusal
+                    let reply = try await self.ask(seed, request)
+                    guard !reply.refusal.isEmpty else { return try self.become(reply, key) }
+                    if !reply.cluster.isEmpty { self.hasFoundMember = true }
+                    failure = reply.refusal
                 } catch {
                     failure = ConnectionFailure.reason(error)
                 }
@@ -135,20 +135,20 @@ extension ClusterNode {
         throw .node("cannot join the cluster of the node at \(names): \(failure)")
     }
 
-    private func become(_ answer: Weir_Cluster_JoinAnswer, _ key: PrivateKey?) throws(ClusterError) {
-        do { try self.keepCredentials(answer, key) } catch { throw .node("\(error)") }
-        self.identity.cluster = answer.cluster
-        self.identity.clusterName = answer.clusterName
-        self.identity.id = answer.id
-        self.identity.nodes = answer.nodes
+    private func become(_ reply: Weir_Cluster_JoinReply, _ key: PrivateKey?) throws(ClusterError) {
+        do { try self.keepCredentials(reply, key) } catch { throw .node("\(error)") }
+        self.identity.cluster = reply.cluster
+        self.identity.clusterName = reply.clusterName
+        self.identity.id = reply.id
+        self.identity.nodes = reply.nodes
     }
 
     /// Connects to a member, sends a join request and waits for the reply.
     private func ask(
         _ member: NodeAddress,
         _ request: Weir_Cluster_JoinRequest
-    ) async throws -> Weir_Cluster_JoinAnswer {
-        let promise = self.loop.makePromise(of: Weir_Cluster_JoinAnswer.self)
+    ) async throws -> Weir_Cluster_JoinReply {
+        let promise = self.loop.makePromise(of: Weir_Cluster_JoinReply.self)
         let timeout = self.loop.scheduleTask(in: .milliseconds(self.configuration.callTimeout + 1_000)) {
             promise.fail(TransportError.unexpected("the node did not respond"))
         }
@@ -187,28 +187,28 @@ extension ClusterNode {
     }
 
     /// Handles a join request, and replies once the voters have admitted the node or it has been rejected.
-    func admit(_ request: Weir_Cluster_JoinRequest, answering channel: any Channel) async {
-        var answer = Weir_Cluster_JoinAnswer()
+    func admit(_ request: Weir_Cluster_JoinRequest, replying channel: any Channel) async {
+        var reply = Weir_Cluster_JoinReply()
         // A rejection also reports whether there is a cluster to join.
-        answer.cluster = self.identity.cluster
+        reply.cluster = self.identity.cluster
         do {
             guard self.identity.hasID else { throw ClusterError.refused("it does not belong to a cluster yet") }
             try await self.checkToken(request)
             let id = try await self.admit(request)
-            try await self.certify(id, request, &answer)
-            answer.clusterName = self.identity.clusterName
-            answer.id = Weir_Cluster_NodeID(id)
+            try await self.certify(id, request, &reply)
+            reply.clusterName = self.identity.clusterName
+            reply.id = Weir_Cluster_NodeID(id)
             let nodes = self.addresses.merging([self.id: self.address]) { _, own in own }
-            answer.nodes = nodes.sorted { $0.key < $1.key }.map { id, address in
+            reply.nodes = nodes.sorted { $0.key < $1.key }.map { id, address in
                 .with {
                     $0.id = Weir_Cluster_NodeID(id)
                     $0.address = address.description
                 }
             }
         } catch {
-            answer.refusal = "\(error)"
+            reply.refusal = "\(error)"
         }
-        let message = Weir_Cluster_ClusterMessage.with { $0.joined = answer }
+        let message = Weir_Cluster_ClusterMessage.with { $0.joined = reply }
         guard let buffer = try? Frame.encode(message, channel.allocator) else { return }
         channel.writeAndFlush(buffer, promise: nil)
     }
@@ -237,11 +237,11 @@ extension ClusterNode {
 private final class JoiningConnection: ChannelInboundHandler {
     typealias InboundIn = Weir_Cluster_ClusterMessage
 
-    private let promise: EventLoopPromise<Weir_Cluster_JoinAnswer>
+    private let promise: EventLoopPromise<Weir_Cluster_JoinReply>
     private let request: Weir_Cluster_JoinRequest
     private let isSecure: Bool
 
-    init(promise: EventLoopPromise<Weir_Cluster_JoinAnswer>, request: Weir_Cluster_JoinRequest, isSecure: Bool) {
+    init(promise: EventLoopPromise<Weir_Cluster_JoinReply>, request: Weir_Cluster_JoinRequest, isSecure: Bool) {
         self.promise = promise
         self.request = request
         self.isSecure = isSecure
@@ -269,8 +269,8 @@ private final class JoiningConnection: ChannelInboundHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard case .joined(let answer) = self.unwrapInboundIn(data).payload else { return }
-        self.promise.succeed(answer)
+        guard case .joined(let reply) = self.unwrapInboundIn(data).payload else { return }
+        self.promise.succeed(reply)
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {

@@ -24,7 +24,7 @@ extension ClusterNode {
         service.changed(self.members)
         guard let groups else { return }
         self.groupObservers[groups.name] = service
-        for host in self.sortedHosts where host.service == groups.name { self.tellService(of: host) }
+        for host in self.sortedHosts where host.service == groups.name { self.notifyService(of: host) }
     }
 
     var sortedHosts: [ReplicaHost] { self.hosts.values.sorted { $0.group < $1.group } }
@@ -46,7 +46,7 @@ extension ClusterNode {
 
     // MARK: Groups
 
-    func tellService(of host: ReplicaHost) {
+    func notifyService(of host: ReplicaHost) {
         guard !host.isCutOff, let service = host.service.flatMap({ self.groupObservers[$0] }),
             let view = self.view(of: host.group)
         else { return }
@@ -65,7 +65,7 @@ extension ClusterNode {
             isLeader: host.isLeader,
             voters: present,
             allVoters: Array(voters),
-            life: nodes[self.id.node].flatMap { $0.status == .up ? $0.since.rawValue : nil }
+            incarnation: nodes[self.id.node].flatMap { $0.status == .up ? $0.since.rawValue : nil }
         )
     }
 
@@ -85,14 +85,14 @@ extension ClusterNode {
             if isCutOff {
                 host.service.flatMap { self.groupObservers[$0] }?.lostLeader(of: host.group)
             } else {
-                self.tellService(of: host)
+                self.notifyService(of: host)
             }
         }
     }
 
     // MARK: Members
 
-    func tellMembers() {
+    func notifyMembersChanged() {
         let members = self.directory.sortedNodes.filter { $0.status != .left }.map { node in
             ClusterMember(
                 id: node.id,
@@ -113,7 +113,7 @@ extension ClusterNode {
     /// Sends a message to a service on a node, which may be this one.
     ///
     /// The message can be lost.
-    package func tell(_ message: [UInt8], to node: ReplicaID, of service: ServiceKind) {
+    package func notify(_ message: [UInt8], to node: ReplicaID, of service: ServiceKind) {
         guard node != self.id else { return self.deliver(message, from: self.id, to: service.name) }
         self.send(Self.payload(message, of: service.name), to: node)
         self.flushLinks()
@@ -139,7 +139,7 @@ extension ClusterNode {
     }
 
     /// Delivers a job message that arrived in its own field.
-    func takeMessageOfJobs(_ payload: Weir_Cluster_ClusterMessage.OneOf_Payload, from node: ReplicaID) {
+    func takeJobMessage(_ payload: Weir_Cluster_ClusterMessage.OneOf_Payload, from node: ReplicaID) {
         var message = Weir_Cluster_ClusterMessage()
         message.payload = payload
         self.deliver(message.serializedBytes(), from: node, to: NamelessService.jobs)

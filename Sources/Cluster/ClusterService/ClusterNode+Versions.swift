@@ -18,7 +18,7 @@ extension ClusterNode {
 
     /// Logs a warning if there is no space for the versions label, in which case other nodes must treat this node as an
     /// older version.
-    func tellOfLabels() {
+    func warnIfLabelsAreFull() {
         guard self.configuration.labels.saying(ServiceVersions(of: self.kinds.values)) == nil else { return }
         self.log(
             "warning: this node has \(NodeLabels.countLimit) labels, which leaves none for reporting the services that "
@@ -64,19 +64,19 @@ extension ClusterNode {
             )
         }
         // A member that has never reported its versions may not support the command that includes labels.
-        let isEverybodyKnown = directory.service(beyond: .unsaid) != nil
+        let allMembersHaveVersions = directory.service(beyond: .unreported) != nil
         let admission = DirectoryCommand.admit(
             birth: birth,
             address: request.address,
             httpAddress: request.httpAddress,
             roles: NodeRoles(rawValue: UInt8(truncatingIfNeeded: request.roles)),
-            labels: isEverybodyKnown ? labels : nil
+            labels: allMembersHaveVersions ? labels : nil
         )
         let result = try await self.call(.command(admission.encoded), group: Self.metadataGroup)
         switch DirectoryOutcome(result) {
         case .done(let number):
             let id = ReplicaID(node: number)
-            if !isEverybodyKnown, !labels.isEmpty {
+            if !allMembersHaveVersions, !labels.isEmpty {
                 let label = DirectoryCommand.label(id, labels)
                 _ = try await self.call(.command(label.encoded), group: Self.metadataGroup)
             }

@@ -90,17 +90,17 @@ package actor ClusterNode {
     var greeters: Set<ReplicaID> = []
 
     /// The versions that all members can read, according to the directory.
-    var commonVersions = ServiceVersions.unsaid
+    var commonVersions = ServiceVersions.unreported
 
     /// Whether this node's labels have been committed since it started.
-    var hasSaidLabels = false
+    var hasReportedLabels = false
 
     // Calls.
     var calls: CallTable
     var batches: [String: CallBatch] = [:]
     var changeWaiters: [ChangeWaiter] = []
     var isFlushScheduled = false
-    var questions: QuestionTable
+    var requests: NodeRequestTable
     var clocks = ClockComparison()
 
     private(set) var ticker: Ticker?
@@ -121,7 +121,7 @@ package actor ClusterNode {
     var decidedAt = Int64.min / 2
 
     /// The voters as last logged.
-    var toldVoters: [ReplicaID] = []
+    var loggedVoters: [ReplicaID] = []
 
     /// The name of the group that holds the ``ClusterDirectory``.
     ///
@@ -130,7 +130,7 @@ package actor ClusterNode {
 
     private static let tickMilliseconds: Int64 = 10
     private static let ticksPerGossip = 5
-    private static let ticksPerLook = 20
+    private static let ticksPerViewCheck = 20
 
     /// The interval between checks for certificate renewal, which is ten minutes.
     private static let ticksPerRenewal = 60_000
@@ -157,7 +157,7 @@ package actor ClusterNode {
         var entropy = SystemRandomNumberGenerator()
         self.random = SplitMix64(seed: entropy.next())
         self.calls = CallTable(start: self.random.next())
-        self.questions = QuestionTable(start: self.random.next())
+        self.requests = NodeRequestTable(start: self.random.next())
         self.gossip = GossipMember(id: self.id, configuration: configuration.gossip, seed: 0)
         self.keeper = ViewKeeper(configuration: configuration.view)
     }
@@ -194,7 +194,7 @@ package actor ClusterNode {
         }
         let founding = try await self.identify()
         self.id = ReplicaID(self.identity.id)
-        self.tellOfLabels()
+        self.warnIfLabelsAreFull()
         for node in self.identity.nodes { self.learn(ReplicaID(node.id), node.address) }
         self.startGossip()
         try self.open(Self.metadataGroup, of: nil, founding: founding)
@@ -281,14 +281,14 @@ package actor ClusterNode {
         self.compareClocks()
         for service in self.services { service.ticked(self) }
         let hasLostNode = self.tickCount % Self.ticksPerGossip == 0 && self.tickGossip(now: now)
-        if hasLostNode || self.tickCount % Self.ticksPerLook == 0 {
-            self.lookAtViews()
+        if hasLostNode || self.tickCount % Self.ticksPerViewCheck == 0 {
+            self.checkViews()
             self.abandonCallsToLostLeaders()
         }
         // tidy:allow bridges from the event loop
         if self.tickCount % Self.ticksPerRenewal == 1 { Task { await self.renewCertificateIfDue() } }
         self.retryCalls()
-        self.failQuestions { $0.deadline <= now }
+        self.failRequests { $0.deadline <= now }
         self.flushLinks()
     }
 
@@ -300,7 +300,7 @@ package actor ClusterNode {
         self.isStopped = true
         self.ticker?.cancel()
         self.failAllCalls()
-        self.failQuestions { _ in true }
+        self.failRequests { _ in true }
         for host in self.hosts.values { host.stop() }
         self.hosts = [:]
         for link in [self.links, self.bulkLinks].flatMap(\.values) { link.close() }

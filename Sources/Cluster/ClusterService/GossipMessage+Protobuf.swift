@@ -18,7 +18,7 @@ extension GossipMessage {
                     }
                 )
             case .negativeAcknowledgement(let sequence): .negativeAcknowledgement(sequence)
-            case .sync(let isAnswer): .sync(isAnswer)
+            case .sync(let isReply): .sync(isReply)
             }
         message.updates = self.updates.map { Weir_Cluster_MemberRecord($0) }
         if let probe = self.relayed {
@@ -39,7 +39,7 @@ extension GossipMessage {
         case .pingRequest(let request):
             body = .pingRequest(target: NodeID(request.target), sequence: request.sequence)
         case .negativeAcknowledgement(let sequence): body = .negativeAcknowledgement(sequence: sequence)
-        case .sync(let isAnswer): body = .sync(isAnswer: isAnswer)
+        case .sync(let isReply): body = .sync(isReply: isReply)
         case nil: return nil
         }
         let updates = message.updates.compactMap { MemberRecord($0) }

@@ -26,7 +26,7 @@ package protocol NodeService: AnyObject, Sendable {
 
     /// Called with a message from this service on any node, including this one.
     ///
-    /// See ``ClusterNode/tell(_:to:of:)``.
+    /// See ``ClusterNode/notify(_:to:of:)``.
     func received(_ message: [UInt8], from node: ReplicaID)
 
     /// Whether the message just received is likely to be followed immediately by another, so that polling may be
@@ -36,7 +36,7 @@ package protocol NodeService: AnyObject, Sendable {
     /// Called with a request from this service on any node, including this one.
     ///
     /// The reply closure may be called later, on any thread.
-    func asked(_ question: [UInt8], by node: ReplicaID, answer: @escaping @Sendable ([UInt8]) -> Void)
+    func asked(_ request: [UInt8], by node: ReplicaID, reply: @escaping @Sendable ([UInt8]) -> Void)
 
     /// Called on every tick of the node, a few milliseconds apart.
     func ticked(_ node: isolated ClusterNode)
@@ -59,7 +59,7 @@ extension NodeService {
     package func lostConnection(to node: ReplicaID, wereSent: Bool) {}
     package func changed(_ members: [ClusterMember]) {}
     package func received(_ message: [UInt8], from node: ReplicaID) {}
-    package func asked(_ question: [UInt8], by node: ReplicaID, answer: @escaping @Sendable ([UInt8]) -> Void) {}
+    package func asked(_ request: [UInt8], by node: ReplicaID, reply: @escaping @Sendable ([UInt8]) -> Void) {}
     package func ticked(_ node: isolated ClusterNode) {}
     package func admits(_ request: GroupRequest, at now: Int64) -> Bool { true }
     package var expectsNextMessage: Bool { false }
@@ -91,7 +91,7 @@ package struct GroupView: Sendable {
     /// The incarnation of this node, which changes each time the cluster declares the node down.
     ///
     /// It is nil while the node is not up.
-    package let life: UInt64?
+    package let incarnation: UInt64?
 }
 
 /// A node that belongs to the cluster.

@@ -52,8 +52,8 @@ extension RaftMessage {
                     $0.round = round
                 }
             )
-        case .heartbeatAnswer(let session, let round):
-            .heartbeatAnswer(
+        case .heartbeatReply(let session, let round):
+            .heartbeatReply(
                 .with {
                     $0.session = session.rawValue
                     $0.round = round
@@ -120,17 +120,17 @@ extension RaftMessage {
             .requestVote(lastEntry: LogPosition(request.lastEntry), isTransfer: request.isTransfer)
         case .vote(let isGranted): .vote(isGranted: isGranted)
         case .append(let request): Self.decoded(request)
-        case .appendAccepted(let answer):
+        case .appendAccepted(let reply):
             .appendAccepted(
-                session: ReplicationSession(rawValue: answer.session),
-                through: LogIndex(received: answer.through)
+                session: ReplicationSession(rawValue: reply.session),
+                through: LogIndex(received: reply.through)
             )
-        case .appendRejected(let answer):
+        case .appendRejected(let reply):
             .appendRejected(
-                session: ReplicationSession(rawValue: answer.session),
-                previous: LogIndex(received: answer.previous),
-                hint: LogPosition(answer.hint),
-                hasLostEntries: answer.hasLostEntries
+                session: ReplicationSession(rawValue: reply.session),
+                previous: LogIndex(received: reply.previous),
+                hint: LogPosition(reply.hint),
+                hasLostEntries: reply.hasLostEntries
             )
         case .heartbeat(let heartbeat):
             .heartbeat(
@@ -138,8 +138,8 @@ extension RaftMessage {
                 commitIndex: LogIndex(received: heartbeat.commitIndex),
                 round: heartbeat.round
             )
-        case .heartbeatAnswer(let answer):
-            .heartbeatAnswer(session: ReplicationSession(rawValue: answer.session), round: answer.round)
+        case .heartbeatReply(let reply):
+            .heartbeatReply(session: ReplicationSession(rawValue: reply.session), round: reply.round)
         case .snapshotChunk(let chunk): Self.decoded(chunk)
         case .snapshotProgress(let progress):
             Int(exactly: progress.receivedBytes).map {

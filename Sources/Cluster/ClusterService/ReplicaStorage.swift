@@ -19,7 +19,7 @@ final class ReplicaStorage: Sendable {
         case saveSnapshot(SnapshotMetadata, of: any StateMachine)
         case storeChunk(SnapshotChunk)
         case installSnapshot(SnapshotMetadata)
-        case readChunk(SnapshotChunkOrder)
+        case readChunk(SnapshotChunkCommand)
         case stop
     }
 
@@ -76,7 +76,7 @@ final class ReplicaStorage: Sendable {
             return waiting
         }
         if requests.isEmpty {
-            guard try !worker.goOnWithSnapshot() else { return true }
+            guard try !worker.continueSnapshot() else { return true }
             self.wakeup.wait(milliseconds: Self.idleMilliseconds)
             if self.waiting.withLock(\.isEmpty) { try worker.noteEnd() }
             return true
@@ -246,7 +246,7 @@ private struct StorageWorker {
     }
 
     /// Writes the next part of the snapshot in progress, and returns whether there was one.
-    mutating func goOnWithSnapshot() throws(RaftStorageError) -> Bool {
+    mutating func continueSnapshot() throws(RaftStorageError) -> Bool {
         guard var saving = self.saving else { return false }
         do {
             if let part = saving.machine.part(saving.part) {
@@ -305,7 +305,7 @@ private struct StorageWorker {
     ///
     /// A damaged snapshot stops the storage. When it is reopened, the damage is detected and the missing data is
     /// fetched.
-    private func read(_ order: SnapshotChunkOrder) throws(RaftStorageError) {
+    private func read(_ order: SnapshotChunkCommand) throws(RaftStorageError) {
         guard let snapshot = self.store.snapshot, snapshot.metadata.position == order.snapshot.position else { return }
         self.report(.chunkRead(order.message(with: try snapshot.read(at: order.offset, count: order.byteCount))))
     }

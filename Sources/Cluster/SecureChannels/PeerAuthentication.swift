@@ -19,17 +19,17 @@ final class PeerAuthentication: ChannelInboundHandler {
     typealias InboundOut = ByteBuffer
 
     /// A function that verifies a peer's certificate chain, which starts with the peer's own certificate.
-    typealias Judgement = (_ chain: [[UInt8]]) throws(PeerRefusal) -> NodeCertificate
+    typealias Verification = (_ chain: [[UInt8]]) throws(PeerRefusal) -> NodeCertificate
 
     /// The time limit for a handshake, after which a silent connection is closed.
     static let handshakeTimeout = TimeAmount.seconds(10)
 
-    private let judgement: Judgement
+    private let judgement: Verification
     private let admitsNewcomers: Bool
     private var verdict: Result<NodeCertificate, PeerRefusal>?
     private var deadline: Scheduled<Void>?
 
-    init(admitsNewcomers: Bool = false, judgement: @escaping Judgement) {
+    init(admitsNewcomers: Bool = false, judgement: @escaping Verification) {
         self.admitsNewcomers = admitsNewcomers
         self.judgement = judgement
     }

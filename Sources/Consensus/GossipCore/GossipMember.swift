@@ -52,13 +52,13 @@ package struct GossipMember: Sendable {
         let indirectAt: Int64
         let deadline: Int64
         var isIndirect = false
-        var isAnswered = false
+        var isAcknowledged = false
 
         /// The number of members that were asked to probe indirectly.
         ///
-        /// `answeredCount` is the number that replied.
+        /// `replyCount` is the number that replied.
         var askedCount = 0
-        var answeredCount = 0
+        var replyCount = 0
     }
 
     /// An indirect probe on behalf of another member.
@@ -160,7 +160,7 @@ package struct GossipMember: Sendable {
         if self.now >= self.nextProbeAt { self.beginProbe() }
         if self.now >= self.nextSyncAt {
             self.nextSyncAt = self.now + self.configuration.syncInterval
-            self.syncWithSomebody()
+            self.syncWithRandomMember()
         }
     }
 
@@ -218,7 +218,7 @@ package struct GossipMember: Sendable {
 
     private mutating func advanceProbe() {
         guard var probe = self.probe else { return }
-        if !probe.isAnswered, !probe.isIndirect, self.now >= probe.indirectAt {
+        if !probe.isAcknowledged, !probe.isIndirect, self.now >= probe.indirectAt {
             probe.isIndirect = true
             probe.askedCount = self.requestProbes(of: probe.target, sequence: probe.sequence)
         }
@@ -226,9 +226,9 @@ package struct GossipMember: Sendable {
         guard self.now >= probe.deadline else { return }
         self.probe = nil
         // Heartbeats are the better evidence, because a probe also fails if this member was paused.
-        guard !probe.isAnswered, !self.heartbeats.contains(probe.target) else { return }
+        guard !probe.isAcknowledged, !self.heartbeats.contains(probe.target) else { return }
         // If the helpers did not reply either, this member itself may be the one that is unreachable.
-        self.adjustAwareness(probe.askedCount == 0 ? 1 : probe.askedCount - probe.answeredCount)
+        self.adjustAwareness(probe.askedCount == 0 ? 1 : probe.askedCount - probe.replyCount)
         self.suspect(probe.target)
     }
 
@@ -357,7 +357,7 @@ package struct GossipMember: Sendable {
     private mutating func join(_ seeds: [NodeID]) {
         self.seeds = seeds.filter { $0 != self.id }
         for seed in self.seeds {
-            self.send(.sync(isAnswer: false), to: seed, updates: self.everything)
+            self.send(.sync(isReply: false), to: seed, updates: self.everything)
             // Probe the seed even before it replies, so that a silent seed is detected too.
             self.take(MemberRecord(id: seed))
         }
@@ -367,7 +367,7 @@ package struct GossipMember: Sendable {
         self.hasLeft = true
         self.updates.add(self.ownRecord)
         for helper in self.others(than: self.id, count: self.configuration.indirectProbeCount) {
-            self.send(.sync(isAnswer: false), to: helper, updates: self.everything)
+            self.send(.sync(isReply: false), to: helper, updates: self.everything)
         }
     }
 
@@ -376,12 +376,12 @@ package struct GossipMember: Sendable {
     /// Exchanges the full state with a random member.
     ///
     /// Unreachable members and seeds are included, so that a partition heals however long it lasted.
-    private mutating func syncWithSomebody() {
+    private mutating func syncWithRandomMember() {
         let known = self.peers.values.filter { $0.record.status != .left }.map(\.record.id)
         let candidates = Set(known + self.seeds).sorted()
         guard !candidates.isEmpty else { return }
         let target = candidates[self.random.next(in: 0..<candidates.count)]
-        self.send(.sync(isAnswer: false), to: target, updates: self.everything)
+        self.send(.sync(isReply: false), to: target, updates: self.everything)
     }
 
     // MARK: Messages
@@ -399,9 +399,9 @@ package struct GossipMember: Sendable {
         case .acknowledgement(let sequence): self.acknowledged(sequence, in: message)
         case .pingRequest(let target, let sequence): self.relay(target, sequence, for: message)
         case .negativeAcknowledgement(let sequence):
-            if self.probe?.sequence == sequence { self.probe?.answeredCount += 1 }
-        case .sync(let isAnswer):
-            if !isAnswer { self.send(.sync(isAnswer: true), to: message.sender, updates: self.everything) }
+            if self.probe?.sequence == sequence { self.probe?.replyCount += 1 }
+        case .sync(let isReply):
+            if !isReply { self.send(.sync(isReply: true), to: message.sender, updates: self.everything) }
         }
     }
 
@@ -415,10 +415,10 @@ package struct GossipMember: Sendable {
     private mutating func acknowledged(_ sequence: UInt64, in message: GossipMessage) {
         let sender = message.sender
         if let probe = self.probe, probe.sequence == sequence {
-            if probe.target != sender { self.probe?.answeredCount += 1 }
-            if !probe.isAnswered, self.isAuthentic(message, sequence, of: probe.target) {
+            if probe.target != sender { self.probe?.replyCount += 1 }
+            if !probe.isAcknowledged, self.isAuthentic(message, sequence, of: probe.target) {
                 self.adjustAwareness(-1)
-                self.probe?.isAnswered = true
+                self.probe?.isAcknowledged = true
             }
         }
         if let target = self.heartbeats.target(ofRelayed: sequence), self.isAuthentic(message, sequence, of: target) {
@@ -451,8 +451,8 @@ package struct GossipMember: Sendable {
         updates: [MemberRecord]? = nil,
         relayed: RelayedProbe? = nil
     ) {
-        let news = updates ?? self.news(for: receiver)
-        var message = GossipMessage(sender: self.id, receiver: receiver, body: body, updates: news)
+        let freshUpdates = updates ?? self.freshUpdates(for: receiver)
+        var message = GossipMessage(sender: self.id, receiver: receiver, body: body, updates: freshUpdates)
         message.relayed = relayed
         self.effects.append(.send(message))
     }
@@ -460,14 +460,14 @@ package struct GossipMember: Sendable {
     /// Returns the updates to attach to a message.
     ///
     /// A suspected receiver always gets its own accusation, so that it learns of it early (Lifeguard's buddy system).
-    private mutating func news(for receiver: NodeID) -> [MemberRecord] {
+    private mutating func freshUpdates(for receiver: NodeID) -> [MemberRecord] {
         let times = Int(
             (Double(self.configuration.transmitMultiplier) * Logarithm.ofTen(self.memberCount + 1)).rounded(.up)
         )
-        var news = self.updates.take(self.configuration.updatesPerMessageLimit, times: max(1, times))
-        if let record = self.peers[receiver]?.record, record.status != .alive, !news.contains(record) {
-            news.append(record)
+        var freshUpdates = self.updates.take(self.configuration.updatesPerMessageLimit, times: max(1, times))
+        if let record = self.peers[receiver]?.record, record.status != .alive, !freshUpdates.contains(record) {
+            freshUpdates.append(record)
         }
-        return news
+        return freshUpdates
     }
 }

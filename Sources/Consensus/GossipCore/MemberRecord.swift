@@ -99,7 +99,7 @@ package struct GossipMessage: Hashable, Sendable {
         /// Receiving this shows the requester that it is healthy itself (Lifeguard, LHA-Probe).
         case negativeAcknowledgement(sequence: UInt64)
         /// A full exchange of membership state.
-        case sync(isAnswer: Bool)
+        case sync(isReply: Bool)
     }
 
     package var sender: NodeID

@@ -42,19 +42,19 @@ struct FollowerProgress: Sendable {
     private(set) var inflight: [Inflight] = []
     private(set) var inflightBytes = 0
 
-    var heardAt: Int64
+    var lastContactAt: Int64
 
     /// The highest commit index that was sent to the follower in a dedicated notification.
-    var toldCommit = LogIndex.zero
+    var notifiedCommit = LogIndex.zero
 
     /// The latest heartbeat round that the follower acknowledged.
-    var answeredRound: UInt64 = 0
+    var acknowledgedRound: UInt64 = 0
 
     init(id: ReplicaID, session: ReplicationSession, nextIndex: LogIndex, now: Int64) {
         self.id = id
         self.session = session
         self.nextIndex = nextIndex
-        self.heardAt = now
+        self.lastContactAt = now
     }
 
     func isPaused(_ configuration: RaftConfiguration) -> Bool {

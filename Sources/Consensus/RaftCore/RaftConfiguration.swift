@@ -15,7 +15,7 @@ package struct RaftConfiguration: Hashable, Sendable {
     /// Whether followers are notified of a commit immediately instead of with the next entry or heartbeat.
     ///
     /// This is for groups whose members all work on their local state.
-    package var tellsCommits = false
+    package var notifiesCommits = false
 
     /// The time after which a write that is still not durable makes a leader step down, and keeps a replica from
     /// campaigning.

@@ -43,7 +43,7 @@ package struct RaftMessage: Hashable, Sendable {
             hasLostEntries: Bool
         )
         case heartbeat(session: ReplicationSession, commitIndex: LogIndex, round: UInt64)
-        case heartbeatAnswer(session: ReplicationSession, round: UInt64)
+        case heartbeatReply(session: ReplicationSession, round: UInt64)
         case snapshotChunk(SnapshotChunk)
         /// Reports how many bytes of the snapshot at `position` have been received.
         case snapshotProgress(session: ReplicationSession, position: LogPosition, receivedBytes: Int)

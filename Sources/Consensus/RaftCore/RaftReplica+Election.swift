@@ -101,7 +101,7 @@ extension RaftReplica {
     private var isLeaderInContact: Bool {
         guard !self.configuration.plantedBugs.contains(.ignoresLeaderContact) else { return false }
         guard self.role != .leader else { return true }
-        return self.leader != nil && self.now - self.leaderHeardAt < self.configuration.electionTimeout
+        return self.leader != nil && self.now - self.lastLeaderContactAt < self.configuration.electionTimeout
     }
 
     /// Returns whether a request would disrupt a leader that is in contact.
@@ -111,13 +111,13 @@ extension RaftReplica {
         switch body {
         case .requestVote(_, let isTransfer): !isTransfer && self.isLeaderInContact
         case .requestPreVote: self.isLeaderInContact
-        case .preVote, .vote, .append, .appendAccepted, .appendRejected, .heartbeat, .heartbeatAnswer, .snapshotChunk,
+        case .preVote, .vote, .append, .appendAccepted, .appendRejected, .heartbeat, .heartbeatReply, .snapshotChunk,
             .snapshotProgress, .newerTerm, .timeoutNow:
             false
         }
     }
 
-    mutating func answerPreVote(_ message: RaftMessage, lastEntry: LogPosition) {
+    mutating func replyToPreVote(_ message: RaftMessage, lastEntry: LogPosition) {
         let isNewTerm = message.term > self.term
         let isGranted = isNewTerm && self.isUpToDate(lastEntry) && self.knowsMayVote
         self.send(.preVote(isGranted: isGranted), to: message.sender, term: isGranted ? message.term : self.term)
@@ -126,7 +126,7 @@ extension RaftReplica {
     /// Replies to a vote request.
     ///
     /// The replica's own membership is irrelevant, because the candidate's may be newer.
-    mutating func answerVote(_ message: RaftMessage, lastEntry: LogPosition) {
+    mutating func replyToVote(_ message: RaftMessage, lastEntry: LogPosition) {
         let isFree = self.hardState.votedFor == message.sender || (self.hardState.votedFor == nil && self.leader == nil)
         let isGranted = isFree && self.isUpToDate(lastEntry) && self.knowsMayVote
         if isGranted {
@@ -159,21 +159,21 @@ extension RaftReplica {
             guard !self.isDisruption(message.body) else { return }
             self.adoptTerm(of: message)
         } else if message.term < self.term {
-            self.answerOlderTerm(message)
+            self.replyToOlderTerm(message)
             return
         }
         switch message.body {
         case .requestPreVote(let lastEntry):
             guard !self.isDisruption(message.body) else { return }
-            self.answerPreVote(message, lastEntry: lastEntry)
+            self.replyToPreVote(message, lastEntry: lastEntry)
         case .preVote(let isGranted):
             let isExpected = self.role == .preCandidate && (!isGranted || message.term == self.term.next())
             if isExpected { self.countVote(of: message.sender, isGranted: isGranted) }
-        case .requestVote(let lastEntry, _): self.answerVote(message, lastEntry: lastEntry)
+        case .requestVote(let lastEntry, _): self.replyToVote(message, lastEntry: lastEntry)
         case .vote(let isGranted):
             if self.role == .candidate { self.countVote(of: message.sender, isGranted: isGranted) }
         case .append, .heartbeat, .snapshotChunk: self.receiveFromLeader(message)
-        case .appendAccepted, .appendRejected, .heartbeatAnswer, .snapshotProgress: self.receiveAnswer(message)
+        case .appendAccepted, .appendRejected, .heartbeatReply, .snapshotProgress: self.receiveReply(message)
         case .newerTerm: break
         case .timeoutNow:
             guard self.role != .leader, self.canCampaign else { return }
@@ -186,7 +186,7 @@ extension RaftReplica {
         case .requestPreVote: break
         case .preVote(isGranted: true): break
         case .append, .heartbeat, .snapshotChunk: self.becomeFollower(message.term, leader: message.sender)
-        case .preVote, .requestVote, .vote, .appendAccepted, .appendRejected, .heartbeatAnswer, .snapshotProgress,
+        case .preVote, .requestVote, .vote, .appendAccepted, .appendRejected, .heartbeatReply, .snapshotProgress,
             .newerTerm, .timeoutNow:
             self.becomeFollower(message.term, leader: nil)
         }
@@ -196,14 +196,14 @@ extension RaftReplica {
     ///
     /// A stale leader must learn that its term is over, because a replica in a newer term cannot follow it and sends it
     /// nothing else.
-    private mutating func answerOlderTerm(_ message: RaftMessage) {
+    private mutating func replyToOlderTerm(_ message: RaftMessage) {
         switch message.body {
         case .append, .heartbeat, .snapshotChunk:
             guard !self.configuration.plantedBugs.contains(.ignoresOlderLeader) else { return }
             self.send(.newerTerm, to: message.sender)
         case .requestPreVote: self.send(.preVote(isGranted: false), to: message.sender)
         case .requestVote: self.send(.vote(isGranted: false), to: message.sender)
-        case .preVote, .vote, .appendAccepted, .appendRejected, .heartbeatAnswer, .snapshotProgress, .newerTerm,
+        case .preVote, .vote, .appendAccepted, .appendRejected, .heartbeatReply, .snapshotProgress, .newerTerm,
             .timeoutNow:
             break
         }
@@ -216,16 +216,16 @@ extension RaftReplica {
         }
         if self.role != .follower { self.becomeFollower(self.term, leader: message.sender) }
         self.leader = message.sender
-        self.leaderHeardAt = self.now
+        self.lastLeaderContactAt = self.now
         self.hasRefusedOlderLog = false
         self.restartElectionTimer(grace: self.silenceGrace)
         switch message.body {
         case .append(let request): self.append(request, from: message.sender)
         case .heartbeat(let session, let commitIndex, let round):
-            self.advanceCommit(told: commitIndex)
-            self.send(.heartbeatAnswer(session: session, round: round), to: message.sender)
+            self.advanceCommit(reported: commitIndex)
+            self.send(.heartbeatReply(session: session, round: round), to: message.sender)
         case .snapshotChunk(let chunk): self.receiveChunk(chunk, from: message.sender)
-        case .requestPreVote, .preVote, .requestVote, .vote, .appendAccepted, .appendRejected, .heartbeatAnswer,
+        case .requestPreVote, .preVote, .requestVote, .vote, .appendAccepted, .appendRejected, .heartbeatReply,
             .snapshotProgress, .newerTerm, .timeoutNow:
             break
         }

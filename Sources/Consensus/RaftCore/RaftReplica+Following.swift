@@ -9,7 +9,7 @@ struct OwedAcceptance: Sendable {
     var matchIndex: LogIndex
 
     /// The index through which durability has been acknowledged to the leader.
-    var toldIndex: LogIndex
+    var acknowledgedIndex: LogIndex
 }
 
 /// The follower's side of replication: Raft §5.3, figure 2.
@@ -36,7 +36,7 @@ extension RaftReplica {
         }
         guard self.appendMissing(request.entries) else { return }
         self.accept(through: request.previous.index.advanced(by: request.entries.count), request.session, leader)
-        self.advanceCommit(told: min(request.commitIndex, self.owed?.matchIndex ?? .zero))
+        self.advanceCommit(reported: min(request.commitIndex, self.owed?.matchIndex ?? .zero))
         self.acceptWhatIsDurable()
     }
 
@@ -48,7 +48,7 @@ extension RaftReplica {
         let rest = Array(request.entries.dropFirst(known))
         guard self.appendMissing(rest) else { return }
         self.accept(through: self.commitIndex.advanced(by: rest.count), request.session, leader)
-        self.advanceCommit(told: min(request.commitIndex, self.owed?.matchIndex ?? .zero))
+        self.advanceCommit(reported: min(request.commitIndex, self.owed?.matchIndex ?? .zero))
         self.acceptWhatIsDurable()
     }
 
@@ -97,20 +97,20 @@ extension RaftReplica {
         if let owed = self.owed, owed.session == session, owed.leader == leader {
             self.owed?.matchIndex = max(owed.matchIndex, index)
         } else {
-            self.owed = OwedAcceptance(leader: leader, session: session, matchIndex: index, toldIndex: .zero)
+            self.owed = OwedAcceptance(leader: leader, session: session, matchIndex: index, acknowledgedIndex: .zero)
         }
         // Reply to every request, because the previous reply may have been lost.
-        self.tellAcceptance(evenIfTold: true)
+        self.sendAcceptance(evenIfSent: true)
     }
 
     /// Acknowledges the entries that a write has made durable, with one reply for many requests.
-    mutating func acceptWhatIsDurable() { self.tellAcceptance(evenIfTold: false) }
+    mutating func acceptWhatIsDurable() { self.sendAcceptance(evenIfSent: false) }
 
-    private mutating func tellAcceptance(evenIfTold: Bool) {
+    private mutating func sendAcceptance(evenIfSent: Bool) {
         guard self.role == .follower, let owed = self.owed, owed.leader == self.leader else { return }
         let index = min(owed.matchIndex, self.storage.durableIndex)
-        guard index > owed.toldIndex || (evenIfTold && index == owed.matchIndex) else { return }
-        self.owed?.toldIndex = index
+        guard index > owed.acknowledgedIndex || (evenIfSent && index == owed.matchIndex) else { return }
+        self.owed?.acknowledgedIndex = index
         self.send(.appendAccepted(session: owed.session, through: index), to: owed.leader)
     }
 
@@ -118,7 +118,7 @@ extension RaftReplica {
 
     /// Advances the commit index to `index`, which is the part of the leader's commit index that is known to match this
     /// log.
-    mutating func advanceCommit(told index: LogIndex) {
+    mutating func advanceCommit(reported index: LogIndex) {
         let known = min(index, self.log.lastIndex)
         guard known > self.commitIndex, !self.isInstalling else { return }
         self.commitIndex = known

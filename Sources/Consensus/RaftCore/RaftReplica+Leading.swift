@@ -85,7 +85,7 @@ extension RaftReplica {
     mutating func leaderTick() {
         if self.now >= self.leadership.quorumDeadline {
             self.leadership.quorumDeadline = self.now + self.configuration.electionTimeout
-            guard self.isHeardByQuorum, !self.isStorageStalled else {
+            guard self.hasQuorumContact, !self.isStorageStalled else {
                 self.becomeFollower(self.term, leader: nil)
                 return
             }
@@ -105,10 +105,10 @@ extension RaftReplica {
     /// Whether a quorum has responded recently.
     ///
     /// A leader without a quorum cannot commit and must release its clients (check-quorum, thesis §6.2).
-    private var isHeardByQuorum: Bool {
+    private var hasQuorumContact: Bool {
         let since = self.now - self.quorumTimeout
         return self.membership.hasQuorum { voter in
-            voter == self.id || self.leadership.followers.contains { $0.id == voter && $0.heardAt >= since }
+            voter == self.id || self.leadership.followers.contains { $0.id == voter && $0.lastContactAt >= since }
         }
     }
 
@@ -174,17 +174,17 @@ extension RaftReplica {
 
     // MARK: Replies
 
-    mutating func receiveAnswer(_ message: RaftMessage) {
+    mutating func receiveReply(_ message: RaftMessage) {
         guard self.role == .leader,
             let index = self.leadership.followers.firstIndex(where: { $0.id == message.sender }),
             self.isOfSession(message.body, self.leadership.followers[index].session)
         else { return }
-        self.leadership.followers[index].heardAt = self.now
+        self.leadership.followers[index].lastContactAt = self.now
         switch message.body {
         case .appendAccepted(_, let through): self.accepted(index, through: through)
         case .appendRejected(_, let previous, let hint, let hasLostEntries):
             self.rejected(index, previous: previous, hint: hint, hasLostEntries: hasLostEntries)
-        case .heartbeatAnswer(_, let round): self.heartbeatAnswered(index, round: round)
+        case .heartbeatReply(_, let round): self.heartbeatAcknowledged(index, round: round)
         case .snapshotProgress(_, let position, let received):
             self.snapshotProgressed(index, position: position, receivedBytes: received)
         case .requestPreVote, .preVote, .requestVote, .vote, .append, .heartbeat, .snapshotChunk, .newerTerm,
@@ -196,7 +196,7 @@ extension RaftReplica {
     private func isOfSession(_ body: RaftMessage.Body, _ session: ReplicationSession) -> Bool {
         guard !self.configuration.plantedBugs.contains(.ignoresSessions) else { return true }
         return switch body {
-        case .appendAccepted(let of, _), .appendRejected(let of, _, _, _), .heartbeatAnswer(let of, _),
+        case .appendAccepted(let of, _), .appendRejected(let of, _, _, _), .heartbeatReply(let of, _),
             .snapshotProgress(let of, _, _):
             of == session
         case .requestPreVote, .preVote, .requestVote, .vote, .append, .heartbeat, .snapshotChunk, .newerTerm,
@@ -208,8 +208,8 @@ extension RaftReplica {
     private mutating func accepted(_ index: Int, through: LogIndex) {
         guard through <= self.log.lastIndex else { return }
         self.leadership.followers[index].release(through: through)
-        let isNews = through > self.leadership.followers[index].matchIndex
-        if isNews { self.leadership.followers[index].matchIndex = through }
+        let hasAdvanced = through > self.leadership.followers[index].matchIndex
+        if hasAdvanced { self.leadership.followers[index].matchIndex = through }
         switch self.leadership.followers[index].state {
         case .probe: self.leadership.followers[index].becomeReplicate()
         case .replicate: self.leadership.followers[index].becomeReplicate()
@@ -220,9 +220,9 @@ extension RaftReplica {
             self.leadership.followers[index].becomeProbe(next: through.next())
             self.leadership.followers[index].becomeReplicate()
         }
-        if isNews {
+        if hasAdvanced {
             self.advanceCommit()
-            self.tellCommits()
+            self.notifyCommits()
         }
         self.completeTransferIfReady()
         guard self.role == .leader, self.leadership.followers.indices.contains(index) else { return }
@@ -230,8 +230,8 @@ extension RaftReplica {
     }
 
     private mutating func rejected(_ index: Int, previous: LogIndex, hint: LogPosition, hasLostEntries: Bool) {
-        let isBehindItself = hasLostEntries && hint.index < self.leadership.followers[index].matchIndex
-        if isBehindItself {
+        let hasRegressed = hasLostEntries && hint.index < self.leadership.followers[index].matchIndex
+        if hasRegressed {
             let id = self.leadership.followers[index].id
             self.leadership.followers[index] = self.makeProgress(of: id)
         }
@@ -239,7 +239,7 @@ extension RaftReplica {
         if case .snapshot = follower.state { return }
         // Ignore a rejection that a later acknowledgement has superseded.
         guard previous > follower.matchIndex else { return }
-        guard follower.state != .probe || previous == follower.nextIndex.previous() || isBehindItself else { return }
+        guard follower.state != .probe || previous == follower.nextIndex.previous() || hasRegressed else { return }
         let next = min(previous, self.lastAgreeing(with: hint).next())
         self.leadership.followers[index].becomeProbe(next: max(next, LogIndex.zero.next()))
         if self.configuration.plantedBugs.contains(.probeCountsAsMatch) {
@@ -258,9 +258,9 @@ extension RaftReplica {
         return isKnown ? agreeing.index : min(hint.index, self.log.base.index.previous())
     }
 
-    private mutating func heartbeatAnswered(_ index: Int, round: UInt64) {
-        let answered = max(self.leadership.followers[index].answeredRound, round)
-        self.leadership.followers[index].answeredRound = answered
+    private mutating func heartbeatAcknowledged(_ index: Int, round: UInt64) {
+        let answered = max(self.leadership.followers[index].acknowledgedRound, round)
+        self.leadership.followers[index].acknowledgedRound = answered
         self.confirmReads()
         self.leadership.followers[index].isProbeSent = false
         guard self.leadership.followers[index].matchIndex < self.log.lastIndex else { return }
@@ -283,19 +283,19 @@ extension RaftReplica {
         self.releaseUncommittedBytes(from: from, through: index)
         self.beginOpenReads()
         self.membershipMayBeCommitted()
-        self.tellCommits()
+        self.notifyCommits()
     }
 
     /// Sends the commit index to followers so that they can apply their entries, unless an upcoming entry will carry
     /// it.
-    private mutating func tellCommits() {
-        guard self.configuration.tellsCommits, self.role == .leader, self.commitIndex == self.log.lastIndex else {
+    private mutating func notifyCommits() {
+        guard self.configuration.notifiesCommits, self.role == .leader, self.commitIndex == self.log.lastIndex else {
             return
         }
         for index in self.leadership.followers.indices {
             let follower = self.leadership.followers[index]
-            guard follower.matchIndex >= self.commitIndex, follower.toldCommit < self.commitIndex else { continue }
-            self.leadership.followers[index].toldCommit = self.commitIndex
+            guard follower.matchIndex >= self.commitIndex, follower.notifiedCommit < self.commitIndex else { continue }
+            self.leadership.followers[index].notifiedCommit = self.commitIndex
             self.sendHeartbeat(to: follower)
         }
     }

@@ -26,7 +26,7 @@ extension RaftReplica {
         let last = max(self.snapshot.position.index, self.snapshotRetryIndex)
         let isDue =
             last.distance(to: self.appliedIndex) >= self.logEntriesLimit
-            || self.appliedBytes >= self.logBytesLimit || self.isSpread && self.appliedIndex > last
+            || self.appliedBytes >= self.logBytesLimit || self.isLogSparse && self.appliedIndex > last
         // Do not replace a snapshot that is being sent, or a slow follower would restart the transfer forever.
         guard isDue, !self.isSavingSnapshot, !self.isInstalling, !self.isSendingSnapshot,
             let term = self.log.term(at: self.appliedIndex)
@@ -46,10 +46,10 @@ extension RaftReplica {
         self.restartSnapshots()
         let kept = self.log.entryCount(
             through: snapshot.position.index,
-            countLimit: self.isSpread ? 0 : self.configuration.trailingEntryCount,
+            countLimit: self.isLogSparse ? 0 : self.configuration.trailingEntryCount,
             bytesLimit: self.logBytesLimit / 4
         )
-        self.isSpread = false
+        self.isLogSparse = false
         let index = LogIndex(rawValue: snapshot.position.index.rawValue - UInt64(kept))
         guard index > self.log.base.index else { return }
         self.memberships.discard(through: index)
@@ -62,7 +62,7 @@ extension RaftReplica {
     /// The log still has all entries, and the snapshot is retried after another threshold.
     mutating func snapshotFailed() {
         self.isSavingSnapshot = false
-        self.isSpread = false
+        self.isLogSparse = false
         self.snapshotRetryIndex = self.appliedIndex
     }
 
@@ -85,7 +85,7 @@ extension RaftReplica {
         transfer.sentAt = self.now
         self.leadership.followers[index].state = .snapshot(transfer)
         let rest = max(0, transfer.snapshot.byteCount - transfer.offset)
-        let order = SnapshotChunkOrder(
+        let order = SnapshotChunkCommand(
             sender: self.id,
             receiver: self.leadership.followers[index].id,
             term: self.term,
@@ -113,7 +113,7 @@ extension RaftReplica {
         for index in self.leadership.followers.indices {
             let follower = self.leadership.followers[index]
             guard case .snapshot(let transfer) = follower.state else { continue }
-            if self.now - follower.heardAt > 2 * self.configuration.electionTimeout {
+            if self.now - follower.lastContactAt > 2 * self.configuration.electionTimeout {
                 self.leadership.followers[index].becomeProbe(next: follower.nextIndex)
                 // Replication resumes when the follower next acknowledges a heartbeat.
                 self.leadership.followers[index].isProbeSent = true
@@ -216,7 +216,7 @@ extension RaftReplica {
             leader: incoming.leader,
             session: incoming.session,
             matchIndex: snapshot.position.index,
-            toldIndex: .zero
+            acknowledgedIndex: .zero
         )
         self.acceptWhatIsDurable()
     }

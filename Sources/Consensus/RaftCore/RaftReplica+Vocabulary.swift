@@ -82,7 +82,7 @@ extension RaftReplica {
         /// Send this part of the snapshot.
         ///
         /// The caller adds the bytes, which the core never sees.
-        case sendSnapshotChunk(SnapshotChunkOrder)
+        case sendSnapshotChunk(SnapshotChunkCommand)
         /// Apply the entries in order, and reply with `applied`.
         case apply([LogEntry])
         /// Report the outcome of a proposal or a membership change.
@@ -159,7 +159,7 @@ package enum Refusal: Hashable, Sendable {
 }
 
 /// An instruction to send a part of the leader's snapshot.
-package struct SnapshotChunkOrder: Hashable, Sendable {
+package struct SnapshotChunkCommand: Hashable, Sendable {
     package var sender: ReplicaID
     package var receiver: ReplicaID
     package var term: Term

@@ -48,7 +48,7 @@ package struct RaftReplica: Sendable {
 
     /// The part of the time until `electionDeadline` that applies only while the leader is connected.
     var electionGrace: Int64 = 0
-    var leaderHeardAt = Int64.min / 2
+    var lastLeaderContactAt = Int64.min / 2
     var votesGranted: [ReplicaID] = []
     var votesRefused: [ReplicaID] = []
 
@@ -73,7 +73,7 @@ package struct RaftReplica: Sendable {
     var appliedBytes = 0
 
     /// Whether the log files are mostly empty space, which a snapshot that keeps no trailing entries will free.
-    var isSpread: Bool
+    var isLogSparse: Bool
     var isSavingSnapshot = false
     var snapshotRetryIndex = LogIndex.zero
 
@@ -118,7 +118,7 @@ package struct RaftReplica: Sendable {
         self.random = SplitMix64(seed: seed)
         self.storage = StorageProgress(durableIndex: log.lastIndex)
         let emptyBytes = recovered.logByteCount - recovered.entries.reduce(0) { $0 + $1.byteCount }
-        self.isSpread = emptyBytes >= configuration.snapshotBytesThreshold / 2
+        self.isLogSparse = emptyBytes >= configuration.snapshotBytesThreshold / 2
         if let damagedEnd, damagedEnd > log.last {
             self.hardState.repairFloor = max(damagedEnd, self.hardState.repairFloor ?? .zero)
         }
@@ -245,7 +245,7 @@ extension RaftReplica {
     package var term: Term { self.hardState.term }
 
     /// The time in milliseconds since the last contact with a leader.
-    package var leaderSilence: Int64 { self.now - self.leaderHeardAt }
+    package var leaderSilence: Int64 { self.now - self.lastLeaderContactAt }
 
     /// The newest membership in the log, committed or not.
     package var membership: Membership { self.memberships.current }

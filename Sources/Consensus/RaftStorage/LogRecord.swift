@@ -82,7 +82,7 @@ struct LogRecord: Hashable {
     private static func checksum(_ record: ArraySlice<UInt8>) -> UInt32 {
         unsafe record.withUnsafeBytes { bytes in
             let head = unsafe CRC32.checksum(UnsafeRawBufferPointer(rebasing: bytes[..<Self.checksumOffset]))
-            return unsafe CRC32.checksum(UnsafeRawBufferPointer(rebasing: bytes[Self.headerBytes...]), behind: head)
+            return unsafe CRC32.checksum(UnsafeRawBufferPointer(rebasing: bytes[Self.headerBytes...]), after: head)
         }
     }
 

@@ -302,7 +302,7 @@ package final class RaftLogStore {
         writer.pad(to: LogRecovery.blockBytes)
         let end = segment.end + writer.bytes.count
         if end > segment.byteCount {
-            writer.appendZeros(self.preparedCount(behind: writer.bytes.count, from: segment.end))
+            writer.appendZeros(self.preparedCount(after: writer.bytes.count, from: segment.end))
             segment.byteCount = segment.end + writer.bytes.count
         }
         try segment.file.write(writer.bytes, at: Int64(segment.end))
@@ -315,7 +315,7 @@ package final class RaftLogStore {
     /// Returns the number of zeros to preallocate after a batch at the end of a segment's file.
     ///
     /// A large batch gets none, because writing that space twice would cost more time than it saves.
-    private func preparedCount(behind batchBytes: Int, from start: Int) -> Int {
+    private func preparedCount(after batchBytes: Int, from start: Int) -> Int {
         guard batchBytes <= self.configuration.preparedBytes / 16 else { return 0 }
         let end = min(start + self.configuration.preparedBytes, self.configuration.segmentBytes)
         return max(0, end - start - batchBytes)

@@ -49,7 +49,7 @@ package struct SnapshotFile: Sendable {
         else { return nil }
         let bytes = try self.file.read(at: Int64(size - Self.tailBytes - count), count: count)
         var reader = ByteReader(bytes[...])
-        guard checksum == Self.checksum(bytes[...], behind: UInt32(count)), let found = EntryCoding.position(&reader),
+        guard checksum == Self.checksum(bytes[...], after: UInt32(count)), let found = EntryCoding.position(&reader),
             let membership = EntryCoding.membership(&reader), let byteCount = reader.read(UInt64.self).map(Int.init),
             found == position, size == Self.fileBytes(ofContent: byteCount, metadata: count)
         else { return nil }
@@ -60,8 +60,8 @@ package struct SnapshotFile: Sendable {
         count + (count + Self.chunkBytes - 1) / Self.chunkBytes * Self.checksumBytes + metadata + Self.tailBytes
     }
 
-    private static func checksum(_ bytes: ArraySlice<UInt8>, behind former: UInt32) -> UInt32 {
-        unsafe bytes.withUnsafeBytes { unsafe CRC32.checksum($0, behind: former) }
+    private static func checksum(_ bytes: ArraySlice<UInt8>, after former: UInt32) -> UInt32 {
+        unsafe bytes.withUnsafeBytes { unsafe CRC32.checksum($0, after: former) }
     }
 
     /// Returns `count` bytes of the state, starting at `offset`.
@@ -93,7 +93,7 @@ package struct SnapshotFile: Sendable {
         }
         let content = bytes.prefix(count)
         var reader = ByteReader(bytes.dropFirst(count))
-        guard reader.read(UInt32.self) == Self.checksum(content, behind: UInt32(truncatingIfNeeded: number)) else {
+        guard reader.read(UInt32.self) == Self.checksum(content, after: UInt32(truncatingIfNeeded: number)) else {
             throw .snapshotDamaged(self.metadata.position, reason: "the checksum of chunk \(number) does not match")
         }
         return content
@@ -131,7 +131,7 @@ package struct SnapshotFile: Sendable {
         private mutating func writeChunk(_ bytes: ArraySlice<UInt8>) throws(EnvironmentError) {
             var writer = ByteWriter()
             writer.append(bytes)
-            writer.append(SnapshotFile.checksum(bytes, behind: UInt32(truncatingIfNeeded: self.chunkCount)))
+            writer.append(SnapshotFile.checksum(bytes, after: UInt32(truncatingIfNeeded: self.chunkCount)))
             self.chunkCount += 1
             try self.file.append(writer.bytes)
         }
@@ -147,7 +147,7 @@ package struct SnapshotFile: Sendable {
             EntryCoding.append(membership, to: &metadata)
             metadata.append(UInt64(self.byteCount))
             let count = UInt32(metadata.bytes.count)
-            let checksum = SnapshotFile.checksum(metadata.bytes[...], behind: count)
+            let checksum = SnapshotFile.checksum(metadata.bytes[...], after: count)
             metadata.append(count)
             metadata.append(checksum)
             metadata.append(SnapshotFile.magic)

@@ -24,7 +24,7 @@ package struct ActorAddress: Hashable, Sendable {
 
 /// A request from a client that is not an actor and waits for the reply, such as the top level of a program or a
 /// service.
-package struct ActorQuestion: Hashable, Sendable {
+package struct ActorRequest: Hashable, Sendable {
     package let client: Int64
     package let number: Int64
 
@@ -39,7 +39,7 @@ package enum ActorTarget: Hashable, Sendable {
     case actor(ActorAddress)
 
     /// A client, for which the message is the reply to its request.
-    case client(ActorQuestion)
+    case client(ActorRequest)
 }
 
 // MARK: Bytes

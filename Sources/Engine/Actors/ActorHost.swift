@@ -33,7 +33,7 @@ struct ActorHost: ~Copyable, MachineHost {
     var nodes: ActorNodes?
 
     /// The number of the next request, or nil if the actor cannot wait for replies.
-    var question: Int64?
+    var request: Int64?
 
     init(_ actors: CompiledActors) {
         self.actors = actors
@@ -183,7 +183,7 @@ struct ActorHost: ~Copyable, MachineHost {
             )
             try self.add(message, after: delay, builtin, at: range)
         case .ask:
-            let asker = ActorMessage.Asker.actor(self.itself, question: self.question)
+            let asker = ActorMessage.Requester.actor(self.itself, request: self.request)
             let message = try unsafe ActorMessage(
                 asking: arguments[0],
                 arguments[1],

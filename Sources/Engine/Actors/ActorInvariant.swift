@@ -40,8 +40,8 @@ extension ActorMachine {
         state: @escaping (ActorAddress) throws(EvaluationError) -> [UInt8]?
     ) throws(EvaluationError) -> Bool {
         self.machine.beginRecord()
-        let nobody = ActorAddress(program: program, type: "")
-        self.machine.host.begin(nobody, state: .nil, at: moment, mayAct: false)
+        let placeholder = ActorAddress(program: program, type: "")
+        self.machine.host.begin(placeholder, state: .nil, at: moment, mayAct: false)
         self.machine.host.stateOf = state
         self.machine.host.work = DataWork(reading: source)
         defer {

@@ -49,11 +49,11 @@ package struct ActorMachine: ~Copyable {
     ///
     /// The result is empty if the initial state implies nothing about later states or depends on a key.
     package mutating func shape(of type: Int) -> String {
-        let nobody = ActorAddress(program: "", type: self.actors.types[type].name)
+        let placeholder = ActorAddress(program: "", type: self.actors.types[type].name)
         guard
             let bytes = try? self.initialState(
                 of: type,
-                for: nobody,
+                for: placeholder,
                 at: ActorMoment(millisecondsSince1970: 0, seed: 0)
             ),
             let state = try? self.decode(bytes, "the state"), !state.has(.nil)

@@ -22,7 +22,7 @@ extension ActorMessage {
         switch asker.target {
         case .client: return ActorMessage(target: asker.target, content: Array(reason.utf8))
         case .actor:
-            guard asker.isOfAsker, let text = arena.makeText(.string, utf8: reason) else { return nil }
+            guard asker.isReplyAddress, let text = arena.makeText(.string, utf8: reason) else { return nil }
             let notice = Self.reply("failed", text, to: asker.fields, in: &arena)
             return ActorMessage(target: asker.target, content: Self.encoding(of: notice))
         }

@@ -10,21 +10,21 @@ package struct ActorMessage: Hashable, Sendable {
     package let content: [UInt8]
 
     /// Whether the message is a reply to an actor's request.
-    private var isAnswer = false
+    private var isReply = false
 
     /// Returns whether the message is addressed to an actor of another program and is not a reply.
     package func leaves(_ program: String) -> Bool {
-        if case .actor(let address) = self.target { !self.isAnswer && address.program != program } else { false }
+        if case .actor(let address) = self.target { !self.isReply && address.program != program } else { false }
     }
 
     /// The recipient of the reply to a request.
-    package enum Asker {
-        case client(ActorQuestion)
+    package enum Requester {
+        case client(ActorRequest)
 
-        /// An actor, which receives the reply as `(answer REQUEST VALUE)`.
+        /// An actor, which receives the reply as `(reply REQUEST VALUE)`.
         ///
-        /// If `question` is set, that is wrapped in a ``NumberedReply``.
-        case actor(ActorAddress, question: Int64? = nil)
+        /// If `request` is set, that is wrapped in a ``NumberedReply``.
+        case actor(ActorAddress, request: Int64? = nil)
     }
 
     /// Creates the message that `(! target message)` sends.
@@ -49,7 +49,7 @@ package struct ActorMessage: Hashable, Sendable {
             throw Self.mismatch(builtin, "an actor", target, at: range)
         }
         self.target = reference.target
-        self.isAnswer = reference.isOfAsker
+        self.isReply = reference.isReplyAddress
         var content: Value? = message
         if case .actor = reference.target { content = Self.content(message, forActor: reference.fields, in: &arena) }
         guard let content else { throw Self.memoryLimit(arena, at: range) }
@@ -60,12 +60,12 @@ package struct ActorMessage: Hashable, Sendable {
     package init(
         asking target: Value,
         _ message: Value,
-        for asker: Asker,
+        for asker: Requester,
         from program: String,
         at range: SourceRange,
         in arena: inout Arena
     ) throws(EvaluationError) {
-        guard let reference = ActorReference(target), case .actor = reference.target, !reference.isOfAsker else {
+        guard let reference = ActorReference(target), case .actor = reference.target, !reference.isReplyAddress else {
             throw Self.mismatch(.ask, "an actor", target, at: range)
         }
         self.target = reference.target
@@ -108,7 +108,7 @@ package struct ActorMessage: Hashable, Sendable {
         in arena: inout Arena
     ) -> Value? {
         guard let reply = arena.list(Value(.symbol, lasting: name), asker.reply, value) else { return nil }
-        return asker.question.has(.integer) ? arena.list(NumberedReply.name, asker.question, reply) : reply
+        return asker.request.has(.integer) ? arena.list(NumberedReply.name, asker.request, reply) : reply
     }
 
     /// Returns the content of a request.
@@ -119,11 +119,11 @@ package struct ActorMessage: Hashable, Sendable {
         in arena: inout Arena,
         _ asker: (_ request: Value, inout Arena) -> Value?
     ) -> Value? {
-        guard let request = message.has(.list) ? message : arena.list(message), let answer = asker(request, &arena),
+        guard let request = message.has(.list) ? message : arena.list(message), let reply = asker(request, &arena),
             let content = arena.makeElements(request.count + 1)
         else { return nil }
         content.copy(request.elements)
-        content[request.count] = answer
+        content[request.count] = reply
         return Value(.list, of: content)
     }
 
@@ -146,11 +146,11 @@ package struct ActorMessage: Hashable, Sendable {
     }
 }
 
-extension ActorMessage.Asker {
+extension ActorMessage.Requester {
     fileprivate func value(askingFor request: Value, in arena: inout Arena) -> Value? {
         switch self {
-        case .client(let question): question.value(in: &arena)
-        case .actor(let address, let question): address.value(askingFor: request, question: question, in: &arena)
+        case .client(let query): query.value(in: &arena)
+        case .actor(let address, let query): address.value(askingFor: request, request: query, in: &arena)
         }
     }
 }

@@ -8,7 +8,7 @@ internal import FluentSyntax
 /// | `{:actor "cart" :program "shop.fl" :key "u1"}`    | one of many actors of a type                            |
 /// | `{:reply 7 :client 3}`                            | the reply address of a client's request                 |
 /// | `{:actor … :program … :key … :reply (get)}`       | the reply address of an actor, with its request         |
-/// | `{:actor … :reply (get) :question 7}`             | the same, for an actor that can wait for the reply      |
+/// | `{:actor … :reply (get) :request 7}`             | the same, for an actor that can wait for the reply      |
 struct ActorReference {
     let target: ActorTarget
 
@@ -24,7 +24,7 @@ struct ActorReference {
 
         /// The request of the actor that receives the reply, or the number of a client's request.
         private(set) var reply = Value.nil
-        private(set) var question = Value.nil
+        private(set) var request = Value.nil
         private(set) var client = Value.nil
 
         @inline(__always)
@@ -37,7 +37,7 @@ struct ActorReference {
                 case 5 where name.isCalled("reply"): self.reply = field
                 case 6 where name.isCalled("client"): self.client = field
                 case 7 where name.isCalled("program"): self.program = field
-                case 8 where name.isCalled("question"): self.question = field
+                case 8 where name.isCalled("question"): self.request = field
                 default: continue
                 }
             }
@@ -57,15 +57,15 @@ struct ActorReference {
             }
             let (program, type) = (fields.program.text.string, fields.type.text.string)
             self.target = .actor(ActorAddress(program: program, type: type, key: key))
-        } else if let question = ActorQuestion(fields) {
-            self.target = .client(question)
+        } else if let request = ActorRequest(fields) {
+            self.target = .client(request)
         } else {
             return nil
         }
     }
 
     /// Whether this is the reply address of an actor.
-    var isOfAsker: Bool { self.fields.type.isText && !self.fields.reply.has(.nil) }
+    var isReplyAddress: Bool { self.fields.type.isText && !self.fields.reply.has(.nil) }
 
     /// Returns the map for an actor, or for its reply address if `request` is given.
     ///
@@ -76,10 +76,10 @@ struct ActorReference {
         of program: Value,
         key: Value?,
         askingFor request: Value? = nil,
-        question: Int64? = nil,
+        request: Int64? = nil,
         in arena: inout Arena
     ) -> Value? {
-        let count = 2 + (key == nil ? 0 : 1) + (request == nil ? 0 : 1) + (question == nil ? 0 : 1)
+        let count = 2 + (key == nil ? 0 : 1) + (request == nil ? 0 : 1) + (query == nil ? 0 : 1)
         guard let pairs = arena.makeElements(2 * count) else { return nil }
         var index = 0
         func add(_ name: StaticString, _ value: Value) {
@@ -91,26 +91,26 @@ struct ActorReference {
         add("program", program)
         if let key { add("key", key) }
         if let request { add("reply", request) }
-        if let question { add("question", Value(question)) }
+        if let query { add("question", Value(query)) }
         return Value(.map, of: pairs)
     }
 }
 
 extension ActorAddress {
     /// Returns the address as a program value, or nil if the arena is full.
-    package func value(in arena: inout Arena) -> Value? { self.value(askingFor: nil, question: nil, in: &arena) }
+    package func value(in arena: inout Arena) -> Value? { self.value(askingFor: nil, request: nil, in: &arena) }
 
-    func value(askingFor request: Value?, question: Int64?, in arena: inout Arena) -> Value? {
+    func value(askingFor message: Value?, request: Int64?, in arena: inout Arena) -> Value? {
         guard let type = arena.makeText(.string, utf8: self.type),
             let program = arena.makeText(.string, utf8: self.program)
         else { return nil }
         let key = self.key.flatMap { try? ValueCodec.decode($0, in: &arena) }
         guard (key == nil) == (self.key == nil) else { return nil }
-        return ActorReference.value(type, of: program, key: key, askingFor: request, question: question, in: &arena)
+        return ActorReference.value(type, of: program, key: key, askingFor: message, request: request, in: &arena)
     }
 }
 
-extension ActorQuestion {
+extension ActorRequest {
     /// Parses a client's reply address, or returns nil if the value is something else.
     package init?(_ value: Value) { self.init(ActorReference.Fields(value)) }
 

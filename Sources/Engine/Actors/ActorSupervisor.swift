@@ -97,9 +97,9 @@ extension ActorMachine {
                 throw EvaluationError(.memoryLimit(bytes: Int64(limit)), at: range)
             }
             machine.machine.host.begin(actor, state: .nil, at: moment, mayAct: true)
-            let answer = try machine.machine.call(function, address, error)
-            guard answer.isText, let verdict = FailureVerdict(rawValue: answer.text.string) else {
-                let reason = "the function must return 'restart, 'stop or 'escalate, not \(answer.typeName)"
+            let reply = try machine.machine.call(function, address, error)
+            guard reply.isText, let verdict = FailureVerdict(rawValue: reply.text.string) else {
+                let reason = "the function must return 'restart, 'stop or 'escalate, not \(reply.typeName)"
                 throw EvaluationError(.invalidArgument(operation: ActorForms.onFailure, reason: reason), at: range)
             }
             return (verdict, machine.machine.host.takeStep(isTaken: true))

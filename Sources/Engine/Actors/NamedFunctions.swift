@@ -58,7 +58,7 @@ extension Machine where Host: ~Copyable {
 
     private func constant(_ value: Value, within bytesLeft: inout Int) -> Constant? {
         var left = bytesLeft
-        guard value.travels(within: &left, depth: 0),
+        guard value.isTransferable(within: &left, depth: 0),
             let constant = try? self.constant(value, at: SourceRange(start: 0, end: 0), depth: 0)
         else { return nil }
         // Code is not charged against the limit, because every node has the source.
@@ -85,7 +85,7 @@ extension Program {
 extension Value {
     /// Returns whether the value can be sent to actors as a constant within about `bytesLeft` bytes, and subtracts its
     /// size.
-    fileprivate func travels(within bytesLeft: inout Int, depth: Int) -> Bool {
+    fileprivate func isTransferable(within bytesLeft: inout Int, depth: Int) -> Bool {
         let parts: Elements
         switch self.tag {
         case .list, .set: parts = self.elements
@@ -100,6 +100,6 @@ extension Value {
         }
         bytesLeft -= parts.count * MemoryLayout<Value>.stride
         return bytesLeft >= 0 && depth < ValueWalk.depthLimit
-            && (0..<parts.count).allSatisfy { parts[$0].travels(within: &bytesLeft, depth: depth + 1) }
+            && (0..<parts.count).allSatisfy { parts[$0].isTransferable(within: &bytesLeft, depth: depth + 1) }
     }
 }

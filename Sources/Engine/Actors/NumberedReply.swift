@@ -3,9 +3,9 @@
 /// It is a list of a reserved name, the request number and the message that the actor receives if it is not waiting.
 /// Because it is an ordinary value, it passes through durable mailboxes, timers and other nodes like any message.
 package struct NumberedReply: Hashable, Sendable {
-    package let question: Int64
+    package let request: Int64
 
-    /// The encoded `(answer REQUEST VALUE)` or `(failed REQUEST REASON)`.
+    /// The encoded `(reply REQUEST VALUE)` or `(failed REQUEST REASON)`.
     package let message: [UInt8]
 
     static var name: Value { Value(.symbol, lasting: " reply") }
@@ -21,11 +21,11 @@ package struct NumberedReply: Hashable, Sendable {
             return (bytes.littleEndian(Int64.self, at: Self.prefix.count), message.array)
         }
         guard let parts else { return nil }
-        (self.question, self.message) = parts
+        (self.request, self.message) = parts
     }
 
     /// Returns the request number of a message whose sender may wait for the reply, or nil for other messages.
-    package static func question(askedBy content: [UInt8]) -> Int64? {
+    package static func request(askedBy content: [UInt8]) -> Int64? {
         // The number is the last entry of the last argument.
         let name = Value(.string, lasting: "\u{7}\u{8}\0\0\0question\u{4}").text
         return content.withBytes { bytes in

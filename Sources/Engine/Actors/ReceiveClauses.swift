@@ -62,17 +62,17 @@ struct ReceiveClauses: Sendable {
             return "no clause has this name\(nearest ?? ""); the clauses are \(Self.list(self.clauses))"
         }
         let count = message.count - 1
-        let isQuestion = count > 0 && !ActorReference.Fields(message.elements[count]).reply.has(.nil)
+        let isRequest = count > 0 && !ActorReference.Fields(message.elements[count]).reply.has(.nil)
         let fitting = named.filter { $0.parameters.count == count }
         if !fitting.isEmpty { return "its arguments do not match the patterns or the guard of \(Self.list(fitting))" }
-        if isQuestion, let clause = named.first(where: { $0.parameters.count == count - 1 && !$0.replies }) {
+        if isRequest, let clause = named.first(where: { $0.parameters.count == count - 1 && !$0.replies }) {
             return "\(clause.text) takes no reply address; send the message with !, or over HTTP without ?wait="
         }
-        if !isQuestion, let clause = named.first(where: { $0.parameters.count == count + 1 && $0.replies }) {
+        if !isRequest, let clause = named.first(where: { $0.parameters.count == count + 1 && $0.replies }) {
             return "\(clause.text) expects a reply address; send the message with ?, or over HTTP with ?wait=10s"
         }
-        let given = isQuestion ? count - 1 : count
-        return "it has \(given) argument\(given == 1 ? "" : "s")\(isQuestion ? " and a reply address" : ""), "
+        let given = isRequest ? count - 1 : count
+        return "it has \(given) argument\(given == 1 ? "" : "s")\(isRequest ? " and a reply address" : ""), "
             + "but must match \(Self.list(named))"
     }
 

@@ -192,7 +192,7 @@ package final class CompiledJob: Sendable {
                 policy: self.policy,
                 batchBytes: self.batchBytes,
                 recordBytesLimit: self.limits.memoryBytes,
-                surroundings: RecordSurroundings(tables: tables),
+                context: RecordContext(tables: tables),
                 warnings: self.warnings
             )
             let rejected = try self.rejectedWriter(subtask: subtask, attempt: attempt, sink: deadLetters, beside: route)
@@ -291,7 +291,7 @@ package final class CompiledJob: Sendable {
             store: store,
             isStaging: self.policy != .fail,
             distinctBytesLimit: max(Int(self.graph.memory.reduceTableBytes) / 4, Self.distinctBytesMinimum),
-            surroundings: RecordSurroundings(tables: known)
+            context: RecordContext(tables: known)
         )
         let emitter = ReduceEmitter(
             call: reduce,

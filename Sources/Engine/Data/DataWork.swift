@@ -90,7 +90,7 @@ package struct DataWork: Sendable {
     var isInNestedTransaction: Bool { self.earlier.count > 1 }
 
     /// Whether the transaction has enough capacity left to include another function.
-    package var hasRoom: Bool {
+    package var hasCapacity: Bool {
         self.reads.count < DataLimits.entries && self.changes.count < DataLimits.entries
             && self.changes.byteCount < DataLimits.writtenBytes
     }

@@ -50,7 +50,7 @@ package struct TimedPlace: Hashable, Sendable {
     }
 }
 
-/// A record that was skipped under the policy `skip` or `dead-letter`.
+/// A record that was skipped under the policy `skip` or `dead-message`.
 package struct RejectedRecord: Sendable {
     package let place: RecordPlace
     package let bytes: [UInt8]

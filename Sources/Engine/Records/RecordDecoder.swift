@@ -16,7 +16,7 @@ struct RecordDecoder: ~Copyable {
     private var position = 0
     private var blockPosition: Int64 = 0
     private var resource = ""
-    private var isBehindLastBlock = false
+    private var isAfterLastBlock = false
 
     /// The current record, valid until the next call of ``next(in:)``, or nil if ``hasFields`` is true.
     private(set) var record = Value.nil
@@ -157,7 +157,7 @@ struct RecordDecoder: ~Copyable {
         }
         self.blockPosition = block.position
         self.resource = split.resource
-        self.isBehindLastBlock = false
+        self.isAfterLastBlock = false
     }
 
     /// Moves to the record at the given offset in the block.
@@ -170,7 +170,7 @@ struct RecordDecoder: ~Copyable {
     mutating func endResource() {
         self.count = 0
         self.position = 0
-        self.isBehindLastBlock = true
+        self.isAfterLastBlock = true
     }
 
     /// Advances to the next record, or returns false if there is none.
@@ -300,7 +300,7 @@ struct RecordDecoder: ~Copyable {
         let step: CSVStep
         do throws(CSVError) {
             if let failure = self.csvFailure { throw failure }
-            step = self.isBehindLastBlock ? try self.csv.finishResource() : try self.csv.next()
+            step = self.isAfterLastBlock ? try self.csv.finishResource() : try self.csv.next()
         } catch {
             throw FatalDecodingError(reason: error.description)
         }
@@ -353,7 +353,7 @@ struct RecordDecoder: ~Copyable {
         case .text, .bytes, .stored:
             self.record = Value(.string, text: self.rawBytes)
         case .json:
-            let readableCount = unsafe Self.readableCount(behind: start + message.count)
+            let readableCount = unsafe Self.readableCount(after: start + message.count)
             do throws(JSONError) {
                 try self.decodeJSON(in: &arena, readableCount: readableCount)
             } catch {
@@ -370,8 +370,8 @@ struct RecordDecoder: ~Copyable {
             }
             var isRecord = try self.decodeCSV(in: &arena)
             if !isRecord {
-                self.isBehindLastBlock = true
-                defer { self.isBehindLastBlock = false }
+                self.isAfterLastBlock = true
+                defer { self.isAfterLastBlock = false }
                 isRecord = try self.decodeCSV(in: &arena)
                 self.recordOffset = place.offset
             }
@@ -415,7 +415,7 @@ struct RecordDecoder: ~Copyable {
     }
 
     /// Returns the number of bytes from `end` to the end of its memory page, all of which are safe to read.
-    private static func readableCount(behind end: UnsafePointer<UInt8>) -> Int {
+    private static func readableCount(after end: UnsafePointer<UInt8>) -> Int {
         let offset = Int(UInt(bitPattern: end) & 4_095)
         return offset == 0 ? 0 : 4_096 - offset
     }

@@ -142,7 +142,7 @@ extension CompiledStream {
             keepsKeys: keepsKeys,
             hasTimers: operation.hasTimers,
             recordBytesLimit: self.limits.memoryBytes,
-            surroundings: RecordSurroundings(tables: tables)
+            context: RecordContext(tables: tables)
         )
         return ProcessStage(
             operation,
@@ -168,13 +168,13 @@ extension CompiledStream {
     ///
     /// It shares the keyed stage's dead letters.
     package func makeMapStage(
-        behind stage: Int,
+        after stage: Int,
         tables: [LookupTable] = [],
         deadLetters: OutputBlock? = nil
     ) -> StreamMapStage {
         var map = self.makeMapStage(
             StreamFunctions(
-                usesSurroundings: false,
+                usesRecordContext: false,
                 map: .record(self.stages[stage].map),
                 mapFieldCount: 0,
                 emission: nil,
@@ -185,7 +185,7 @@ extension CompiledStream {
             columnCount: self.plan.stages[stage].columnCount,
             decode: DecodeStep(format: .json),
             feeding: stage + 1,
-            surroundings: RecordSurroundings(tables: tables),
+            context: RecordContext(tables: tables),
             deadLetters: deadLetters
         )
         let name = self.plan.stages[stage].operatorID ?? "stage \(stage + 1)"
@@ -211,7 +211,7 @@ extension CompiledStream {
         let options = self.plan.definition.outputMessages
         let host = SinkHost(
             formatter: MessageFormatter(formatter, options: options),
-            surroundings: RecordSurroundings(tables: tables)
+            context: RecordContext(tables: tables)
         )
         return SinkStage(
             machine: Machine(program: self.program, limits: self.limits, host: host),

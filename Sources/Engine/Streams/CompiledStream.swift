@@ -74,7 +74,7 @@ package final class CompiledStream: Sendable {
             try StreamTimeCall(time, kernelsEnabled: kernelsEnabled, &compiler)
         }
         self.functions = StreamFunctions(
-            usesSurroundings: plan.usesSurroundings,
+            usesRecordContext: plan.usesRecordContext,
             map: map,
             mapFieldCount: plan.map.fields?.count ?? 0,
             emission: kernelsEnabled ? FieldEmission(plan.map, columnCount: plan.columnCount) : nil,
@@ -207,7 +207,7 @@ package final class CompiledStream: Sendable {
             columnCount: self.plan.columnCount,
             decode: self.plan.decode,
             feeding: 0,
-            surroundings: RecordSurroundings(tables: tables, sides: sides),
+            context: RecordContext(tables: tables, sides: sides),
             deadLetters: self.makeDeadLetters()
         )
     }
@@ -217,14 +217,14 @@ package final class CompiledStream: Sendable {
         columnCount: Int,
         decode: DecodeStep,
         feeding stage: Int,
-        surroundings: RecordSurroundings,
+        context: RecordContext,
         deadLetters: OutputBlock?
     ) -> StreamMapStage {
         let feedsWindow = stage == self.stages.count
         let host = StreamMapHost(
             columnCount: columnCount,
             recordBytesLimit: self.limits.memoryBytes,
-            surroundings: surroundings
+            context: context
         )
         return StreamMapStage(
             machine: Machine(program: self.program, limits: self.limits, host: host),

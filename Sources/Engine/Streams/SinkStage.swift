@@ -101,11 +101,11 @@ struct SinkHost: ~Copyable, RecordHost {
     var groupKey = Value.nil
 
     /// The context that functions can access in addition to the record.
-    let surroundings: RecordSurroundings
+    let context: RecordContext
 
-    init(formatter: consuming MessageFormatter, surroundings: RecordSurroundings) {
+    init(formatter: consuming MessageFormatter, context: RecordContext) {
         self.formatter = formatter
-        self.surroundings = surroundings
+        self.context = context
     }
 
     mutating func emit(key: Value, value: Value) throws(EvaluationError) {

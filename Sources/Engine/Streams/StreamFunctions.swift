@@ -83,7 +83,7 @@ package struct StreamLimits: Sendable {
 /// The compiled functions of a stream that are called for each record.
 struct StreamFunctions: Sendable {
     /// Whether the functions use any context other than their record.
-    let usesSurroundings: Bool
+    let usesRecordContext: Bool
     let map: MapCall
     let mapFieldCount: Int
 

@@ -26,7 +26,7 @@ package struct ControlClient: Sendable {
         }
     }
 
-    package struct Answer: Sendable {
+    package struct Reply: Sendable {
         package let status: Int
         package let body: [UInt8]
 
@@ -67,15 +67,15 @@ package struct ControlClient: Sendable {
     /// The wait after which a slow node gets a liveness probe.
     ///
     /// The request is abandoned if the probe takes longer than ``connectSeconds``.
-    private static let doubtMilliseconds: Int64 = 1_000
+    private static let probeDelayMilliseconds: Int64 = 1_000
 
     /// Whether a request to an unresponsive node is abandoned even if there is no other node, because the caller
     /// retries.
-    package var isImpatient = false
+    package var failsFast = false
 
     /// The nodes that this process has failed to reach, which are tried last.
     private static let unreachable = Mutex<Set<NodeAddress>>([])
-    private static let lastAnswering = Mutex<NodeAddress?>(nil)
+    private static let lastResponding = Mutex<NodeAddress?>(nil)
 
     /// A callback that receives each chunk of a response body, on an event loop.
     package typealias Receiver = @Sendable ([UInt8]) -> Void
@@ -122,7 +122,7 @@ package struct ControlClient: Sendable {
         headers: [(name: String, value: String)] = [],
         seconds: Int64 = 30,
         to receiver: Receiver? = nil
-    ) throws(ClusterError) -> Answer {
+    ) throws(ClusterError) -> Reply {
         let unreachable = Self.unreachable.withLock { $0 }
         let clients = [self] + self.others
         let inOrder =
@@ -134,24 +134,24 @@ package struct ControlClient: Sendable {
             do throws(SendProblem) {
                 var request = Request(method, path, body, headers, receiver)
                 // A suspended process still accepts connections.
-                request.checksLife = receiver == nil && (clients.count > 1 || self.isImpatient)
+                request.checksLiveness = receiver == nil && (clients.count > 1 || self.failsFast)
                 // Send a request that cannot be retried only to a node that is known to be alive.
                 if clients.count > 1, method != .get || receiver != nil,
-                    Self.lastAnswering.withLock({ $0 }) != client.server
+                    Self.lastResponding.withLock({ $0 }) != client.server
                 {
-                    _ = try client.sendOnce(.lifeSign, connectSeconds, connectSeconds: connectSeconds)
+                    _ = try client.sendOnce(.livenessProbe, connectSeconds, connectSeconds: connectSeconds)
                 }
-                var answer = try client.sendOnce(request, seconds, connectSeconds: connectSeconds)
+                var reply = try client.sendOnce(request, seconds, connectSeconds: connectSeconds)
                 // A node without a replica of the data redirects to one that has it.
-                if answer.status == 307, let other = answer.otherNode {
+                if reply.status == 307, let other = reply.otherNode {
                     let other = ControlClient(client, server: other)
-                    answer = try other.sendOnce(request, seconds, connectSeconds: connectSeconds)
+                    reply = try other.sendOnce(request, seconds, connectSeconds: connectSeconds)
                 }
                 Self.unreachable.withLock { _ = $0.remove(client.server) }
-                Self.lastAnswering.withLock { $0 = client.server }
-                return answer
+                Self.lastResponding.withLock { $0 = client.server }
+                return reply
             } catch {
-                Self.lastAnswering.withLock { $0 = nil }
+                Self.lastResponding.withLock { $0 = nil }
                 Self.unreachable.withLock { _ = $0.insert(client.server) }
                 // A request that was sent may have taken effect.
                 guard case .unreachable(let reason) = error else { throw .unknownOutcome }
@@ -177,9 +177,9 @@ package struct ControlClient: Sendable {
         let body: [UInt8]
         let headers: [(name: String, value: String)]
         let receiver: Receiver?
-        var checksLife = false
+        var checksLiveness = false
 
-        static var lifeSign: Request { Request(.get, "/healthz", [], [], nil) }
+        static var livenessProbe: Request { Request(.get, "/healthz", [], [], nil) }
 
         init(
             _ method: Method,
@@ -200,9 +200,9 @@ package struct ControlClient: Sendable {
         _ request: Request,
         _ seconds: Int64,
         connectSeconds: Int64
-    ) throws(SendProblem) -> Answer {
+    ) throws(SendProblem) -> Reply {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
-        let promise = loop.makePromise(of: Answer.self)
+        let promise = loop.makePromise(of: Reply.self)
         let timeout = loop.scheduleTask(in: .seconds(seconds)) {
             promise.fail(ChannelError.connectTimeout(.seconds(seconds)))
         }
@@ -217,7 +217,7 @@ package struct ControlClient: Sendable {
                         try security?.secureClient(channel, host: server.host)
                         try channel.pipeline.syncOperations.addHTTPClientHandlers()
                         try channel.pipeline.syncOperations.addHandler(
-                            AnswerCollector(promise, Self.bodyBytesLimit, receiver)
+                            ResponseCollector(promise, Self.bodyBytesLimit, receiver)
                         )
                     }
                 }
@@ -234,7 +234,7 @@ package struct ControlClient: Sendable {
             channel.write(HTTPClientRequestPart.body(.byteBuffer(ByteBuffer(bytes: request.body))), promise: nil)
             channel.writeAndFlush(HTTPClientRequestPart.end(nil), promise: nil)
             defer { channel.close(promise: nil) }
-            if request.checksLife { try self.waitWhileAlive(for: promise.futureResult) }
+            if request.checksLiveness { try self.waitWhileAlive(for: promise.futureResult) }
             return try promise.futureResult.wait()
         } catch {
             promise.fail(error)
@@ -246,20 +246,20 @@ package struct ControlClient: Sendable {
 }
 
 extension ControlClient {
-    private func waitWhileAlive(for answer: EventLoopFuture<Answer>) throws {
-        let hasCome = Atomic(false)
-        let news = Wakeup()
-        answer.whenComplete { _ in
-            hasCome.store(true, ordering: .releasing)
-            news.signal()
+    private func waitWhileAlive(for reply: EventLoopFuture<Reply>) throws {
+        let hasArrived = Atomic(false)
+        let completion = Wakeup()
+        reply.whenComplete { _ in
+            hasArrived.store(true, ordering: .releasing)
+            completion.signal()
         }
         // The request's own timeout ends this loop.
         while true {
-            news.wait(milliseconds: Self.doubtMilliseconds)
-            if hasCome.load(ordering: .acquiring) { return }
+            completion.wait(milliseconds: Self.probeDelayMilliseconds)
+            if hasArrived.load(ordering: .acquiring) { return }
             let isAlive =
-                (try? self.sendOnce(.lifeSign, Self.connectSeconds, connectSeconds: Self.connectSeconds)) != nil
-            guard isAlive || hasCome.load(ordering: .acquiring) else {
+                (try? self.sendOnce(.livenessProbe, Self.connectSeconds, connectSeconds: Self.connectSeconds)) != nil
+            guard isAlive || hasArrived.load(ordering: .acquiring) else {
                 throw ChannelError.connectTimeout(.seconds(Self.connectSeconds))
             }
         }
@@ -275,10 +275,10 @@ extension ControlClient {
 }
 
 /// A channel handler that assembles an HTTP response from its parts.
-private final class AnswerCollector: ChannelInboundHandler {
+private final class ResponseCollector: ChannelInboundHandler {
     typealias InboundIn = HTTPClientResponsePart
 
-    private let promise: EventLoopPromise<ControlClient.Answer>
+    private let promise: EventLoopPromise<ControlClient.Reply>
     private let limit: Int
     private let receiver: ControlClient.Receiver?
     private var status = 0
@@ -287,7 +287,7 @@ private final class AnswerCollector: ChannelInboundHandler {
     private var retryAfter: Int64?
     private var body: [UInt8] = []
 
-    init(_ promise: EventLoopPromise<ControlClient.Answer>, _ limit: Int, _ receiver: ControlClient.Receiver?) {
+    init(_ promise: EventLoopPromise<ControlClient.Reply>, _ limit: Int, _ receiver: ControlClient.Receiver?) {
         self.promise = promise
         self.limit = limit
         self.receiver = receiver
@@ -309,7 +309,7 @@ private final class AnswerCollector: ChannelInboundHandler {
             }
         case .end:
             self.promise.succeed(
-                ControlClient.Answer(
+                ControlClient.Reply(
                     status: self.status,
                     body: self.body,
                     entityTag: self.entityTag,

@@ -18,8 +18,8 @@ extension RemoteCluster: DataLog {
         give(self.post(query.encoded, to: "queries"))
     }
 
-    package func askNodes(_ question: [UInt8], _ give: @escaping @Sendable (Result<[[UInt8]], ClusterError>) -> Void) {
-        give(self.post(question, to: "surveys").map { [$0] })
+    package func askNodes(_ request: [UInt8], _ give: @escaping @Sendable (Result<[[UInt8]], ClusterError>) -> Void) {
+        give(self.post(request, to: "surveys").map { [$0] })
     }
 
     package func add(_ follower: any DataFollower) {}
@@ -28,11 +28,11 @@ extension RemoteCluster: DataLog {
 
     private func post(_ body: [UInt8], to name: String) -> Result<[UInt8], ClusterError> {
         Result { () throws(ClusterError) in
-            let answer = try self.impatient.ask(.post, "/v1/log/" + name, body: body)
-            guard answer.status == 200 else {
+            let reply = try self.failingFast.ask(.post, "/v1/log/" + name, body: body)
+            guard reply.status == 200 else {
                 throw .refused("the node does not support the transactional store; upgrade it")
             }
-            return answer.body
+            return reply.body
         }
     }
 }

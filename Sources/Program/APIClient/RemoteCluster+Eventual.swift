@@ -7,11 +7,11 @@ extension RemoteCluster {
     package func makeEventualStore() -> any EventualStore {
         RemoteEventualStore { call in
             Result { () throws(ClusterError) in
-                let answer = try self.ask(.post, "/v1/log/eventual", body: call)
-                guard answer.status == 200 else {
+                let reply = try self.ask(.post, "/v1/log/eventual", body: call)
+                guard reply.status == 200 else {
                     throw .refused("the node does not support eventually consistent data; upgrade it")
                 }
-                return answer.body
+                return reply.body
             }
         }
     }

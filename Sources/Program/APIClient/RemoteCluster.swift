@@ -13,9 +13,9 @@ package struct RemoteCluster: ClusterAccess {
     package init(_ client: ControlClient) { self.client = client }
 
     /// A copy that abandons unresponsive nodes early, for requests that the caller retries.
-    var impatient: RemoteCluster {
+    var failingFast: RemoteCluster {
         var cluster = self
-        cluster.client.isImpatient = true
+        cluster.client.failsFast = true
         return cluster
     }
 
@@ -30,21 +30,21 @@ package struct RemoteCluster: ClusterAccess {
         body: [UInt8] = [],
         headers: [(name: String, value: String)] = [],
         acceptsConflict: Bool = false
-    ) throws(ClusterError) -> ControlClient.Answer {
-        let answer = try self.client.send(method, path, body: body, headers: headers)
-        switch answer.status {
-        case 200..<300, 404, 412: return answer
-        case 409 where acceptsConflict: return answer
+    ) throws(ClusterError) -> ControlClient.Reply {
+        let reply = try self.client.send(method, path, body: body, headers: headers)
+        switch reply.status {
+        case 200..<300, 404, 412: return reply
+        case 409 where acceptsConflict: return reply
         case 429: throw .overloaded
         case 503: throw .unavailable(group: path)
         case 504: throw .unknownOutcome
-        default: throw .refused(Self.detail(of: answer))
+        default: throw .refused(Self.detail(of: reply))
         }
     }
 
-    private static func detail(of answer: ControlClient.Answer) -> String {
-        let problem = try? JSONDecoder().decode(ProblemDocument.self, from: Data(answer.body))
-        return problem?.detail ?? "the node responded with status \(answer.status)"
+    private static func detail(of reply: ControlClient.Reply) -> String {
+        let problem = try? JSONDecoder().decode(ProblemDocument.self, from: Data(reply.body))
+        return problem?.detail ?? "the node responded with status \(reply.status)"
     }
 
     private func ask<Value: Decodable>(
@@ -53,10 +53,10 @@ package struct RemoteCluster: ClusterAccess {
         body: some Encodable,
         as type: Value.Type
     ) throws(ClusterError) -> Value {
-        let answer = try self.ask(method, path, body: Self.encoded(body))
-        guard answer.status < 300 else { throw .refused(Self.detail(of: answer)) }
+        let reply = try self.ask(method, path, body: Self.encoded(body))
+        guard reply.status < 300 else { throw .refused(Self.detail(of: reply)) }
         do {
-            return try JSONDecoder().decode(type, from: Data(answer.body))
+            return try JSONDecoder().decode(type, from: Data(reply.body))
         } catch {
             throw .node(
                 "cannot decode the node's response: \(error); use the same version of weir on the client and the nodes"
@@ -98,12 +98,12 @@ package struct RemoteCluster: ClusterAccess {
 
     package func item(of key: [UInt8], in group: String, isStale: Bool) throws(ClusterError) -> KeyValueStore.Item? {
         let query = isStale ? "?consistency=stale" : ""
-        let answer = try self.ask(.get, Self.path(group, key) + query)
-        guard answer.status == 200 else { return nil }
-        guard let version = answer.entityTag.flatMap({ UInt64($0.filter(\.isNumber)) }) else {
+        let reply = try self.ask(.get, Self.path(group, key) + query)
+        guard reply.status == 200 else { return nil }
+        guard let version = reply.entityTag.flatMap({ UInt64($0.filter(\.isNumber)) }) else {
             throw .node("the node's response has no version; use the same version of weir on the client and the nodes")
         }
-        return KeyValueStore.Item(value: answer.body, version: version)
+        return KeyValueStore.Item(value: reply.body, version: version)
     }
 
     package func change(_ command: KeyValueCommand, in group: String) throws(ClusterError) -> KeyValueOutcome {
@@ -160,13 +160,13 @@ package struct RemoteCluster: ClusterAccess {
         submission.options = Data(program.optionValues)
         var headers = program.key.map { [("Idempotency-Key", String(decoding: $0.bytes, as: UTF8.self))] } ?? []
         if let trace = program.trace { headers.append(("traceparent", trace.traceparent)) }
-        let answer = try self.ask(.post, "/v1/jobs", body: Self.encoded(submission), headers: headers)
-        return try Self.document(answer).id
+        let reply = try self.ask(.post, "/v1/jobs", body: Self.encoded(submission), headers: headers)
+        return try Self.document(reply).id
     }
 
-    private static func document(_ answer: ControlClient.Answer) throws(ClusterError) -> JobDocument {
-        guard answer.status < 300, let job = try? JSONDecoder().decode(JobDocument.self, from: Data(answer.body)) else {
-            throw .refused(self.detail(of: answer))
+    private static func document(_ reply: ControlClient.Reply) throws(ClusterError) -> JobDocument {
+        guard reply.status < 300, let job = try? JSONDecoder().decode(JobDocument.self, from: Data(reply.body)) else {
+            throw .refused(self.detail(of: reply))
         }
         return job
     }

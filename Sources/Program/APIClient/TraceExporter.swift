@@ -123,8 +123,8 @@ package final class TraceExporter: Sendable {
     private func send(_ spans: [RecordedSpan], seconds: Int64) -> Bool {
         let body = TraceExport(spans, service: self.service).json
         let headers = [("Content-Type", "application/json")] + self.collector.headers
-        let answer = try? self.client.send(.post, self.collector.path, body: body, headers: headers, seconds: seconds)
-        let status = answer?.status
+        let reply = try? self.client.send(.post, self.collector.path, body: body, headers: headers, seconds: seconds)
+        let status = reply?.status
         switch status {
         case .some(200..<300):
             self.state.withLock { $0.pause.succeeded() }
@@ -133,7 +133,7 @@ package final class TraceExporter: Sendable {
         // OTLP defines these outcomes as retryable.
         case nil, 429, 502, 503, 504:
             self.keep(spans)
-            self.state.withLock { $0.pause.failed(retryAfter: answer?.retryAfter) }
+            self.state.withLock { $0.pause.failed(retryAfter: reply?.retryAfter) }
             self.note(status.map { "the collector responded with status \($0)" } ?? "the collector did not respond")
             return false
         case .some(let status):
@@ -144,9 +144,9 @@ package final class TraceExporter: Sendable {
 
     private func keep(_ spans: [RecordedSpan]) {
         self.state.withLock { state in
-            let room = max(0, Self.waitingLimit - state.waiting.count)
-            state.droppedCount += max(0, spans.count - room)
-            state.waiting.insert(contentsOf: spans.prefix(room), at: 0)
+            let capacity = max(0, Self.waitingLimit - state.waiting.count)
+            state.droppedCount += max(0, spans.count - capacity)
+            state.waiting.insert(contentsOf: spans.prefix(capacity), at: 0)
         }
     }
 

@@ -25,7 +25,7 @@ package enum CommandLineProgram {
         let status = self.run(Array(CommandLine.arguments.dropFirst()), console: console)
         // A detached thread may be stuck in a call to an external system. Skip the exit handlers, which would destroy
         // state that it uses.
-        if DetachedThread.areAtWork { _exit(status.code) }
+        if DetachedThread.areRunning { _exit(status.code) }
         exit(status.code)
     }
 

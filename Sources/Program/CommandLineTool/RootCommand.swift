@@ -35,7 +35,7 @@ struct RootCommand: ParsableCommand {
             SavepointCommand.self, WhyCommand.self, HistoryCommand.self, NodeCommand.self,
             NodesCommand.self, EvalCommand.self, SubmitCommand.self, JobsCommand.self, JobCommand.self,
             CancelCommand.self, ResultsCommand.self, LogsCommand.self, TraceCommand.self, RescaleCommand.self,
-            ActorsCommand.self, ActorCommand.self, ServicesCommand.self, ExactDataCommand.self,
+            ActorsCommand.self, ActorCommand.self, ServicesCommand.self, StoreCommand.self,
             ClusterCommand.self, ConfigCommand.self, CompletionCommand.self, ManualCommand.self, WorkerCommand.self,
         ]
     )

@@ -15,8 +15,8 @@ struct TopicFill: Hashable, Sendable {
     private static let chunkBytes = 256 << 10
 
     /// The wait between attempts to write a chunk to the in-process broker.
-    private static let patienceMilliseconds: Int64 = 100
-    private static let patienceLimit = 100
+    private static let retryMilliseconds: Int64 = 100
+    private static let attemptLimit = 100
 
     /// Parses `topic=file`.
     static func parse(_ text: String) throws -> TopicFill {
@@ -82,9 +82,9 @@ struct TopicFill: Hashable, Sendable {
         _ attempt: String,
         _ isDone: () throws(ConnectorError) -> Bool
     ) throws(ConnectorError) {
-        for _ in 0..<self.patienceLimit {
+        for _ in 0..<self.attemptLimit {
             if try isDone() { return }
-            wakeup.wait(milliseconds: self.patienceMilliseconds)
+            wakeup.wait(milliseconds: self.retryMilliseconds)
         }
         throw ConnectorError(.internal, retry: .never, "cannot \(attempt): timed out")
     }

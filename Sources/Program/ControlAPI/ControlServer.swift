@@ -17,11 +17,11 @@ package import Telemetry
 /// | --- | --- |
 /// | `/v1/raft/GROUP/KEY` | ``KeyValueRoutes`` |
 /// | `/v1/maps/NAME/KEY`, `/v1/queues/NAME`, `/v1/transactions` | ``MapRoutes``, ``QueueRoutes``, ``TransactionRoutes`` |
-/// | `/v1/actors/TYPE/KEY`, `/v1/dead-letters` | ``ActorRoutes`` |
+/// | `/v1/actors/TYPE/KEY`, `/v1/dead-messages` | ``ActorRoutes`` |
 /// | `/v1/data`, `/v1/snapshot` | ``DataRoutes`` |
 /// | `/v1/jobs`, `/v1/eval` | ``JobRoutes`` |
 /// | `/v1/nodes`, `/healthz`, `/readyz`, `/metrics`, `/openapi.json` | ``NodeRoutes`` |
-/// | `/v1/jobs/ID/program`, `/v1/jobs/ID/history`, `/v1/load` | ``FigureRoutes`` |
+/// | `/v1/jobs/ID/program`, `/v1/jobs/ID/history`, `/v1/load` | ``MetricRoutes`` |
 /// | `/` | ``DashboardRoutes`` |
 ///
 /// `openapi.json` describes all routes, and `ControlAPITests` compares it with the server.
@@ -93,7 +93,7 @@ package struct ControlServer: Sendable {
         EventualRoutes(service: self.eventual).add(to: router)
         DataRoutes(data: data).add(to: router)
         JobRoutes(node: self.node, runtime: self.runtime, recorder: self.traces.recorder).add(to: router)
-        FigureRoutes(node: self.node, runtime: self.runtime).add(to: router)
+        MetricRoutes(node: self.node, runtime: self.runtime).add(to: router)
         NodeRoutes(node: self.node).add(to: router)
         DashboardRoutes().add(to: router)
         router.refuseOtherMethods()

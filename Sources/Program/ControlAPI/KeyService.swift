@@ -11,14 +11,14 @@ import Synchronization
 
 /// The backend of the fast path for key requests: the node's Raft groups and its access checks.
 struct KeyService: Sendable {
-    typealias Answer = Result<[UInt8], ClusterError>
+    typealias Reply = Result<[UInt8], ClusterError>
 
     let maps: KnownMaps
 
     /// A function that sends a request to the leader of a group.
     ///
     /// It calls its callback once, on any thread.
-    let call: @Sendable (GroupRequest, _ group: String, _ give: @escaping @Sendable (Answer) -> Void) -> Void
+    let call: @Sendable (GroupRequest, _ group: String, _ give: @escaping @Sendable (Reply) -> Void) -> Void
     let origins: OriginMiddleware
 
     /// The token check, or nil if the node requires no token.
@@ -161,23 +161,23 @@ struct PlainKeyRequest {
     }
 
     /// Returns the response for the client, which is the same as the router's would be.
-    func answer(_ result: KeyService.Answer) throws -> KeyAnswer {
+    func reply(_ result: KeyService.Reply) throws -> KeyResponse {
         do {
             let bytes = try result.get()
             switch self.target {
-            case .value where self.isChange: return try KeyAnswer(toChange: bytes)
+            case .value where self.isChange: return try KeyResponse(toChange: bytes)
             case .value(let place):
                 guard let item = KeyValueStore.item(from: bytes) else { throw Problem.noKey(in: place.group) }
-                return KeyAnswer(item)
-            case .entry where self.isChange: return try KeyAnswer(toEntryChange: bytes)
+                return KeyResponse(item)
+            case .entry where self.isChange: return try KeyResponse(toEntryChange: bytes)
             case .entry(let key):
                 guard let row = try DataStore.row(from: bytes) else { throw MapRoutes.absence(of: key) }
-                return KeyAnswer(row)
+                return KeyResponse(row)
             }
         } catch let problem as Problem {
-            return try KeyAnswer(problem)
+            return try KeyResponse(problem)
         } catch let error as ClusterError {
-            return try KeyAnswer(Problem(error))
+            return try KeyResponse(Problem(error))
         }
     }
 }

@@ -28,12 +28,12 @@ package final class NodeProcess: Sendable {
     private let wakeup = Wakeup()
 
     /// A signal that is raised once, when the node has stopped.
-    private let endBell = Wakeup()
+    private let endSignal = Wakeup()
 
     /// The grace period for pending requests at shutdown.
     ///
     /// It is enough for most requests, and a client that waits for a job retries on another node.
-    private static let answerMilliseconds: Int64 = 3_000
+    private static let graceMilliseconds: Int64 = 3_000
 
     /// Starts the node.
     ///
@@ -68,7 +68,7 @@ package final class NodeProcess: Sendable {
             exporter?.close()
             self.state.withLock { $0.isOver = true }
             self.wakeup.signal()
-            self.endBell.signal()
+            self.endSignal.signal()
         }
         self.state.withLock { $0.task = task }
     }
@@ -130,11 +130,11 @@ package final class NodeProcess: Sendable {
         // The services stop first, so other nodes take over their work while this one still serves requests.
         self.services.stop()
         self.server.close()
-        self.endBell.wait(milliseconds: Self.answerMilliseconds)
+        self.endSignal.wait(milliseconds: Self.graceMilliseconds)
         if !self.state.withLock({ $0.isOver }) {
             self.state.withLock { $0.task }?.cancel()
             self.server.abort()
-            self.endBell.wait()
+            self.endSignal.wait()
         }
         return self.state.withLock { $0.problem }
     }

@@ -130,23 +130,23 @@ final class PlainKeyRequests: ChannelDuplexHandler, RemovableChannelHandler {
         do {
             message = try request.message(Array(self.body.readableBytesView))
         } catch {
-            return self.finish(try? KeyAnswer(error as? Problem ?? .otherVersions), context)
+            return self.finish(try? KeyResponse(error as? Problem ?? .otherVersions), context)
         }
         let loop = context.eventLoop
         let bound = NIOLoopBound((self, context), eventLoop: loop)
         self.service.call(message, request.group) { result in
             loop.execute {
                 let (requests, context) = bound.value
-                requests.finish(try? request.answer(result), context)
+                requests.finish(try? request.reply(result), context)
                 requests.resume(context)
             }
         }
     }
 
-    private func finish(_ answer: KeyAnswer?, _ context: ChannelHandlerContext) {
+    private func finish(_ reply: KeyResponse?, _ context: ChannelHandlerContext) {
         // This should not happen, because strings and numbers can always be encoded.
-        guard let answer else { return context.close(promise: nil) }
-        self.send(answer, context)
+        guard let reply else { return context.close(promise: nil) }
+        self.send(reply, context)
         self.phase = .idle
     }
 
@@ -162,16 +162,16 @@ final class PlainKeyRequests: ChannelDuplexHandler, RemovableChannelHandler {
 
     // MARK: Responses
 
-    private func send(_ answer: KeyAnswer, _ context: ChannelHandlerContext) {
+    private func send(_ reply: KeyResponse, _ context: ChannelHandlerContext) {
         var headers: HTTPHeaders = [
-            "Content-Type": answer.type, "Content-Length": "\(answer.body.readableBytes)",
+            "Content-Type": reply.type, "Content-Length": "\(reply.body.readableBytes)",
             "Date": self.currentDate, "Server": ControlServer.name,
         ]
-        if let version = answer.version { headers.add(name: "ETag", value: "\"\(version)\"") }
-        let status = HTTPResponseStatus(statusCode: answer.status.code, reasonPhrase: answer.status.reasonPhrase)
+        if let version = reply.version { headers.add(name: "ETag", value: "\"\(version)\"") }
+        let status = HTTPResponseStatus(statusCode: reply.status.code, reasonPhrase: reply.status.reasonPhrase)
         let head = HTTPResponseHead(version: .http1_1, status: status, headers: headers)
         context.write(self.wrapOutboundOut(.head(head)), promise: nil)
-        context.write(self.wrapOutboundOut(.body(.byteBuffer(answer.body))), promise: nil)
+        context.write(self.wrapOutboundOut(.body(.byteBuffer(reply.body))), promise: nil)
         context.writeAndFlush(self.wrapOutboundOut(.end(nil)), promise: nil)
     }
 

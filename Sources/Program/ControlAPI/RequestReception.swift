@@ -33,10 +33,10 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
     /// The number of requests whose responses have not been written completely.
     private var openCount = 0
     private var isReadingBody = false
-    private var isAnswering = false
+    private var isResponding = false
 
     /// Whether the newest request is waiting for `100 Continue`.
-    private var isAskedFor = false
+    private var awaitsContinue = false
     private var deadline: Scheduled<Void>?
 
     /// The last request of the connection, once it has arrived.
@@ -67,12 +67,12 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
 
     func handlerAdded(context: ChannelHandlerContext) {
         self.idleSince = context.eventLoop.now
-        self.lookWhenIdle(context)
+        self.scheduleIdleCheck(context)
     }
 
     func handlerRemoved(context: ChannelHandlerContext) { self.idleEnd?.cancel() }
 
-    private func lookWhenIdle(_ context: ChannelHandlerContext) {
+    private func scheduleIdleCheck(_ context: ChannelHandlerContext) {
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
         self.idleEnd = context.eventLoop.scheduleTask(deadline: self.idleSince + self.idleTime) {
             let (reception, context) = bound.value
@@ -84,7 +84,7 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
         let now = context.eventLoop.now
         if self.openCount > 0 { self.idleSince = now }
         guard now < self.idleSince + self.idleTime else { return context.close(promise: nil) }
-        self.lookWhenIdle(context)
+        self.scheduleIdleCheck(context)
     }
 
     // MARK: Requests
@@ -96,7 +96,7 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
         case .body: break
         case .end:
             self.isReadingBody = false
-            self.isAskedFor = false
+            self.awaitsContinue = false
             self.deadline?.cancel()
             self.deadline = nil
         }
@@ -119,7 +119,7 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
             self.last = LastRequest(head: head, refusal: nil)
         }
         self.isReadingBody = true
-        self.isAskedFor = fields.expectsContinue
+        self.awaitsContinue = fields.expectsContinue
         self.askForBody(context)
         context.fireChannelRead(self.wrapInboundOut(.head(head)))
     }
@@ -130,7 +130,7 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
             let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
             self.deadline = context.eventLoop.scheduleTask(in: self.bodyTime) {
                 let (reception, context) = bound.value
-                reception.giveUp(context)
+                reception.timeOutBody(context)
             }
         }
         context.fireChannelReadComplete()
@@ -138,16 +138,16 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
 
     /// Sends `100 Continue`, unless the response to an earlier request is still pending.
     private func askForBody(_ context: ChannelHandlerContext) {
-        guard self.isAskedFor, self.openCount == 1 else { return }
-        self.isAskedFor = false
+        guard self.awaitsContinue, self.openCount == 1 else { return }
+        self.awaitsContinue = false
         let head = HTTPResponseHead(version: .http1_1, status: .continue)
         context.writeAndFlush(self.wrapOutboundOut(.head(head)), promise: nil)
     }
 
-    private func giveUp(_ context: ChannelHandlerContext) {
+    private func timeOutBody(_ context: ChannelHandlerContext) {
         self.deadline = nil
         guard self.isReadingBody else { return }
-        if self.openCount == 1, !self.isAnswering {
+        if self.openCount == 1, !self.isResponding {
             let seconds = self.bodyTime.nanoseconds / 1_000_000_000
             let text = """
                 {"detail":"the request body did not arrive within \(seconds) s; send less data per request",\
@@ -171,15 +171,15 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         let part = self.unwrapOutboundIn(data)
         if case .head(let head) = part, let last, self.openCount == 1 {
-            self.write(head, answering: last, context, promise: promise)
+            self.write(head, replying: last, context, promise: promise)
         } else {
             context.write(data, promise: promise)
         }
         switch part {
-        case .head: self.isAnswering = true
+        case .head: self.isResponding = true
         case .body: break
         case .end:
-            self.isAnswering = false
+            self.isResponding = false
             self.openCount -= 1
             self.idleSince = context.eventLoop.now
             self.askForBody(context)
@@ -188,7 +188,7 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
 
     private func write(
         _ head: HTTPResponseHead,
-        answering request: LastRequest,
+        replying request: LastRequest,
         _ context: ChannelHandlerContext,
         promise: EventLoopPromise<Void>?
     ) {

@@ -8,12 +8,12 @@ extension SpanRecorder {
     func traced(
         _ request: Request,
         _ name: String,
-        _ answer: (OpenSpan) async throws -> Response
+        _ reply: (OpenSpan) async throws -> Response
     ) async throws -> Response {
         let span = self.begin(name, under: request.traceParent, ofKind: .server)
         span["http.request.method"] = .text(request.method.rawValue)
         do {
-            let response = try await answer(span)
+            let response = try await reply(span)
             span["http.response.status_code"] = .number(Int64(response.status.code))
             span.end(failure: nil)
             return response

@@ -37,7 +37,7 @@ struct NodeAccess: ClusterAccess {
 
     func item(of key: [UInt8], in group: String, isStale: Bool) throws(ClusterError) -> KeyValueStore.Item? {
         let query = KeyValueQuery.value(of: key).encoded
-        if isStale, let known = AwaitedValue({ await self.node.knownAnswer(to: query, in: group) }).take() {
+        if isStale, let known = AwaitedValue({ await self.node.localReply(to: query, in: group) }).take() {
             return KeyValueStore.item(from: known)
         }
         return KeyValueStore.item(from: try self.node.callAndWait(.query(query), group: group))
@@ -48,8 +48,8 @@ struct NodeAccess: ClusterAccess {
     }
 
     func entries(of group: String, after key: [UInt8]?) throws(ClusterError) -> KeyValuePage {
-        let answer = try self.node.callAndWait(.query(KeyValueQuery.items(after: key).encoded), group: group)
-        guard let page = KeyValuePage(answer) else {
+        let reply = try self.node.callAndWait(.query(KeyValueQuery.items(after: key).encoded), group: group)
+        guard let page = KeyValuePage(reply) else {
             throw .node("cannot decode the response; use the same version of weir everywhere")
         }
         return page

@@ -63,7 +63,7 @@ struct NodeProgramRunner: ProgramRunner {
     /// Removes the journals of all jobs that have ended, because a node may have died before it removed its own.
     func cleanUp(after program: Program, job: UInt64) {
         guard program.isJournaled else { return }
-        let others = self.data.look { $0.bytes.keys.compactMap { ProgramJournal.job(ofSpace: $0) } } ?? []
+        let others = self.data.inspect { $0.bytes.keys.compactMap { ProgramJournal.job(ofSpace: $0) } } ?? []
         for job in Set(others + [job]) where CatalogClient(node: self.node, job: job).hasEnded == true {
             let all = DataTransaction.Operation.clear(
                 space: ProgramJournal.space(of: job),

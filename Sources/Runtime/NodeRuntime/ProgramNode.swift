@@ -22,10 +22,10 @@ package struct ProgramNodes: ClusterJoining {
     package init(runtime: RuntimeConfiguration) { self.runtime = runtime }
 
     package func join(
-        _ wish: JoinWish,
+        _ joinParameters: JoinParameters,
         log: @escaping @Sendable (String) -> Void
     ) throws(ClusterError) -> any ClusterMembership {
-        try ProgramNode(wish, runtime: self.runtime, log: log)
+        try ProgramNode(joinParameters, runtime: self.runtime, log: log)
     }
 }
 
@@ -42,18 +42,18 @@ final class ProgramNode: ClusterMembership {
 
     private static let joiningMilliseconds: Int64 = 30_000
     private static let foundingMilliseconds: Int64 = 3_000
-    private static let lookMilliseconds: Int64 = 50
+    private static let pollMilliseconds: Int64 = 50
     private static let leavingMilliseconds: Int64 = 10_000
 
     /// Joins the cluster, or creates it if this machine is the first seed and no other seed responds.
     init(
-        _ wish: JoinWish,
+        _ joinParameters: JoinParameters,
         runtime: RuntimeConfiguration,
         log: @escaping @Sendable (String) -> Void
     ) throws(ClusterError) {
-        self.isTemporary = wish.directory == nil
-        self.directory = wish.directory ?? Self.temporaryDirectory
-        let configuration = try Self.configuration(wish, directory: self.directory)
+        self.isTemporary = joinParameters.directory == nil
+        self.directory = joinParameters.directory ?? Self.temporaryDirectory
+        let configuration = try Self.configuration(joinParameters, directory: self.directory)
         let services = HostedServices(
             configuration: configuration,
             runtime: runtime,
@@ -89,10 +89,10 @@ final class ProgramNode: ClusterMembership {
     /// After a timeout it returns anyway, and callers see the current state.
     private func waitUntilKnown() {
         let pause = Wakeup()
-        for _ in 0..<(Self.joiningMilliseconds / Self.lookMilliseconds) {
+        for _ in 0..<(Self.joiningMilliseconds / Self.pollMilliseconds) {
             let status = AwaitedValue { [node] in await node.status }.take()
             if status.hasLeader, status.nodes.contains(where: { $0.id == status.node }) { return }
-            pause.wait(milliseconds: Self.lookMilliseconds)
+            pause.wait(milliseconds: Self.pollMilliseconds)
         }
     }
 
@@ -132,25 +132,25 @@ final class ProgramNode: ClusterMembership {
 
     /// Returns the node's configuration, and throws if the node would be reachable without authentication.
     static func configuration(
-        _ wish: JoinWish,
+        _ joinParameters: JoinParameters,
         directory: String
     ) throws(ClusterError) -> ClusterConfiguration {
         var configuration = ClusterConfiguration(directory: directory)
-        configuration.clusterName = wish.clusterName
-        configuration.seeds = wish.seeds
-        configuration.joinToken = wish.token
-        let own = self.ownSeed(wish)
-        let isFirst = own != nil && own == wish.seeds.first
-        let port = wish.port ?? 0
-        configuration.listen = own ?? NodeAddress(host: wish.host ?? "127.0.0.1", port: port)
-        if let second = wish.secondPort {
+        configuration.clusterName = joinParameters.clusterName
+        configuration.seeds = joinParameters.seeds
+        configuration.joinToken = joinParameters.token
+        let own = self.ownSeed(joinParameters)
+        let isFirst = own != nil && own == joinParameters.seeds.first
+        let port = joinParameters.port ?? 0
+        configuration.listen = own ?? NodeAddress(host: joinParameters.host ?? "127.0.0.1", port: port)
+        if let second = joinParameters.secondPort {
             configuration.moreAddresses = [NodeAddress(host: configuration.listen.host, port: second)]
         }
-        try self.checkReach(of: configuration, wish)
+        try self.checkReach(of: configuration, joinParameters)
         configuration.foundsUnlessAdmitted = isFirst
         configuration.joiningTime = isFirst ? self.foundingMilliseconds : self.joiningMilliseconds
         // Only a seed becomes a voter by default, because any other program may exit at any time.
-        configuration.roles = wish.roles ?? (own == nil ? [] : .voter)
+        configuration.roles = joinParameters.roles ?? (own == nil ? [] : .voter)
         return configuration
     }
 
@@ -158,10 +158,10 @@ final class ProgramNode: ClusterMembership {
     /// machine.
     private static func checkReach(
         of configuration: ClusterConfiguration,
-        _ wish: JoinWish
+        _ joinParameters: JoinParameters
     ) throws(ClusterError) {
         let listen = configuration.listen
-        guard !listen.isEverywhere else {
+        guard !listen.isWildcard else {
             throw .refused(
                 "cannot join at \(listen): this address is advertised to the other nodes, but does not identify a "
                     + "machine; set :host to one of this machine's addresses"
@@ -170,7 +170,7 @@ final class ProgramNode: ClusterMembership {
         // The node reports invalid credentials when it starts.
         let credentials = try? CredentialsStore(dataDirectory: configuration.directory)
             .load(at: configuration.clock.millisecondsSince1970)
-        guard listen.isLoopback || wish.isInsecure || wish.token != nil || credentials != nil else {
+        guard listen.isLoopback || joinParameters.isInsecure || joinParameters.token != nil || credentials != nil else {
             throw .refused(
                 "cannot join at \(listen): connections are not secured, so anyone who can reach this address could "
                     + "change everything; use 127.0.0.1, pass a :token from 'weir cluster token' or the :data "
@@ -180,9 +180,9 @@ final class ProgramNode: ClusterMembership {
     }
 
     /// Returns the seed that this program should act as: a local address on which nothing is listening yet.
-    private static func ownSeed(_ wish: JoinWish) -> NodeAddress? {
-        let candidates = wish.seeds.filter { seed in
-            (wish.port == nil || wish.port == seed.port) && (wish.host == nil || wish.host == seed.host)
+    private static func ownSeed(_ joinParameters: JoinParameters) -> NodeAddress? {
+        let candidates = joinParameters.seeds.filter { seed in
+            (joinParameters.port == nil || joinParameters.port == seed.port) && (joinParameters.host == nil || joinParameters.host == seed.host)
         }
         return AwaitedValue {
             for seed in candidates where await ClusterNode.canListen(on: seed) { return seed }

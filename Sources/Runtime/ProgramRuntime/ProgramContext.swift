@@ -269,7 +269,7 @@ final class ProgramContext: Sendable {
             endpoints: endpoints.reading(self.inferring(input?.source ?? endpoints.source, definition, compiled)),
             description: description,
             settings: settings,
-            launcher: (input?.launcher ?? self.options.cluster?.launcher)?.tellingAllEnds
+            launcher: (input?.launcher ?? self.options.cluster?.launcher)?.reportingAllExits
                 ?? ChildWorkerLauncher(scratchDirectory: self.spillDirectory),
             trace: self.options.trace,
             note: note

@@ -72,7 +72,7 @@ struct ProgramEvaluation: ~Copyable {
                 if !isPlanning, self.needActors[place] { try self.startActors(before: range) }
                 try self.evaluate(function, isShown: self.context.options.showsValues && !isDefinition)
                 if case .define(let name, _) = self.program.forms[place].kind { self.noteDefinition(of: name) }
-                if !isPlanning { try self.answerEvents() }
+                if !isPlanning { try self.handleEvents() }
             case .job(let form, let options, let range):
                 do throws(ProgramProblem) {
                     try self.define(form, options, at: range)
@@ -209,7 +209,7 @@ struct ProgramEvaluation: ~Copyable {
 
     // MARK: The cluster
 
-    private static let lookMilliseconds: Int64 = 250
+    private static let pollMilliseconds: Int64 = 250
 
     /// Handles events for as long as the program may be notified of membership changes or changes to maps.
     mutating func serve() throws(ProgramProblem) {
@@ -219,8 +219,8 @@ struct ProgramEvaluation: ~Copyable {
             let isOver =
                 self.machine.host.cluster.forms.hooks.isEmpty && !self.context.hasRunningJobs
                 && self.context.actors.leaveDataAlone(self.context)
-            self.machine.host.cluster.lookAtNodes()
-            guard try !self.answerEvents() else { continue }
+            self.machine.host.cluster.pollNodes()
+            guard try !self.handleEvents() else { continue }
             try self.usingData { host throws(EvaluationError.Code) in try host.context.flushData() }
             if isOver { return }
             self.waitForEvents()
@@ -230,15 +230,15 @@ struct ProgramEvaluation: ~Copyable {
     private func waitForEvents() {
         guard let seen = self.machine.host.data.watches.map(\.seen).min(), let log = try? self.context.openData().log
         else {
-            return Wakeup().wait(milliseconds: Self.lookMilliseconds)
+            return Wakeup().wait(milliseconds: Self.pollMilliseconds)
         }
         let watch = DataWatch(log) { $0.mapsVersion > seen }
-        watch.wait(atMost: Self.lookMilliseconds)
+        watch.wait(atMost: Self.pollMilliseconds)
         watch.close()
     }
 
     /// Passes new changes to a watch's function, and returns whether there were any.
-    private mutating func answerChanges(_ number: Int) throws(EvaluationError) -> Bool {
+    private mutating func handleChanges(_ number: Int) throws(EvaluationError) -> Bool {
         var watch = self.machine.host.data.watches[number]
         let range = watch.range
         let changes = try EvaluationError.locating(at: range) { () throws(EvaluationError.Code) in try watch.next() }
@@ -256,18 +256,18 @@ struct ProgramEvaluation: ~Copyable {
     /// Calls the program's handlers for the pending events.
     ///
     /// - Returns: Whether a watched map has changed.
-    @discardableResult private mutating func answerEvents() throws(ProgramProblem) -> Bool {
+    @discardableResult private mutating func handleEvents() throws(ProgramProblem) -> Bool {
         let wasOn = exchange(&self.machine.host.journal.isOn, with: false)
         defer { self.machine.host.journal.isOn = wasOn }
         do {
             while let event = self.machine.host.cluster.forms.takeEvent() {
                 self.machine.beginForm()
-                try self.answer(event)
+                try self.reply(event)
                 self.machine.host.cluster.forms.running = nil
             }
             var hasChanges = false
             for number in self.machine.host.data.watches.indices {
-                hasChanges = try self.answerChanges(number) || hasChanges
+                hasChanges = try self.handleChanges(number) || hasChanges
             }
             return hasChanges
         } catch {
@@ -276,7 +276,7 @@ struct ProgramEvaluation: ~Copyable {
         }
     }
 
-    private mutating func answer(_ event: ClusterForms.Event) throws(EvaluationError) {
+    private mutating func reply(_ event: ClusterForms.Event) throws(EvaluationError) {
         switch event {
         case .defined(let index):
             try self.machine.host.cluster.make(index)

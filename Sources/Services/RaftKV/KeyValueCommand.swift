@@ -160,8 +160,8 @@ package enum KeyValueOutcome: Hashable, Sendable {
     /// Returns whether the encoded outcome reports that the command created its key.
     ///
     /// The result is false for a duplicate request.
-    package static func isOfNewKey(_ answer: [UInt8]) -> Bool {
-        Self(answer).map { answer.count > $0.encoded.count } ?? false
+    package static func isOfNewKey(_ reply: [UInt8]) -> Bool {
+        Self(reply).map { reply.count > $0.encoded.count } ?? false
     }
 
     package init?(_ bytes: [UInt8]) {

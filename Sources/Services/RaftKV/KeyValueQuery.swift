@@ -76,8 +76,8 @@ package struct KeyValuePage: Hashable, Sendable {
     }
 
     /// Decodes the response to a query for items, or returns nil if it is malformed.
-    package init?(_ answer: [UInt8]) {
-        var reader = ByteReader(answer[...])
+    package init?(_ reply: [UInt8]) {
+        var reader = ByteReader(reply[...])
         guard let mark = reader.read(UInt8.self), mark <= Mark.last else { return nil }
         self.isLast = mark == Mark.last
         while reader.count > 0 {

@@ -99,15 +99,15 @@ package struct KeyValueStore: StateMachine {
     ///
     /// A value query returns the version followed by the value, or no bytes if the key does not exist. An items query
     /// returns a ``KeyValuePage``.
-    package func answer(_ query: [UInt8]) -> [UInt8] {
+    package func reply(_ query: [UInt8]) -> [UInt8] {
         switch KeyValueQuery(query) {
-        case .value(let key): self.answer(for: key)
+        case .value(let key): self.reply(for: key)
         case .items(let key): self.page(after: key).encoded
         case nil: []
         }
     }
 
-    private func answer(for key: [UInt8]) -> [UInt8] {
+    private func reply(for key: [UInt8]) -> [UInt8] {
         guard let item = self[key] else { return [] }
         var writer = ByteWriter()
         writer.append(item.version)
@@ -138,11 +138,11 @@ package struct KeyValueStore: StateMachine {
         return page
     }
 
-    /// Decodes the response of ``answer(_:)`` to a value query.
-    package static func item(from answer: [UInt8]) -> Item? {
-        var reader = ByteReader(answer[...])
+    /// Decodes the response of ``reply(_:)`` to a value query.
+    package static func item(from reply: [UInt8]) -> Item? {
+        var reader = ByteReader(reply[...])
         guard let version = reader.read(UInt64.self) else { return nil }
-        return Item(value: Array(answer.dropFirst(8)), version: version)
+        return Item(value: Array(reply.dropFirst(8)), version: version)
     }
 
     // MARK: Snapshots

@@ -15,7 +15,7 @@ struct AccountScenario: DataScenario {
 
     private static let space = "map:accounts"
     private static let accountCount = 4
-    private static let look = DataStep.look(.rows(space: Self.space, prefix: [], after: nil))
+    private static let inspect = DataStep.inspect(.rows(space: Self.space, prefix: [], after: nil))
 
     private func key(_ account: Int) -> DataKey { .of(Self.space, [UInt8(account)]) }
 
@@ -25,14 +25,14 @@ struct AccountScenario: DataScenario {
         let amount = Int64(random.next(in: 1..<100))
         self.tasks[client] =
             random.chance(percent: 40) ? .audit(sum: 0) : .transfer(from: from, to: to, amount: amount)
-        return Self.look
+        return Self.inspect
     }
 
     mutating func take(_ reply: DataReply, by client: Int, at now: Int64) -> DataStep {
         guard let task = self.tasks[client] else { preconditionFailure("client \(client) has asked nothing") }
         switch (task, reply) {
-        case (.transfer(let from, let to, let amount), .found(let answer)):
-            let rows = DataStore.found(answer)
+        case (.transfer(let from, let to, let amount), .found(let response)):
+            let rows = DataStore.found(response)
             return .commit(
                 DataTransaction(
                     reads: self.reads([from, to], rows),
@@ -42,8 +42,8 @@ struct AccountScenario: DataScenario {
                     }
                 )
             )
-        case (.audit, .found(let answer)):
-            let rows = DataStore.found(answer)
+        case (.audit, .found(let response)):
+            let rows = DataStore.found(response)
             let accounts = Array(0..<Self.accountCount)
             self.tasks[client] = .audit(sum: accounts.reduce(0) { $0 + self.balance($1, rows) })
             return .commit(DataTransaction(reads: self.reads(accounts, rows), operations: []))
@@ -54,7 +54,7 @@ struct AccountScenario: DataScenario {
         case (.transfer, .outcome(.done)):
             self.transferCount += 1
             return .end
-        case (_, .outcome): return Self.look
+        case (_, .outcome): return Self.inspect
         }
     }
 

@@ -31,7 +31,7 @@ enum DataBug: String, CaseIterable {
 /// A ``DataStore`` as a node hosts it, with what lets its time pass.
 struct DataMachine: SimulatedMachine {
     private(set) var store = DataStore()
-    private var time = LedTime()
+    private var time = TickPolicy()
 
     /// When this node made its last tick, for ``DataBug/countsTimeTwice``.
     private var tickedAt: Int64?
@@ -39,7 +39,7 @@ struct DataMachine: SimulatedMachine {
 
     /// False for a cluster that still has a node of an older version.
     private let usesClocks: Bool
-    private var voters: LedTime.Voters?
+    private var voters: TickPolicy.Voters?
     private var clocks: [UInt32: Int64] = [:]
 
     init(_ bugs: Set<DataBug>, usesClocks: Bool) {
@@ -59,21 +59,21 @@ struct DataMachine: SimulatedMachine {
         }
     }
 
-    func answer(_ query: [UInt8]) -> [UInt8] { self.store.answer(query) }
+    func reply(_ query: [UInt8]) -> [UInt8] { self.store.reply(query) }
 
     // MARK: Time
 
     mutating func read(clocks: [UInt32: Int64], of voters: [UInt32], on node: UInt32) {
         guard let own = clocks[node] else { return }
-        self.voters = LedTime.Voters(voters, own: ClockReading(node: node, clock: own), usesClocks: self.usesClocks)
+        self.voters = TickPolicy.Voters(voters, own: ClockReading(node: node, clock: own), usesClocks: self.usesClocks)
         self.clocks = clocks
     }
 
     mutating func tick(isLeader: Bool, now: Int64) -> [UInt8]? {
         if self.time.beginPoll(at: now) {
-            for (node, clock) in self.clocks { self.time.record(clock: clock, of: node, askedAt: now, answeredAt: now) }
+            for (node, clock) in self.clocks { self.time.record(clock: clock, of: node, askedAt: now, respondedAt: now) }
         }
-        guard let tick = self.time.look(at: self.store, isLeader: isLeader, now: now, among: self.voters) else {
+        guard let tick = self.time.inspect(at: self.store, isLeader: isLeader, now: now, among: self.voters) else {
             return nil
         }
         guard !self.bugs.isEmpty, case .tick(let previous, var elapsed, let seen) = tick else { return tick.encoded }
@@ -83,7 +83,7 @@ struct DataMachine: SimulatedMachine {
         return DataCommand.tick(previous: previous, milliseconds: elapsed, seen: seen).encoded
     }
 
-    mutating func ended(_ answer: [UInt8]?) { self.time.ended(answer.flatMap { DataOutcome($0) }) }
+    mutating func ended(_ reply: [UInt8]?) { self.time.ended(reply.flatMap { DataOutcome($0) }) }
 
     // MARK: Snapshots
 

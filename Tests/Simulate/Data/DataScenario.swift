@@ -4,7 +4,7 @@ import DataCore
 /// What a client does next.
 enum DataStep {
     /// Looks at what some node has, which may be old.
-    case look(DataQuery)
+    case inspect(DataQuery)
     /// Reads what is committed.
     case read(DataQuery)
     case commit(DataTransaction)
@@ -60,13 +60,13 @@ extension [UInt8] {
 
 extension DataStore {
     /// The rows that a client has found, by key.
-    static func found(_ answer: [UInt8]) -> [DataKey: Row] {
-        guard let page = try? self.rows(from: answer), page.isLast else { preconditionFailure("a page has all rows") }
+    static func found(_ reply: [UInt8]) -> [DataKey: Row] {
+        guard let page = try? self.rows(from: reply), page.isLast else { preconditionFailure("a page has all rows") }
         return Dictionary(uniqueKeysWithValues: page.elements.map { ($0.key, $0.row) })
     }
 
     /// The one row that a client has asked for.
-    static func foundRow(_ answer: [UInt8]) -> Row? {
-        do { return try self.row(from: answer) } catch { preconditionFailure("a row is what was asked for: \(error)") }
+    static func foundRow(_ reply: [UInt8]) -> Row? {
+        do { return try self.row(from: reply) } catch { preconditionFailure("a row is what was asked for: \(error)") }
     }
 }

@@ -79,9 +79,9 @@ struct DataWorkload: SimulatedWorkload {
     private mutating func request(for step: DataStep, of client: Int) -> SimulatedRequest? {
         switch step {
         case .end: return nil
-        case .look(let query):
+        case .inspect(let query):
             self.clients[client].stage = .looking
-            return .look(query.encoded)
+            return .inspect(query.encoded)
         case .read(let query):
             self.clients[client].stage = .looking
             return .read(query.encoded)
@@ -112,13 +112,13 @@ struct DataWorkload: SimulatedWorkload {
         return .command(batch.encoded)
     }
 
-    mutating func take(_ answer: [UInt8], by client: Int, at now: Int64) -> SimulatedRequest? {
+    mutating func take(_ reply: [UInt8], by client: Int, at now: Int64) -> SimulatedRequest? {
         let scenario = self.clients[client].scenario
         if case .looking = self.clients[client].stage {
-            let step = self.scenarios[scenario].take(.found(answer), by: client, at: now)
+            let step = self.scenarios[scenario].take(.found(reply), by: client, at: now)
             return self.request(for: step, of: client)
         }
-        guard let outcome = DataOutcome(DataBatch.parts(of: answer)?.last ?? answer) else {
+        guard let outcome = DataOutcome(DataBatch.parts(of: reply)?.last ?? reply) else {
             preconditionFailure("a command has an outcome")
         }
         switch (self.clients[client].stage, outcome) {

@@ -26,9 +26,9 @@ struct ListScenario: DataScenario {
         .of(Self.space, [UInt8(number / Self.keyCount), UInt8(number % Self.keyCount)])
     }
 
-    private func look(_ task: Task) -> DataStep {
+    private func inspect(_ task: Task) -> DataStep {
         let generation = UInt8((task.operations.first?.key ?? 0) / Self.keyCount)
-        return .look(.rows(space: Self.space, prefix: [generation], after: nil))
+        return .inspect(.rows(space: Self.space, prefix: [generation], after: nil))
     }
 
     mutating func begin(_ client: Int, at now: Int64, _ random: inout SplitMix64) -> DataStep {
@@ -44,14 +44,14 @@ struct ListScenario: DataScenario {
         }
         let task = Task(number: number, operations: operations)
         self.tasks[client] = task
-        return self.look(task)
+        return self.inspect(task)
     }
 
     mutating func take(_ reply: DataReply, by client: Int, at now: Int64) -> DataStep {
         guard var task = self.tasks[client] else { preconditionFailure("client \(client) has asked nothing") }
         switch reply {
-        case .found(let answer):
-            let transaction = self.transaction(&task, over: DataStore.found(answer))
+        case .found(let response):
+            let transaction = self.transaction(&task, over: DataStore.found(response))
             self.tasks[client] = task
             return .commit(transaction)
         case .outcome(.done):
@@ -63,7 +63,7 @@ struct ListScenario: DataScenario {
             self.conflictCount += 1
             task.tryCount += 1
             self.tasks[client] = task
-            guard task.tryCount > Self.tryLimit else { return self.look(task) }
+            guard task.tryCount > Self.tryLimit else { return self.inspect(task) }
             self.history.refuse(task.number, at: now)
             return .end
         }

@@ -40,7 +40,7 @@ struct LockScenario: DataScenario {
         let span = Self.spans[random.next(in: 0..<Self.spans.count)]
         guard let place = self.hold(of: client), now < self.holds[place].until else {
             self.tasks[client] = .acquire(milliseconds: span, askedAt: now)
-            return .look(.row(Self.key))
+            return .inspect(.row(Self.key))
         }
         let hold = self.holds[place]
         switch random.next(in: 0..<3) {
@@ -63,8 +63,8 @@ struct LockScenario: DataScenario {
     mutating func take(_ reply: DataReply, by client: Int, at now: Int64) -> DataStep {
         guard let task = self.tasks[client] else { preconditionFailure("client \(client) has asked nothing") }
         switch (task, reply) {
-        case (.acquire(let span, _), .found(let answer)):
-            guard DataStore.foundRow(answer) == nil else { return .end }
+        case (.acquire(let span, _), .found(let response)):
+            guard DataStore.foundRow(response) == nil else { return .end }
             self.tasks[client] = .acquire(milliseconds: span, askedAt: now)
             let change = DataTransaction.Operation.set(
                 Self.key,
@@ -75,9 +75,9 @@ struct LockScenario: DataScenario {
         case (.acquire(let span, let askedAt), .outcome(.done(let version, _))):
             let end = askedAt + self.clocks.certain(milliseconds: span)
             self.add(Hold(client: client, version: version, from: now, until: end))
-        case (.check, .found(let answer)):
+        case (.check, .found(let response)):
             guard let place = self.hold(of: client), now < self.holds[place].until else { break }
-            if DataStore.foundRow(answer)?.version != self.holds[place].version {
+            if DataStore.foundRow(response)?.version != self.holds[place].version {
                 self.report("client \(client) has lost it too early")
             }
         case (.renew(let span, let askedAt), .outcome(.done)):

@@ -46,8 +46,8 @@ struct PriorityScenario: DataScenario {
         }
         defer { self.readers[client] = reader }
         switch reply {
-        case .found(let answer):
-            let read = DataTransaction.Read(Self.key, version: DataStore.foundRow(answer)?.version ?? 0)
+        case .found(let response):
+            let read = DataTransaction.Read(Self.key, version: DataStore.foundRow(response)?.version ?? 0)
             var transaction = DataTransaction(reads: [read], operations: [])
             transaction.priority = priority
             reader.sentAt = now

@@ -36,7 +36,7 @@ struct RegisterScenario: DataScenario {
         default:
             let expected = self.known[[client, number]] ?? 0
             operation.action = .compareAndSet(expected: expected, new: new, isDone: nil)
-            return .look(.row(key))
+            return .inspect(.row(key))
         }
     }
 
@@ -45,12 +45,12 @@ struct RegisterScenario: DataScenario {
         let number = self.history[place].key
         let key = self.key(number)
         switch (self.history[place].action, reply) {
-        case (.read, .found(let answer)):
-            let value = self.value(DataStore.foundRow(answer))
+        case (.read, .found(let response)):
+            let value = self.value(DataStore.foundRow(response))
             self.history[place].action = .read(value)
             self.known[[client, number]] = value
-        case (.compareAndSet(let expected, let new, _), .found(let answer)):
-            let row = DataStore.foundRow(answer)
+        case (.compareAndSet(let expected, let new, _), .found(let response)):
+            let row = DataStore.foundRow(response)
             let isDone = self.value(row) == expected
             self.history[place].action = .compareAndSet(expected: expected, new: new, isDone: isDone)
             let change = DataTransaction.Operation.set(key, [UInt8](numbers: [Int64(new)]), milliseconds: nil)
@@ -60,7 +60,7 @@ struct RegisterScenario: DataScenario {
         case (_, .outcome(.done)): break
         case (_, .outcome):
             self.giveUp(client, at: now)
-            return .look(.row(key))
+            return .inspect(.row(key))
         case (.write, .found): preconditionFailure("a write looks at nothing")
         }
         self.history[place].returnedAt = now

@@ -43,9 +43,9 @@ struct ConvertedSupply<Origin: ByteSupply & ~Copyable>: ByteSupply, ~Copyable {
     mutating func read(into buffer: UnsafeMutableRawBufferPointer) throws(ConnectorError) -> Int {
         var produced = unsafe self.takeRest(into: buffer)
         while produced < buffer.count {
-            let room = unsafe UnsafeMutableRawBufferPointer(rebasing: buffer[produced...])
-            if room.count >= Self.stepCount {
-                let count = try unsafe self.convert(into: room)
+            let space = unsafe UnsafeMutableRawBufferPointer(rebasing: buffer[produced...])
+            if space.count >= Self.stepCount {
+                let count = try unsafe self.convert(into: space)
                 guard count > 0 else { break }
                 produced += count
                 continue
@@ -55,7 +55,7 @@ struct ConvertedSupply<Origin: ByteSupply & ~Copyable>: ByteSupply, ~Copyable {
             let count = try unsafe self.convert(into: step)
             guard count > 0 else { break }
             self.rest = unsafe Array(step[0..<count])
-            produced += unsafe self.takeRest(into: room)
+            produced += unsafe self.takeRest(into: space)
         }
         self.position += Int64(produced)
         return produced
@@ -69,11 +69,11 @@ struct ConvertedSupply<Origin: ByteSupply & ~Copyable>: ByteSupply, ~Copyable {
     }
 
     /// Converts the next bytes and returns the number produced, which is 0 at the end of the resource.
-    private mutating func convert(into room: UnsafeMutableRawBufferPointer) throws(ConnectorError) -> Int {
+    private mutating func convert(into space: UnsafeMutableRawBufferPointer) throws(ConnectorError) -> Int {
         while true {
             if !self.pending.isEmpty || self.isAtEnd {
                 let bytes = unsafe UnsafeRawBufferPointer(rebasing: self.input[self.pending])
-                let (consumed, produced) = unsafe self.converter.convert(bytes, into: room, isLast: self.isAtEnd)
+                let (consumed, produced) = unsafe self.converter.convert(bytes, into: space, isLast: self.isAtEnd)
                 self.pending = self.pending.lowerBound + consumed..<self.pending.upperBound
                 if produced > 0 { return produced }
                 if self.isAtEnd, consumed == 0 { return 0 }
@@ -89,9 +89,9 @@ struct ConvertedSupply<Origin: ByteSupply & ~Copyable>: ByteSupply, ~Copyable {
         if kept > 0, let base = unsafe self.input.baseAddress {
             unsafe memmove(base, base + self.pending.lowerBound, kept)
         }
-        let room = unsafe UnsafeMutableRawBufferPointer(rebasing: self.input[kept...])
-        let count = try unsafe self.origin.read(into: room)
+        let space = unsafe UnsafeMutableRawBufferPointer(rebasing: self.input[kept...])
+        let count = try unsafe self.origin.read(into: space)
         self.pending = 0..<kept + count
-        self.isAtEnd = count < room.count
+        self.isAtEnd = count < space.count
     }
 }

@@ -9,14 +9,14 @@ struct DirectoryListing {
     /// The names that are not valid UTF-8, which a program cannot express.
     ///
     /// Invalid bytes are shown as the replacement character.
-    let unsayable: Set<String>
+    let nonUTF8Names: Set<String>
 
     /// Lists a directory, and throws if it cannot be read.
     init(of path: String) throws(SystemFailure) {
         guard let directory = unsafe PathCalls.openDirectory(path) else { throw SystemFailure.last }
         defer { unsafe closedir(directory) }
         var names: [String] = []
-        var unsayable: Set<String> = []
+        var nonUTF8Names: Set<String> = []
         while true {
             errno = 0
             guard let entry = unsafe readdir(directory) else {
@@ -27,13 +27,13 @@ struct DirectoryListing {
                 let bytes = unsafe bytes.prefix { $0 != 0 }
                 if let name = unsafe String(validating: bytes, as: UTF8.self) { return name }
                 let shown = unsafe String(decoding: bytes, as: UTF8.self)
-                unsayable.insert(shown)
+                nonUTF8Names.insert(shown)
                 return shown
             }
             if name != "." && name != ".." { names.append(name) }
         }
         self.names = names.sorted()
-        self.unsayable = unsayable
+        self.nonUTF8Names = nonUTF8Names
     }
 
     /// Returns the listing of a directory, or nil if the directory does not exist.

@@ -6,10 +6,10 @@ internal import ConnectorKit
 enum EncodingSample {
     /// The maximum number of files to sample, and the size of each sample.
     private static let fileLimit = 32
-    private static let placeBytes = 64 * 1_024
+    private static let sampleBytes = 64 * 1_024
 
     /// The number of samples of a large file, evenly spaced from its start.
-    private static let placeCount: Int64 = 4
+    private static let sampleCount: Int64 = 4
 
     struct Finding: Equatable {
         let byte: UInt8
@@ -26,9 +26,9 @@ enum EncodingSample {
         guard let file = try? OpenFile(reading: path),
             let content = try? SplitOpening.content(of: file, encoding: nil), content.isPlain
         else { return nil }
-        let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: self.placeBytes, alignment: 64)
+        let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: self.sampleBytes, alignment: 64)
         defer { unsafe memory.deallocate() }
-        let distance = max(size / self.placeCount, Int64(self.placeBytes))
+        let distance = max(size / self.sampleCount, Int64(self.sampleBytes))
         for start in stride(from: 0, to: max(size, 1), by: Int(distance)) {
             guard let count = try? unsafe file.read(at: start, into: memory), count > 0 else { return nil }
             let bytes = unsafe UnsafeRawBufferPointer(rebasing: memory[0..<count])

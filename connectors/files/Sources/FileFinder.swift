@@ -37,7 +37,7 @@ struct FileFinder {
     private var readsPipes = false
     private var files: [File] = []
     private var names: [FileIdentity: String] = [:]
-    private var passedOver: [String] = []
+    private var skippedDirectories: [String] = []
     private var remarks: [String] = []
 
     /// The number of files that the current pattern matched, including files found earlier.
@@ -92,7 +92,7 @@ struct FileFinder {
         var finder = FileFinder(isRecursive: isRecursive)
         finder.isProbe = true
         for pattern in patterns {
-            if let reason = try finder.look(for: pattern) { return reason }
+            if let reason = try finder.search(for: pattern) { return reason }
         }
         return nil
     }
@@ -101,7 +101,7 @@ struct FileFinder {
     static func samples(of patterns: [String], isRecursive: Bool?) -> [File] {
         var finder = FileFinder(isRecursive: isRecursive)
         finder.isProbe = true
-        for pattern in patterns.prefix(self.sampleLimit) { _ = try? finder.look(for: pattern) }
+        for pattern in patterns.prefix(self.sampleLimit) { _ = try? finder.search(for: pattern) }
         return finder.files
     }
 
@@ -111,7 +111,7 @@ struct FileFinder {
     static func present(_ patterns: [String], isRecursive: Bool?) throws(ConnectorError) -> [File] {
         var finder = FileFinder(isRecursive: isRecursive)
         finder.isFollowing = true
-        for pattern in patterns { _ = try finder.look(for: pattern) }
+        for pattern in patterns { _ = try finder.search(for: pattern) }
         return finder.files
     }
 
@@ -133,16 +133,16 @@ struct FileFinder {
     }
 
     private mutating func find(_ text: String) throws(ConnectorError) {
-        if let reason = try self.look(for: text) { throw ConnectorError(.user, retry: .never, reason) }
-        self.notePassedOver(text)
+        if let reason = try self.search(for: text) { throw ConnectorError(.user, retry: .never, reason) }
+        self.warnAboutSkippedDirectories(text)
     }
 
     /// Finds the files of one pattern.
     ///
     /// Returns the reason if there are none, or nil otherwise.
-    private mutating func look(for text: String) throws(ConnectorError) -> String? {
+    private mutating func search(for text: String) throws(ConnectorError) -> String? {
         self.foundCount = 0
-        self.passedOver = []
+        self.skippedDirectories = []
         self.emptyDirectories = []
         // A file may really be called "a[1].txt".
         if try Self.status(text) != nil {
@@ -168,9 +168,9 @@ struct FileFinder {
     }
 
     /// Warns about skipped directories, unless the program sets `:recursive` explicitly.
-    private mutating func notePassedOver(_ pattern: String) {
-        guard self.isRecursive == nil, let directory = self.passedOver.first else { return }
-        let count = self.passedOver.count
+    private mutating func warnAboutSkippedDirectories(_ pattern: String) {
+        guard self.isRecursive == nil, let directory = self.skippedDirectories.first else { return }
+        let count = self.skippedDirectories.count
         let directories = count == 1 ? "the directory '\(directory)'" : "\(count) directories such as '\(directory)'"
         self.remarks.append(
             "'\(pattern)' matches \(directories), which \(count == 1 ? "is" : "are") skipped; set :recursive true to "
@@ -259,7 +259,7 @@ struct FileFinder {
             try self.add(status, as: path.hasPrefix("./") ? String(path.dropFirst(2)) : path)
         case .directory:
             guard isNamed || self.isRecursive == true else {
-                self.passedOver.append(path)
+                self.skippedDirectories.append(path)
                 return
             }
             let before = self.foundCount
@@ -366,7 +366,7 @@ extension FileFinder {
         }
         guard let listing else { return [] }
         let names = listing.names.filter(isWanted)
-        if let name = names.first(where: { listing.unsayable.contains($0) }) {
+        if let name = names.first(where: { listing.nonUTF8Names.contains($0) }) {
             let path = Self.join(directory, name)
             let message =
                 "cannot read '\(path)': its name is not valid UTF-8; rename it, or use a pattern that excludes it"
@@ -394,7 +394,7 @@ extension FileFinder {
             return
                 "cannot read '\(directory)': the directory\(which) contains no files\(below); names that start with . "
                 + "or _ are ignored; add files, or specify another directory"
-        } else if let directory = self.passedOver.first {
+        } else if let directory = self.skippedDirectories.first {
             return "no file matches '\(pattern)', only directories (such as '\(directory)'); use '\(pattern)/*' for "
                 + "the files in them, or set :recursive true"
         }

@@ -80,10 +80,10 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
         let most = limit &+ 1 > limit ? limit + 1 : limit
         var filled = 0
         while true {
-            let room = min(block.capacity, most)
-            filled += try self.fill(block, filled..<room)
-            if filled < room { break }
-            guard room < most else { throw self.tooLong("the file is", limit: limit, offset: 0, unit: "'files'") }
+            let usableBytes = min(block.capacity, most)
+            filled += try self.fill(block, filled..<usableBytes)
+            if filled < usableBytes { break }
+            guard usableBytes < most else { throw self.tooLong("the file is", limit: limit, offset: 0, unit: "'files'") }
             block.grow(to: min(block.capacity * 2, most), preserving: filled)
         }
         block.count = filled
@@ -104,8 +104,8 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
         var reach = self.isNearHole ? Self.nearHoleBytes : most
         self.isNearHole = false
         while true {
-            let room = min(block.capacity, most)
-            let wanted = self.wanted(max(min(room, reach) - filled, 0), from: block.position + Int64(filled))
+            let usableBytes = min(block.capacity, most)
+            let wanted = self.wanted(max(min(usableBytes, reach) - filled, 0), from: block.position + Int64(filled))
             let count = try self.fill(block, filled..<filled + wanted)
             filled += count
             if block.position == 0, filled >= Self.mark.count, self.removeMark(from: block, &filled) {
@@ -130,8 +130,8 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
                 return self.deliver(hole, of: block, filled: filled)
             }
             (searched, reach) = (filled, most)
-            guard filled >= room else { continue }
-            guard room < most else { return try self.deliverOversizedLine(in: block, filled: filled, limit: limit) }
+            guard filled >= usableBytes else { continue }
+            guard usableBytes < most else { return try self.deliverOversizedLine(in: block, filled: filled, limit: limit) }
             block.grow(to: min(block.capacity * 2, most), preserving: filled)
         }
     }
@@ -152,7 +152,7 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
     /// Removes the hole at the start of a block, reading to its end, and returns the number of bytes that remain.
     private func skipHole(in block: SourceBlock, filled: Int) throws(ConnectorError) -> Int {
         var filled = filled
-        var room = filled
+        var usableBytes = filled
         while filled > 0 {
             let zeros = unsafe ZeroHole.end(in: block.base, from: 0, to: filled)
             block.position += Int64(zeros)
@@ -160,8 +160,8 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
                 unsafe memmove(block.base, block.base + zeros, filled - zeros)
                 return filled - zeros
             }
-            room = min(2 * room, block.capacity)
-            filled = try self.fill(block, 0..<room)
+            usableBytes = min(2 * usableBytes, block.capacity)
+            filled = try self.fill(block, 0..<usableBytes)
         }
         return 0
     }
@@ -211,11 +211,11 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
     /// Returns the maximum number of bytes to read.
     ///
     /// Near the end of the split this is less than a block, because the rest belongs to other splits.
-    private func wanted(_ room: Int, from position: Int64) -> Int {
-        guard self.end != Int64.max else { return room }
+    private func wanted(_ usableBytes: Int, from position: Int64) -> Int {
+        guard self.end != Int64.max else { return usableBytes }
         // Most lines that cross the boundary end soon. A longer one is read in larger steps.
         let overhang: Int64 = position < self.end ? 4 * 1_024 : 256 * 1_024
-        return Int(min(Int64(room), max(self.end - position, 0) + overhang))
+        return Int(min(Int64(usableBytes), max(self.end - position, 0) + overhang))
     }
 
     /// Returns how many of the first `to` bytes form complete lines of the split, or nil if no line is complete.

@@ -2,13 +2,13 @@ internal import ConnectorKit
 
 /// Converts text with classic Mac line endings, which are lone carriage returns, to text with newlines.
 final class OldLineEnds: TextConverter {
-    static var roomNeeded: Int { 1 }
+    static var outputBytesNeeded: Int { 1 }
 
     private static let carriageReturn = UInt8(ascii: "\r")
     private static let newline = UInt8(ascii: "\n")
 
     /// The number of bytes without a newline that confirm this format.
-    private static let judgedBytes = 64 << 10
+    private static let sampleBytes = 64 << 10
 
     func convert(
         _ input: UnsafeRawBufferPointer,
@@ -28,7 +28,7 @@ final class OldLineEnds: TextConverter {
     static func end(linesOf file: borrowing OpenFile) throws(SystemFailure) -> Bool {
         // Most files are ruled out within a few bytes.
         guard try self.seem(toEnd: file, within: FileContent.headLength) else { return false }
-        return try self.seem(toEnd: file, within: self.judgedBytes)
+        return try self.seem(toEnd: file, within: self.sampleBytes)
     }
 
     private static func seem(toEnd file: borrowing OpenFile, within limit: Int) throws(SystemFailure) -> Bool {

@@ -59,8 +59,8 @@ struct OpenFile: ~Copyable {
         defer { unsafe memory.deallocate() }
         var filled = 0
         while filled < headLength {
-            let room = unsafe UnsafeMutableRawBufferPointer(rebasing: memory[filled...])
-            let count = try unsafe Self.read(descriptor, into: room)
+            let space = unsafe UnsafeMutableRawBufferPointer(rebasing: memory[filled...])
+            let count = try unsafe Self.read(descriptor, into: space)
             if count == 0 { break }
             filled += count
         }

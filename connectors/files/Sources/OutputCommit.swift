@@ -30,7 +30,7 @@ struct OutputCommit {
             if !self.options.replacesOutput { try self.checkNamesAreFree() }
             try self.write(CommitList.text(self.parts.map(self.entry)), to: list)
         }
-        if self.options.replacesOutput { try self.putOldAside(in: stageName, isResumed: isResumed) }
+        if self.options.replacesOutput { try self.moveOldOutputAside(in: stageName, isResumed: isResumed) }
         for part in self.parts {
             try self.publish(part)
         }
@@ -68,7 +68,7 @@ struct OutputCommit {
     /// Moves the files to be replaced into the staging directory, starting with the success marker.
     ///
     /// They are restored if the commit does not complete.
-    private func putOldAside(in stageName: String, isResumed: Bool) throws(ConnectorError) {
+    private func moveOldOutputAside(in stageName: String, isResumed: Bool) throws(ConnectorError) {
         var kept: Set<String> = []
         for part in self.parts where isResumed {
             // A part that is no longer in the staging directory has already been renamed.

@@ -211,7 +211,7 @@ struct OutputDirectory {
         guard try Self.status(stage) != nil else { return }
         if try Self.status(self.file(Self.successName)) == nil {
             try self.undo(stage)
-            try self.bringBackOld(from: stage)
+            try self.restoreOldOutput(from: stage)
         }
         _ = consume lock
         try self.removeStage(stageName)
@@ -232,7 +232,7 @@ struct OutputDirectory {
         try self.move(list, to: FileFinder.join(stage, Self.undoneName))
     }
 
-    private func bringBackOld(from stage: String) throws(ConnectorError) {
+    private func restoreOldOutput(from stage: String) throws(ConnectorError) {
         let old = try Self.names(stage).filter { $0.hasPrefix(Self.oldPrefix) }
         let success = Self.oldPrefix + Self.successName
         for name in old.filter({ $0 != success }) + old.filter({ $0 == success }) {
@@ -246,7 +246,7 @@ struct OutputDirectory {
     }
 
     /// Removes the files that a commit published, starting with the success marker.
-    func takeBack(_ names: [String]) throws(ConnectorError) {
+    func unpublish(_ names: [String]) throws(ConnectorError) {
         guard !names.isEmpty else { return }
         for name in [Self.successName] + names { try self.remove(self.file(name)) }
     }

@@ -171,7 +171,7 @@ public final class PathSink: Sink {
             let output = self.directory
             // Anything that cannot be removed is left for the next `prepare`, which reports it.
             try? output.recover(self.stageName, under: state.lock.take())
-            try? output.takeBack(state.committedNames)
+            try? output.unpublish(state.committedNames)
             state.committedNames = []
             output.removeCreated(state.createdDirectories)
             state.createdDirectories = []

@@ -64,23 +64,23 @@ final class PipeReader: StreamReader {
         guard !self.isPaused, let pipe = self.pipe else { return }
         self.cutter.cut(into: block, split: 0, isAtEnd: false)
         while block.count == 0 {
-            self.isSilent = !Self.hasSomething(pipe)
+            self.isSilent = !Self.isReadable(pipe)
             guard !self.isSilent else { return }
-            let room = try unsafe self.cutter.room(of: self.name)
-            let count = unsafe read(pipe, room.baseAddress, room.count)
+            let space = try unsafe self.cutter.space(of: self.name)
+            let count = unsafe read(pipe, space.baseAddress, space.count)
             guard count >= 0 else {
                 if errno == EINTR || errno == EAGAIN { return }
                 throw SystemFailure.last.error("read \(self.name)")
             }
             if self.isAtStart, count > 0 {
                 self.isAtStart = false
-                try unsafe self.checkIsText(UnsafeRawBufferPointer(rebasing: room[0..<count]))
+                try unsafe self.checkIsText(UnsafeRawBufferPointer(rebasing: space[0..<count]))
             }
             if self.warning == nil, count > 0 {
-                unsafe self.checkEncoding(UnsafeRawBufferPointer(rebasing: room[0..<count]))
+                unsafe self.checkEncoding(UnsafeRawBufferPointer(rebasing: space[0..<count]))
             }
             self.cutter.add(count)
-            try self.cutter.checkIsOfLines(self.name)
+            try self.cutter.checkIsLineDelimited(self.name)
             self.cutter.cut(into: block, split: 0, isAtEnd: false, isLast: count == 0)
             if count == 0, block.count == 0 {
                 self.close()
@@ -100,7 +100,7 @@ final class PipeReader: StreamReader {
             + "the pipeline, as in `… | iconv -f windows-1252 -t utf-8 | weir run job.fl`"
     }
 
-    private static func hasSomething(_ pipe: Int32) -> Bool {
+    private static func isReadable(_ pipe: Int32) -> Bool {
         var request = pollfd(fd: pipe, events: Int16(POLLIN), revents: 0)
         return unsafe Glibc.poll(&request, 1, Self.waitMilliseconds) > 0
     }

@@ -4,7 +4,7 @@ private import Glibc
 /// A converter from another text encoding to UTF-8, which works one buffer at a time.
 protocol TextConverter: AnyObject {
     /// The number of output bytes that is enough for any character.
-    static var roomNeeded: Int { get }
+    static var outputBytesNeeded: Int { get }
 
     /// Converts as many whole characters from the start of `input` as fit in `output`.
     ///
@@ -38,7 +38,7 @@ extension TextEncoding {
 
 /// Converts UTF-16 and UTF-32, dropping a leading byte order mark.
 final class UnicodeConverter: TextConverter {
-    static var roomNeeded: Int { 4 }
+    static var outputBytesNeeded: Int { 4 }
 
     private let unitBytes: Int
     private let isBigEndian: Bool
@@ -55,7 +55,7 @@ final class UnicodeConverter: TextConverter {
         isLast: Bool
     ) -> (consumed: Int, produced: Int) {
         var (consumed, produced) = (0, 0)
-        while output.count - produced >= Self.roomNeeded, consumed < input.count {
+        while output.count - produced >= Self.outputBytesNeeded, consumed < input.count {
             guard let (scalar, length) = unsafe self.scalar(input, at: consumed, isLast: isLast) else { break }
             consumed += length
             defer { self.isAtStart = false }
@@ -109,7 +109,7 @@ final class UnicodeConverter: TextConverter {
 @safe
 final class LibraryConverter: TextConverter {
     /// The output space for one input character, which may convert to several.
-    static var roomNeeded: Int { 16 }
+    static var outputBytesNeeded: Int { 16 }
 
     private static let replacement: [UInt8] = [0xEF, 0xBF, 0xBD]
 
@@ -142,7 +142,7 @@ final class LibraryConverter: TextConverter {
         isLast: Bool
     ) -> (consumed: Int, produced: Int) {
         var (consumed, produced) = (0, 0)
-        while consumed < input.count, output.count - produced >= Self.roomNeeded {
+        while consumed < input.count, output.count - produced >= Self.outputBytesNeeded {
             let start = consumed
             guard let code = unsafe self.step(input, &consumed, output, &produced) else { break }
             // The UHC module of glibc reports this character after it has consumed it.
@@ -153,7 +153,7 @@ final class LibraryConverter: TextConverter {
             }
             let next = unsafe Array(input[consumed...].prefix(CharacterFraming.lengthLimit))
             let needsInput = !isLast && (code == EINVAL || next.count < CharacterFraming.lengthLimit)
-            guard code != E2BIG, !needsInput, !next.isEmpty, output.count - produced >= Self.roomNeeded else { break }
+            guard code != E2BIG, !needsInput, !next.isEmpty, output.count - produced >= Self.outputBytesNeeded else { break }
             // Encodings with combining marks buffer the previous character.
             if self.framing == .singleByte { unsafe self.flush(output, &produced) }
             let length = self.framing.invalidLength(next)
@@ -163,7 +163,7 @@ final class LibraryConverter: TextConverter {
             }
             consumed += length
         }
-        if isLast, consumed == input.count, output.count - produced >= Self.roomNeeded {
+        if isLast, consumed == input.count, output.count - produced >= Self.outputBytesNeeded {
             unsafe self.flush(output, &produced)
         }
         return (consumed, produced)
@@ -179,23 +179,23 @@ final class LibraryConverter: TextConverter {
         let start = unsafe input.baseAddress?.advanced(by: consumed).assumingMemoryBound(to: CChar.self)
         var from = unsafe UnsafeMutablePointer(mutating: start)
         var to = unsafe output.baseAddress?.advanced(by: produced).assumingMemoryBound(to: CChar.self)
-        var (left, room) = (input.count - consumed, output.count - produced)
-        let code = unsafe iconv(self.descriptor, &from, &left, &to, &room) == -1 ? errno : nil
-        (consumed, produced) = (input.count - left, output.count - room)
+        var (left, freeBytes) = (input.count - consumed, output.count - produced)
+        let code = unsafe iconv(self.descriptor, &from, &left, &to, &freeBytes) == -1 ? errno : nil
+        (consumed, produced) = (input.count - left, output.count - freeBytes)
         return code
     }
 
     /// Writes a character that was held back in case a combining mark follows.
     private func flush(_ output: UnsafeMutableRawBufferPointer, _ produced: inout Int) {
         var to = unsafe output.baseAddress?.advanced(by: produced).assumingMemoryBound(to: CChar.self)
-        var room = output.count - produced
-        _ = unsafe iconv(self.descriptor, nil, nil, &to, &room)
-        produced = output.count - room
+        var freeBytes = output.count - produced
+        _ = unsafe iconv(self.descriptor, nil, nil, &to, &freeBytes)
+        produced = output.count - freeBytes
     }
 
     /// Returns the UTF-8 of one character, or nil if this encoding lacks it or reads it as a control code.
     private func character(_ bytes: [UInt8]) -> [UInt8]? {
-        let output = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.roomNeeded, alignment: 1)
+        let output = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.outputBytesNeeded, alignment: 1)
         defer { unsafe output.deallocate() }
         var (consumed, produced) = (0, 0)
         let code = unsafe bytes.withUnsafeBytes { unsafe self.step($0, &consumed, output, &produced) }

@@ -165,9 +165,9 @@ import Testing
             for cleaningSteps in 0..<30 {
                 try? FileManager.default.removeItem(atPath: self.directory.file("out"))
                 for (name, text) in old { try self.directory.write(text, to: name) }
-                hasCommitted = try self.commitNew(diesBehind: commitSteps)
-                let isCleaned = self.clean(diesBehind: cleaningSteps)
-                if !isCleaned { #expect(self.clean(diesBehind: .max)) }
+                hasCommitted = try self.commitNew(diesAfter: commitSteps)
+                let isCleaned = self.clean(diesAfter: cleaningSteps)
+                if !isCleaned { #expect(self.clean(diesAfter: .max)) }
 
                 let files = try self.visible()
                 let isOld = files == old
@@ -185,22 +185,22 @@ import Testing
     private static let new = ["out/part-00000": "new 0\n", "out/part-00001": "new 1\n", "out/part-00002": "new 2\n"]
 
     /// - Returns: Whether it came to its end, and didn't die.
-    private func commitNew(diesBehind steps: Int) throws -> Bool {
-        let life = Life(steps: steps)
-        let sink = self.makeSink(replacesOutput: true, life: life)
+    private func commitNew(diesAfter steps: Int) throws -> Bool {
+        let incarnation = Incarnation(steps: steps)
+        let sink = self.makeSink(replacesOutput: true, incarnation: incarnation)
         try sink.prepare()
-        life.begin()
+        incarnation.begin()
         let parts = try (0..<3).map { try sink.part($0, "new \($0)\n") }
         return (try? sink.commit(parts)) != nil
     }
 
-    private func clean(diesBehind steps: Int) -> Bool {
-        let life = Life(steps: steps)
-        life.begin()
-        let next = self.makeSink(replacesOutput: true, life: life)
+    private func clean(diesAfter steps: Int) -> Bool {
+        let incarnation = Incarnation(steps: steps)
+        incarnation.begin()
+        let next = self.makeSink(replacesOutput: true, incarnation: incarnation)
         guard (try? next.prepare()) != nil else { return false }
         next.abort()
-        return life.isAlive
+        return incarnation.isAlive
     }
 
     @Test(arguments: 0...2)
@@ -282,10 +282,10 @@ import Testing
         #expect(try FileManager.default.contentsOfDirectory(atPath: disk.path) == [])
     }
 
-    private func makeSink(replacesOutput: Bool = false, life: Life? = nil) -> PathSink {
+    private func makeSink(replacesOutput: Bool = false, incarnation: Incarnation? = nil) -> PathSink {
         PathSink(path: self.directory.file("out"), options: PathSinkOptions(replacesOutput: replacesOutput)) {
             () throws(ConnectorError) in
-            try life?.change()
+            try incarnation?.change()
         }
     }
 
@@ -318,7 +318,7 @@ import Testing
 }
 
 /// A process that dies after so many changes of the file system: nothing changes any more then.
-private final class Life: Sendable {
+private final class Incarnation: Sendable {
     private let left: Mutex<Int?>
     private let steps: Int
 

@@ -127,7 +127,7 @@ import Testing
     @Test(arguments: DeliveryStep.allCases)
     func `a delivery that is cut off leaves all or nothing, and the next run completes it`(last: DeliveryStep) throws {
         _ = try self.makeDelivery().deliver(1, blocks: [["before"]])
-        try self.abandon(behind: last, checkpoint: 2)
+        try self.abandon(after: last, checkpoint: 2)
 
         let next = try self.makeDelivery()
         let marker = try next.open()
@@ -262,7 +262,7 @@ import Testing
     }
 
     /// Goes some steps of a delivery and no further: what a process leaves that dies there.
-    private func abandon(behind last: DeliveryStep, checkpoint: Int64) throws {
+    private func abandon(after last: DeliveryStep, checkpoint: Int64) throws {
         var session = try self.makeSession()
         try session.fence()
         #expect(try session.readMarker() == checkpoint - 1)

@@ -33,7 +33,7 @@ import Testing
         let source = try? KafkaSource.make(["clicks"], brokers: "127.0.0.1:1")
 
         let error = #expect(throws: ConnectorError.self) {
-            let directory = try TopicDirectory(try #require(source).configuration, patience: .seconds(3))
+            let directory = try TopicDirectory(try #require(source).configuration, timeout: .seconds(3))
             _ = try directory.partitions(of: "clicks")
         }
 
@@ -66,7 +66,7 @@ import Testing
         let source = try self.makeSource()
 
         let error = #expect(throws: ConnectorError.self) {
-            let directory = try TopicDirectory(source.configuration, patience: .seconds(2))
+            let directory = try TopicDirectory(source.configuration, timeout: .seconds(2))
             _ = try directory.firstPositions(of: [TopicPartition(topic: "clicks", partition: 0)])
         }
         self.cluster.restoreLeader(of: "clicks")
@@ -166,7 +166,7 @@ import Testing
         let source = try KafkaSource.make(["clicks"], brokers: self.cluster.brokers, options: options)
 
         let error = #expect(throws: ConnectorError.self) {
-            _ = try TopicDirectory(source.configuration, patience: .seconds(5)).partitions(of: "clicks")
+            _ = try TopicDirectory(source.configuration, timeout: .seconds(5)).partitions(of: "clicks")
         }
 
         #expect(error?.message.contains("SSL_HANDSHAKE") == true, "\(String(describing: error))")
@@ -182,7 +182,7 @@ import Testing
         let source = try KafkaSource.make(["clicks"], brokers: self.cluster.brokers, options: options)
 
         let error = #expect(throws: ConnectorError.self) {
-            _ = try TopicDirectory(source.configuration, patience: .seconds(3)).partitions(of: "clicks")
+            _ = try TopicDirectory(source.configuration, timeout: .seconds(3)).partitions(of: "clicks")
         }
 
         #expect(error?.message.contains("correct-horse") == false, "\(String(describing: error))")
@@ -223,7 +223,7 @@ import Testing
         self.cluster.setDown()
 
         #expect(try driver.writer.write(.make([("k", "while away")]), from: 0) == 1)
-        let deadline = ContinuousClock.now + StreamDriver.patience
+        let deadline = ContinuousClock.now + StreamDriver.timeout
         while driver.writer.warning == nil, ContinuousClock.now < deadline {
             #expect(try driver.writer.flush() == false)
         }

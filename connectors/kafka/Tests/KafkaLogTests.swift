@@ -28,7 +28,7 @@ import Testing
     /// Shorter than what was read, as long, and longer.
     @Test(arguments: [0, 19, 20, 21, 300])
     func `a topic that was made anew isn't read on by a job that comes back`(count: Int) throws {
-        try self.makeAnew(with: count)
+        try self.recreate(with: count)
         let driver = try self.resume(at: 20, recordTime: 20)
 
         let error = #expect(throws: ConnectorError.self) { try driver.read(1) }
@@ -40,7 +40,7 @@ import Testing
     }
 
     @Test func `a job of which only the position is known goes on there`() throws {
-        try self.makeAnew(with: 25)
+        try self.recreate(with: 25)
         let driver = try self.resume(at: 20, recordTime: nil)
 
         #expect(try driver.read(5).map(\.position) == Array(20..<25))
@@ -124,7 +124,7 @@ import Testing
         defer { witness.close() }
         let read = hasCheckpoint ? [StreamSplit(name: "\(self.topic)/0", position: 20, recordTime: 20)] : []
         #expect(try witness.check(read))
-        try self.makeAnew(with: 300)
+        try self.recreate(with: 300)
 
         let error = #expect(throws: ConnectorError.self) { try witness.check(read) }
 
@@ -149,7 +149,7 @@ import Testing
         return (0..<count).map { TestRecord(value: "\(prefix)\($0)", time: offset + Int64($0)) }
     }
 
-    private func makeAnew(with count: Int) throws {
+    private func recreate(with count: Int) throws {
         try self.client.deleteTopic(self.topic)
         try self.client.createTopic(self.topic)
         // A client of its own knows nothing of the old one.

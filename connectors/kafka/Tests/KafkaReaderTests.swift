@@ -88,11 +88,11 @@ import Testing
 
         let between = try self.makeSource(["from": .integer(2_500)]).discoverSplits()
         let exact = try self.makeSource(["from": .integer(3_000)]).discoverSplits()
-        let behind = try self.makeSource(["from": .integer(900_000)]).discoverSplits()
+        let after = try self.makeSource(["from": .integer(900_000)]).discoverSplits()
 
         #expect(between.map(\.position) == [2, 0])
         #expect(exact.map(\.position) == [2, 0])
-        #expect(behind.map(\.position) == [5, 0])
+        #expect(after.map(\.position) == [5, 0])
     }
 
     @Test func `committed is what was published to the group, and the beginning where nothing was`() throws {
@@ -107,7 +107,7 @@ import Testing
 
         driver.reader.publish([StreamSplit(name: "\(self.topic)/0", position: 3)])
 
-        let deadline = ContinuousClock.now + StreamDriver.patience
+        let deadline = ContinuousClock.now + StreamDriver.timeout
         var positions: [Int64] = []
         while positions != [3, 0], ContinuousClock.now < deadline {
             positions = try source.discoverSplits().map(\.position)

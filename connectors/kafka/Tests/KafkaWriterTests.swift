@@ -175,7 +175,7 @@ final class WriterDriver {
     ///
     /// Waits for wakes only: a test fails where they don't come.
     func deliver(_ block: OutputBlock, from first: Int = 0) throws {
-        let deadline = ContinuousClock.now + StreamDriver.patience
+        let deadline = ContinuousClock.now + StreamDriver.timeout
         var index = first
         while ContinuousClock.now < deadline {
             index += try self.writer.write(block, from: index)

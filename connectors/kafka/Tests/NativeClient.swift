@@ -8,7 +8,7 @@ final class NativeClient {
         let description: String
     }
 
-    private static let patienceMilliseconds: Int32 = 20_000
+    private static let timeoutMilliseconds: Int32 = 20_000
 
     let handle: OpaquePointer
 
@@ -63,14 +63,14 @@ final class NativeClient {
     /// Writes records, in order, and waits until they are acknowledged.
     func produce(_ topic: String, _ records: [TestRecord]) throws {
         for record in records { try self.enqueue(topic, record) }
-        let code = unsafe rd_kafka_flush(self.handle, Self.patienceMilliseconds)
+        let code = unsafe rd_kafka_flush(self.handle, Self.timeoutMilliseconds)
         guard code == RD_KAFKA_RESP_ERR_NO_ERROR else { throw Failure(description: "flush: \(code.rawValue)") }
     }
 
     // MARK: - Transactions
 
     func initTransactions() throws {
-        try unsafe self.check(rd_kafka_init_transactions(self.handle, Self.patienceMilliseconds))
+        try unsafe self.check(rd_kafka_init_transactions(self.handle, Self.timeoutMilliseconds))
     }
 
     func begin() throws {
@@ -78,11 +78,11 @@ final class NativeClient {
     }
 
     func commit() throws {
-        try unsafe self.check(rd_kafka_commit_transaction(self.handle, Self.patienceMilliseconds))
+        try unsafe self.check(rd_kafka_commit_transaction(self.handle, Self.timeoutMilliseconds))
     }
 
     func abort() throws {
-        try unsafe self.check(rd_kafka_abort_transaction(self.handle, Self.patienceMilliseconds))
+        try unsafe self.check(rd_kafka_abort_transaction(self.handle, Self.timeoutMilliseconds))
     }
 
     // MARK: - Calls
@@ -132,7 +132,7 @@ final class NativeClient {
     }
 
     private func awaitResult(_ queue: OpaquePointer?, _ attempt: String) throws {
-        let event = unsafe rd_kafka_queue_poll(queue, Self.patienceMilliseconds)
+        let event = unsafe rd_kafka_queue_poll(queue, Self.timeoutMilliseconds)
         defer { unsafe rd_kafka_event_destroy(event) }
         guard let event = unsafe event else { throw Failure(description: "\(attempt): no answer") }
         guard unsafe rd_kafka_event_error(event) == RD_KAFKA_RESP_ERR_NO_ERROR else {

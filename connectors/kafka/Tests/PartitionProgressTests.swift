@@ -65,7 +65,7 @@ import Testing
     @Test func `where all that was read has been deleted, reading goes on behind it`() {
         var progress = self.known
 
-        #expect(progress.fallOut() == .restart)
+        #expect(progress.handleOutOfRange() == .restart)
         #expect(progress.start == nil)
         #expect(progress.take(position: 200, time: 8) == .restart)
         #expect(progress.start == 200)
@@ -75,7 +75,7 @@ import Testing
     @Test func `the same where nothing is left`() {
         var progress = self.known
 
-        #expect(progress.fallOut() == .restart)
+        #expect(progress.handleOutOfRange() == .restart)
         #expect(progress.reachEnd(at: 200) == .restart)
         #expect(progress.start == 200)
     }
@@ -83,7 +83,7 @@ import Testing
     @Test func `a log that begins before the last record and doesn't reach to it is another one`() {
         var (filled, empty) = (self.known, self.known)
 
-        #expect([filled.fallOut(), empty.fallOut()] == [.restart, .restart])
+        #expect([filled.handleOutOfRange(), empty.handleOutOfRange()] == [.restart, .restart])
         #expect(filled.take(position: 0, time: 7) == .foreign)
         #expect(empty.reachEnd(at: 0) == .foreign)
     }
@@ -91,7 +91,7 @@ import Testing
     @Test func `a position that the log doesn't have is the end of reading where nothing is in doubt`() {
         var progress = PartitionProgress(Self.partition, next: 3, recordTime: nil)
 
-        #expect(progress.fallOut() == .foreign)
+        #expect(progress.handleOutOfRange() == .foreign)
     }
 
     @Test func `a log is doubted where something is known of it`() {

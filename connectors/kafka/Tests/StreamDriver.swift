@@ -39,7 +39,7 @@ struct ReadMessage: Hashable {
 /// Does what the engine does with a reader: polls it, and waits for its wake when there is nothing.
 final class StreamDriver {
     /// How long a test waits before it fails.
-    static let patience = Duration.seconds(30)
+    static let timeout = Duration.seconds(30)
 
     let reader: any StreamReader
     private let bell: Bell
@@ -75,7 +75,7 @@ final class StreamDriver {
     /// Polls until `condition` holds for what was read.
     func read(until condition: ([ReadMessage]) -> Bool) throws -> [ReadMessage] {
         var messages: [ReadMessage] = []
-        let deadline = ContinuousClock.now + Self.patience
+        let deadline = ContinuousClock.now + Self.timeout
         while !condition(messages) {
             guard ContinuousClock.now < deadline else {
                 Issue.record("too late; \(messages.count) messages so far: \(messages.suffix(5))")

@@ -29,7 +29,7 @@ package struct NodeAddress: Hashable, Sendable, CustomStringConvertible {
     }
 
     /// Whether this is a wildcard address, which denotes all addresses of a machine.
-    package var isEverywhere: Bool { ["0.0.0.0", "::", "*"].contains(self.host) }
+    package var isWildcard: Bool { ["0.0.0.0", "::", "*"].contains(self.host) }
 
     /// Whether only this machine can reach it.
     package var isLoopback: Bool {

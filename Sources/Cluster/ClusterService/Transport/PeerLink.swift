@@ -17,7 +17,7 @@ final class PeerLink {
         case connecting(waiting: [Weir_Cluster_ClusterMessage])
         case open(any Channel)
         /// No connection is attempted until the given time.
-        case resting(until: Int64)
+        case backingOff(until: Int64)
     }
 
     /// A change in the state of a link's connection.
@@ -72,18 +72,18 @@ final class PeerLink {
             if waiting.count < Self.waitingLimit { waiting.append(message) } else { self.droppedCount += 1 }
             self.state = .connecting(waiting: waiting)
             return false
-        case .resting(let end) where now < end:
+        case .backingOff(let end) where now < end:
             self.droppedCount += 1
             return false
-        case .idle, .resting:
+        case .idle, .backingOff:
             self.state = .connecting(waiting: [message])
             return true
         }
     }
 
     /// Returns whether messages are currently dropped because the connection recently failed.
-    func isResting(at now: Int64) -> Bool {
-        if case .resting(let end) = self.state { now < end } else { false }
+    func isBackingOff(at now: Int64) -> Bool {
+        if case .backingOff(let end) = self.state { now < end } else { false }
     }
 
     /// Passes the messages written since the last flush to the operating system.
@@ -102,7 +102,7 @@ final class PeerLink {
             for message in waiting { _ = self.send(message, now: now) }
             self.flush()
         case .failed, .closed:
-            self.state = .resting(until: now + self.pause)
+            self.state = .backingOff(until: now + self.pause)
             self.pause = min(2 * self.pause, Self.pauseMaximum)
         }
     }

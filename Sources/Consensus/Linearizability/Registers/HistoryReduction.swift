@@ -72,7 +72,7 @@ struct HistoryReduction {
     ///
     /// The step back doubles with each attempt.
     private mutating func shortestFailingEnd(_ operations: [HistoryOperation]) -> [HistoryOperation]? {
-        let writes = operations.filter { $0.isAnsweredWrite }.sorted { $0.invokedAt > $1.invokedAt }
+        let writes = operations.filter { $0.isCompletedWrite }.sorted { $0.invokedAt > $1.invokedAt }
         var index = 0
         var distance = 1
         while index < writes.count, self.stepsLeft > 0 {
@@ -160,7 +160,7 @@ extension [HistoryOperation] {
                 guard let value = operation.written else { continue }
                 if let last = lastWrites[value]?.returnedAt, last >= end { continue }
                 lastWrites[value] = operation
-            } else if operation.invokedAt > write.returnedAt ?? .max || operation.isAnsweredWrite {
+            } else if operation.invokedAt > write.returnedAt ?? .max || operation.isCompletedWrite {
                 rest.append(operation)
             } else if operation.written != nil {
                 return nil
@@ -184,7 +184,7 @@ extension [HistoryOperation] {
 }
 
 extension HistoryOperation {
-    fileprivate var isAnsweredWrite: Bool {
+    fileprivate var isCompletedWrite: Bool {
         if case .write = self.action { self.returnedAt != nil } else { false }
     }
 }

@@ -23,7 +23,7 @@ package struct LinearizabilityChecker: Sendable {
 
     package func check(_ history: [HistoryOperation]) -> LinearizabilityVerdict {
         var isUnknown = false
-        let byKey = Dictionary(grouping: history.lazy.filter { !$0.saysNothing }, by: \.key)
+        let byKey = Dictionary(grouping: history.lazy.filter { !$0.isUninformative }, by: \.key)
         for (_, recorded) in byKey.sorted(by: { $0.key < $1.key }) {
             if let phantom = recorded.phantom { return .notLinearizable([phantom]) }
             switch self.judge(recorded.withoutUnseen) {
@@ -123,7 +123,7 @@ extension HistoryOperation {
     }
 
     /// Whether the operation has no result and changes nothing.
-    fileprivate var saysNothing: Bool {
+    fileprivate var isUninformative: Bool {
         switch self.action {
         case .read(let value): value == nil || self.returnedAt == nil
         case .write: false

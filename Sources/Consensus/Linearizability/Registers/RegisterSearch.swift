@@ -110,14 +110,14 @@ struct RegisterSearch {
     ///
     /// If a write is placed too early, only an unfinished operation can satisfy the reads that should have preceded it,
     /// and the search finds out only much later that this operation was needed elsewhere.
-    private var turn = Turn.looking
+    private var turn = Turn.reading
 
     private enum Turn {
-        case looking
+        case reading
         case writing
         case kind(Int)
 
-        var isLooking: Bool { if case .looking = self { true } else { false } }
+        var isReading: Bool { if case .reading = self { true } else { false } }
     }
 
     /// The latest return before which no operation could be placed.
@@ -179,21 +179,21 @@ struct RegisterSearch {
             guard self.stepCount < stepLimit else { return nil }
             self.stepCount += 1
             guard self.nodes[self.node].isReturn else {
-                let isTaken = self.takeAnswered(self.node)
-                if isTaken { self.turn = .looking }
+                let isTaken = self.takeCompleted(self.node)
+                if isTaken { self.turn = .reading }
                 self.node = self.nodes[isTaken ? 0 : self.node].next
                 continue
             }
             // An operation that has returned must precede all remaining operations.
             switch self.turn {
-            case .looking: (self.node, self.turn) = (self.nodes[0].next, .writing)
+            case .reading: (self.node, self.turn) = (self.nodes[0].next, .writing)
             case .writing: self.turn = .kind(0)
             case .kind(let kind) where kind < self.kinds.count:
-                let isTaken = self.takeUnanswered(kind, before: self.node)
-                (self.node, self.turn) = isTaken ? (self.nodes[0].next, .looking) : (self.node, .kind(kind + 1))
+                let isTaken = self.takeUnfinished(kind, before: self.node)
+                (self.node, self.turn) = isTaken ? (self.nodes[0].next, .reading) : (self.node, .kind(kind + 1))
             case .kind:
                 self.lastObstacle = max(self.lastObstacle, self.node)
-                guard self.goBack() else { return false }
+                guard self.backtrack() else { return false }
             }
         }
         return true
@@ -201,10 +201,10 @@ struct RegisterSearch {
 
     // MARK: Choosing
 
-    private mutating func takeAnswered(_ node: Int) -> Bool {
+    private mutating func takeCompleted(_ node: Int) -> Bool {
         let operation = self.nodes[node].operation
         let action = self.operations[operation].action
-        guard action.looks == self.turn.isLooking, action.looks || !self.isUnseen else { return false }
+        guard action.readsValue == self.turn.isReading, action.readsValue || !self.isUnseen else { return false }
         guard let next = action.applied(to: self.value) else { return false }
         let done = self.done ^ self.fingerprints[operation]
         guard self.isNew(Configuration(done: done, value: next), isUnseen: false, self.usage) else { return false }
@@ -219,10 +219,10 @@ struct RegisterSearch {
     }
 
     /// Tries to linearize an unfinished operation that was invoked before `end`, which is the first remaining return.
-    private mutating func takeUnanswered(_ kind: Int, before end: Int) -> Bool {
+    private mutating func takeUnfinished(_ kind: Int, before end: Int) -> Bool {
         let (action, positions) = (self.kinds[kind].action, self.kinds[kind].positions)
         let used = Int(self.usages[self.usage][kind])
-        guard used < positions.count, positions[used] < end, !self.isUnseen || action.looks,
+        guard used < positions.count, positions[used] < end, !self.isUnseen || action.readsValue,
             let next = action.applied(to: self.value), next != self.value
         else { return false }
         var usage = self.usages[self.usage]
@@ -278,7 +278,7 @@ struct RegisterSearch {
     /// Backtracks to the last choice that has an alternative.
     ///
     /// Returns false if there is none.
-    private mutating func goBack() -> Bool {
+    private mutating func backtrack() -> Bool {
         while let last = self.stack.popLast() {
             self.value = last.value
             self.isUnseen = last.isUnseen
@@ -294,7 +294,7 @@ struct RegisterSearch {
             self.leftCount += 1
             guard last.isForced else {
                 self.node = self.nodes[last.node].next
-                self.turn = self.operations[operation].action.looks ? .looking : .writing
+                self.turn = self.operations[operation].action.readsValue ? .reading : .writing
                 return true
             }
         }
@@ -316,5 +316,5 @@ struct RegisterSearch {
 
 extension HistoryOperation.Action {
     /// Whether the operation's result depends on the register's previous value.
-    fileprivate var looks: Bool { if case .write = self { false } else { true } }
+    fileprivate var readsValue: Bool { if case .write = self { false } else { true } }
 }

@@ -115,7 +115,7 @@ package struct TransactionHistory: Sendable {
         guard operations.count == range.count else { throw .otherOperation(min(operations.count, range.count)) }
         var growth = 0
         for (index, operation) in zip(range, operations) {
-            guard self.operations[index].isAsked(by: operation) else { throw .otherOperation(index - range.lowerBound) }
+            guard self.operations[index].isInvoked(by: operation) else { throw .otherOperation(index - range.lowerBound) }
             if case .read(let list?, let key) = operation { growth += max(0, list.count - self.lists[key].count) }
         }
         try self.reserve(growth)
@@ -200,7 +200,7 @@ package enum TransactionHistoryError: Error, Hashable, Sendable {
 }
 
 extension TransactionHistory.Operation {
-    fileprivate func isAsked(by operation: ListOperation) -> Bool {
+    fileprivate func isInvoked(by operation: ListOperation) -> Bool {
         switch (self, operation) {
         case (.append(let value, let key), .append(let other, let otherKey)): value == other && key == otherKey
         case (.read(_, let key), .read(_, let otherKey)): key == otherKey
@@ -213,11 +213,11 @@ extension RandomAccessCollection where Index == Int {
     /// Returns the first index whose element satisfies the predicate, by binary search.
     ///
     /// All later elements must satisfy it too.
-    func partition(_ isBehind: (Element) -> Bool) -> Int {
+    func partition(_ isPastBoundary: (Element) -> Bool) -> Int {
         var (low, high) = (self.startIndex, self.endIndex)
         while low < high {
             let middle = low + (high - low) / 2
-            if isBehind(self[middle]) { high = middle } else { low = middle + 1 }
+            if isPastBoundary(self[middle]) { high = middle } else { low = middle + 1 }
         }
         return low
     }

@@ -2,7 +2,7 @@
 /// lists alone reveal.
 struct VersionOrder: Sendable {
     /// The marker for an unknown or aborted transaction.
-    static let nobody: Int32 = -1
+    static let noTransaction: Int32 = -1
 
     /// The list index of the value that each operation appended, or -1 if no read shows it.
     private(set) var places: [Int32]
@@ -38,10 +38,10 @@ struct VersionOrder: Sendable {
         let lists = history.lists
         self.places = Array(repeating: -1, count: history.operations.count)
         self.starts = lists.reduce(into: [0]) { starts, list in starts.append(starts[starts.count - 1] + list.count) }
-        self.writers = Array(repeating: Self.nobody, count: self.starts[lists.count])
+        self.writers = Array(repeating: Self.noTransaction, count: self.starts[lists.count])
         self.isIntermediate = Array(repeating: false, count: self.writers.count)
         self.isBroken = lists.indices.map { history.contradictions[$0] != nil }
-        self.lastReaders = Array(repeating: Self.nobody, count: lists.count)
+        self.lastReaders = Array(repeating: Self.noTransaction, count: lists.count)
         self.hasHappened = history.transactions.map { $0.outcome == .committed }
         self.findPlaces(history)
         self.findWriters(history)
@@ -55,7 +55,7 @@ struct VersionOrder: Sendable {
     func writer(_ key: Int, _ place: Int) -> Int? {
         guard place >= 0, place < self.count(key) else { return nil }
         let writer = self.writers[self.starts[key] + place]
-        return writer == Self.nobody ? nil : Int(writer)
+        return writer == Self.noTransaction ? nil : Int(writer)
     }
 
     /// Returns whether a list that ends at this index shows only part of a transaction's appends.
@@ -92,7 +92,7 @@ struct VersionOrder: Sendable {
     private mutating func findWriters(_ history: TransactionHistory) {
         var refused: (flaw: Flaw, writer: Int)?
         /// For each key, the transaction that appended to it last and the slot of its last append.
-        var appended = Array(repeating: (writer: Self.nobody, slot: -1), count: history.lists.count)
+        var appended = Array(repeating: (writer: Self.noTransaction, slot: -1), count: history.lists.count)
         for number in history.transactions.indices {
             let isRefused = history.transactions[number].outcome == .refused
             for index in history.operations(of: number) {

@@ -138,10 +138,10 @@ extension TransientHost {
     }
 
     mutating func takeCallOutcome() -> CallOutcome? {
-        switch self.news.take() {
+        switch self.event.take() {
         case .outcome(let outcome): outcome
         case .failure(let reason): .failure(.host(message: reason))
-        case .answer, .committed, .conflict, nil: nil
+        case .reply, .committed, .conflict, nil: nil
         }
     }
 

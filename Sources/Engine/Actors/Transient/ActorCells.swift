@@ -100,8 +100,8 @@ struct ActorCells {
             }
         }
         self.byteCount &+= state.count &- oldCount
-        let isRoomKept = self.slots[slot].state.capacity <= 4 * state.count + 64
-        self.slots[slot].state.removeAll(keepingCapacity: isRoomKept)
+        let keepsCapacity = self.slots[slot].state.capacity <= 4 * state.count + 64
+        self.slots[slot].state.removeAll(keepingCapacity: keepsCapacity)
         unsafe self.slots[slot].state.append(contentsOf: state.buffer)
     }
 

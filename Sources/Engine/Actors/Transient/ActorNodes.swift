@@ -33,7 +33,7 @@ package struct ActorNodes: Hashable, Sendable {
 }
 
 /// One node's view of where transient actors are placed.
-package struct TransientHomes: Hashable, Sendable {
+package struct TransientPlacement: Hashable, Sendable {
     package let itself: UInt32
 
     /// The nodes of the cluster, or nil for a standalone process.
@@ -45,16 +45,16 @@ package struct TransientHomes: Hashable, Sendable {
     private let owners: [UInt32]
 
     /// The placement for a process that runs all actors.
-    package static let alone = TransientHomes(itself: 1, nodes: nil, owners: [1])
+    package static let alone = TransientPlacement(itself: 1, nodes: nil, owners: [1])
 
     package init(itself: UInt32, nodes: ActorNodes?, owners: [UInt32]) {
         (self.itself, self.nodes, self.owners) = (itself, nodes, owners)
     }
 
     /// The placement for a node that does not know which node owns which keys.
-    package static let unknown = TransientHomes(itself: 0, nodes: ActorNodes(up: [], names: [:]), owners: [])
+    package static let unknown = TransientPlacement(itself: 0, nodes: ActorNodes(up: [], names: [:]), owners: [])
 
-    package func hasKeys(like other: TransientHomes) -> Bool { self.owners == other.owners }
+    package func hasKeys(like other: TransientPlacement) -> Bool { self.owners == other.owners }
 
     /// Returns the node that hosts an actor, or nil if that node is down.
     package func node(of actor: TransientID, _ types: [ActorType]) -> UInt32? {

@@ -5,28 +5,28 @@ package import FluentSyntax
 /// The enum is indirect so that the usual result, nil, takes only one word.
 package indirect enum ClauseOutcome {
     /// The clause has finished, and its new state is already stored.
-    case ended(ClauseDeeds)
+    case ended(ClauseEffects)
 
     /// The clause has failed, and its effects since the last wait are discarded.
     ///
     /// `value` is the value that `catch` would receive.
     case failed(EvaluationError, value: [UInt8])
-    case waits(ClauseDeeds, for: ClauseWait, WaitingClause)
+    case waits(ClauseEffects, for: ClauseWait, WaitingClause)
 }
 
 /// The pending effects that a clause has produced since it started or last waited.
-package struct ClauseDeeds {
+package struct ClauseEffects {
     /// All effects except plain messages to transient actors and replies to clients.
     package let step: ActorStep
 
     /// The plain messages to transient actors, as a batch.
     package let rows: [UInt8]
-    package let answers: [ClientAnswer]
+    package let replies: [ClauseReply]
 }
 
 /// A reply from a clause to a client that is not an actor.
-package struct ClientAnswer: Sendable {
-    package let question: ActorQuestion
+package struct ClauseReply: Sendable {
+    package let request: ActorRequest
     package let content: [UInt8]
 }
 
@@ -35,7 +35,7 @@ package enum ClauseWait {
     /// The reply to a request.
     ///
     /// `receiver` is the actor that was asked, or nil if it is durable or belongs to another program.
-    case answer(question: Int64, receiver: TransientID?)
+    case reply(request: Int64, receiver: TransientID?)
 
     /// The commit of the clause's operations on the transactional store.
     case commit(DataWork)
@@ -46,9 +46,9 @@ package enum ClauseWait {
 }
 
 /// The event that resumes a suspended clause.
-package enum ClauseNews: Sendable {
-    /// The message `(answer QUESTION VALUE)`, or `(failed QUESTION REASON)`.
-    case answer([UInt8])
+package enum ClauseEvent: Sendable {
+    /// The message `(reply QUESTION VALUE)`, or `(failed QUESTION REASON)`.
+    case reply([UInt8])
     case committed
 
     /// The commit failed because another writer changed data that the clause had read.
@@ -67,14 +67,14 @@ package final class WaitingClause {
 }
 
 /// The context shared by all clauses of a round.
-package struct ClauseWorld {
+package struct ClauseContext {
     /// The value that `(now)` returns.
     package var millisecondsSince1970: Int64 = 0
 
     /// Whether so many messages are queued that only replies may be sent.
     package var isOverloaded = false
 
-    package var hasRoomForTimers = true
+    package var hasCapacityForTimers = true
 
     /// Whether the thread has other duties.
     ///

@@ -11,7 +11,7 @@ struct TransactionProgress {
     /// The start time of the first attempt.
     ///
     /// `owner` identifies all later attempts.
-    var beganAt: Int64 = 0
+    var startedAt: Int64 = 0
     var owner: UInt64 = 0
 
     /// The result of a call outside a transaction, which is returned once the call has committed.
@@ -69,7 +69,7 @@ extension TransientHost {
         at range: SourceRange,
         _ close: (inout DataWork) -> Void
     ) throws(EvaluationError) -> Bool {
-        if self.news == nil {
+        if self.event == nil {
             if var work = self.base.work.take() {
                 close(&work)
                 self.base.work = work
@@ -91,12 +91,12 @@ extension TransientHost {
         self.useBase()
         self.base.work = self.source.map { DataWork(reading: $0) }
         let (now, tryCount) = (self.world.millisecondsSince1970, self.transaction.tryCount)
-        guard tryCount > 0 else { return self.transaction.beganAt = now }
+        guard tryCount > 0 else { return self.transaction.startedAt = now }
         if tryCount == 1 { self.transaction.owner = self.random.next() }
         self.base.work?.retry = DataWork.Retry(
             owner: self.transaction.owner,
             attempt: tryCount + 1,
-            elapsedMilliseconds: now - self.transaction.beganAt
+            elapsedMilliseconds: now - self.transaction.startedAt
         )
     }
 
@@ -107,10 +107,10 @@ extension TransientHost {
 
     /// Returns whether the commit succeeded, or nil if the clause has not waited for one.
     private mutating func takeOutcome(at range: SourceRange) throws(EvaluationError) -> Bool? {
-        guard let news = self.news.take() else { return nil }
+        guard let event = self.event.take() else { return nil }
         let tryCount = exchange(&self.transaction.tryCount, with: 0) + 1
-        switch news {
-        case .committed, .answer, .outcome: return true
+        switch event {
+        case .committed, .reply, .outcome: return true
         case .failure(let reason): throw EvaluationError(.host(message: reason), at: range)
         case .conflict:
             guard tryCount < TransactionProgress.triesLimit else {

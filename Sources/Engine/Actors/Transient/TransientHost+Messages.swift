@@ -2,7 +2,7 @@ internal import FluentSyntax
 
 /// The implementation of `!`, `?` and `await` for transient actors.
 extension TransientHost {
-    /// The ``ActorQuestion/client`` of the requests that `?` returns in a transient actor.
+    /// The ``ActorRequest/client`` of the requests that `?` returns in a transient actor.
     private static var client: Int64 { -2 }
 
     @inline(__always)
@@ -19,7 +19,7 @@ extension TransientHost {
     }
 
     func checkTimers(at range: SourceRange) throws(EvaluationError) {
-        guard !self.world.hasRoomForTimers else { return }
+        guard !self.world.hasCapacityForTimers else { return }
         let message =
             "cannot set a timer: the timers on this node already use \(ActorLimits.transientBytes >> 30) GiB; set an "
             + "actor's next timer only after its previous one has fired"
@@ -38,8 +38,8 @@ extension TransientHost {
         let fields = ActorReference.Fields(target)
         if fields.reply.has(.nil) { try self.checkLoad(at: range) }
         guard !self.isTraced else { return false }
-        if let question = ActorQuestion(fields) { return try self.answer(question, with: message, at: range) }
-        guard let type = self.letters.transientType(of: fields),
+        if let request = ActorRequest(fields) { return try self.reply(request, with: message, at: range) }
+        guard let type = self.messages.transientType(of: fields),
             let content = ActorMessage.content(message, forActor: fields, in: &arena)
         else { return false }
         return try self.post(content, to: type, fields.key, by: .send, at: range)
@@ -54,27 +54,27 @@ extension TransientHost {
         at range: SourceRange
     ) throws(EvaluationError) -> Bool {
         try self.checkCount(builtin, at: range)
-        guard self.letters.append(content, to: type, key) else { return false }
+        guard self.messages.append(content, to: type, key) else { return false }
         self.sendCount &+= 1
         return true
     }
 
-    private mutating func answer(
-        _ question: ActorQuestion,
+    private mutating func reply(
+        _ request: ActorRequest,
         with value: Value,
         at range: SourceRange
     ) throws(EvaluationError) -> Bool {
         try self.checkCount(.send, at: range)
         // Use the space after the last row as a scratch buffer.
-        let start = self.letters.rows.count
-        defer { self.letters.rows.truncate(to: start) }
-        guard (try? ValueCodec.encodeNamingFunctions(value, into: &self.letters.rows)) != nil,
-            self.letters.rows.count - start <= ActorLimits.valueBytes
+        let start = self.messages.rows.count
+        defer { self.messages.rows.truncate(to: start) }
+        guard (try? ValueCodec.encodeNamingFunctions(value, into: &self.messages.rows)) != nil,
+            self.messages.rows.count - start <= ActorLimits.valueBytes
         else { return false }
-        self.answers.append(
-            ClientAnswer(question: question, content: self.letters.rows.slice(start, self.letters.rows.count).array)
+        self.replies.append(
+            ClauseReply(request: request, content: self.messages.rows.slice(start, self.messages.rows.count).array)
         )
-        self.answerBytes += self.letters.rows.count - start
+        self.replyBytes += self.messages.rows.count - start
         self.sendCount &+= 1
         return true
     }
@@ -82,7 +82,7 @@ extension TransientHost {
     @inline(__always)
     private func checkCount(_ builtin: Builtin, at range: SourceRange) throws(EvaluationError) {
         guard self.sendCount < ActorLimits.effects,
-            self.letters.rows.count &+ self.answerBytes < ActorLimits.effectBytes
+            self.messages.rows.count &+ self.replyBytes < ActorLimits.effectBytes
         else {
             throw ActorHost.tooManyEffects(builtin, at: range)
         }
@@ -96,36 +96,36 @@ extension TransientHost {
     ) throws(EvaluationError) -> Value {
         try self.checkLoad(at: range)
         self.addressTask()
-        self.lastQuestion += 1
-        let (number, start) = (self.lastQuestion, self.letters.rows.count)
+        self.lastRequestNumber += 1
+        let (number, start) = (self.lastRequestNumber, self.messages.rows.count)
         let fields = ActorReference.Fields(unsafe arguments[0])
-        if !self.isTraced, fields.reply.has(.nil), let type = self.letters.transientType(of: fields),
+        if !self.isTraced, fields.reply.has(.nil), let type = self.messages.transientType(of: fields),
             let content = self.content(asking: unsafe arguments[1], number, in: &arena),
             try self.post(content, to: type, fields.key, by: .ask, at: range)
         {
-            self.questions[number] = .some(LetterRow(at: start, of: self.letters.rows.bytes).name.id)
+            self.requests[number] = .some(MessageRow(at: start, of: self.messages.rows.bytes).name.id)
         } else {
             self.useBase()
-            self.base.question = number
+            self.base.request = number
             _ = try unsafe self.base.perform(.ask, arguments, at: range, in: &arena)
             guard case .actor(let address)? = ActorReference(unsafe arguments[0])?.target else { return .nil }
-            self.questions[number] = .some(TransientID(address, of: self.program, self.base.actors.types))
+            self.requests[number] = .some(TransientID(address, of: self.program, self.base.actors.types))
         }
-        guard let question = ActorQuestion(client: Self.client, number: number).value(in: &arena) else {
+        guard let request = ActorRequest(client: Self.client, number: number).value(in: &arena) else {
             throw EvaluationError(.memoryLimit(bytes: Int64(arena.limitBytes)), at: range)
         }
-        return question
+        return request
     }
 
     private func content(asking message: Value, _ number: Int64, in arena: inout Arena) -> Value? {
         guard let key = self.ownKey(in: &arena) else { return nil }
         return ActorMessage.content(asking: message, in: &arena) { request, arena in
             ActorReference.value(
-                self.letters.types[self.type].name,
-                of: self.letters.programName,
+                self.messages.types[self.type].name,
+                of: self.messages.programName,
                 key: self.key.count == 0 ? nil : key,
                 askingFor: request,
-                question: number,
+                request: number,
                 in: &arena
             )
         }
@@ -134,13 +134,13 @@ extension TransientHost {
     /// Implements `await`.
     ///
     /// The first call suspends the clause, and the call is repeated when the awaited event arrives.
-    mutating func answer(
-        to question: Value,
+    mutating func reply(
+        to request: Value,
         at range: SourceRange,
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
-        switch self.news.take() {
-        case .answer(let content):
+        switch self.event.take() {
+        case .reply(let content):
             let reply: Value
             do throws(EvaluationError.Code) { reply = try ValueCodec.value(of: content, in: &arena) } catch {
                 throw EvaluationError(error, at: range)
@@ -152,13 +152,13 @@ extension TransientHost {
         case .outcome(let outcome): return try self.caller.value(of: outcome, at: range, in: &arena)
         case .committed, .conflict, nil: break
         }
-        guard let asked = ActorQuestion(question), asked.client == Self.client,
-            let receiver = self.questions.removeValue(forKey: asked.number)
+        guard let asked = ActorRequest(request), asked.client == Self.client,
+            let receiver = self.requests.removeValue(forKey: asked.number)
         else {
             let reason =
                 "an actor can await a request only once, and only in the clause that sent it: write (await (? actor …))"
             throw EvaluationError(.invalidArgument(operation: Builtin.await.name, reason: reason), at: range)
         }
-        throw self.suspension(for: .answer(question: asked.number, receiver: receiver), at: range)
+        throw self.suspension(for: .reply(request: asked.number, receiver: receiver), at: range)
     }
 }

@@ -7,17 +7,17 @@ internal import FluentSyntax
 /// delegates everything else to the host for durable actors.
 struct TransientHost: ~Copyable, MachineHost {
     var base: ActorHost
-    var world = ClauseWorld()
+    var world = ClauseContext()
     var source: (any DataSource)?
 
     /// The shard's random generator and request counter, which are lent to the running clause.
     var random = SplitMix64(seed: 0)
-    var lastQuestion: Int64 = 0
+    var lastRequestNumber: Int64 = 0
 
     let program: String
 
     /// The writer that holds the messages sent by the running clause.
-    var letters: LetterWriter
+    var messages: MessageRowWriter
 
     // The state of the running clause.
     private(set) var type = 0
@@ -31,8 +31,8 @@ struct TransientHost: ~Copyable, MachineHost {
     private(set) var newState = ByteBuffer()
 
     /// The replies that the clause has sent to clients.
-    var answers: [ClientAnswer] = []
-    var answerBytes = 0
+    var replies: [ClauseReply] = []
+    var replyBytes = 0
 
     /// The number of messages and replies sent.
     var sendCount = 0
@@ -42,9 +42,9 @@ struct TransientHost: ~Copyable, MachineHost {
     private var stops = false
 
     /// The receivers of the requests that the clause can still await, by request number.
-    var questions: [Int64: TransientID?] = [:]
+    var requests: [Int64: TransientID?] = [:]
     var wait: ClauseWait?
-    var news: ClauseNews?
+    var event: ClauseEvent?
     var transaction = TransactionProgress()
     var eventual = EventualCalls()
 
@@ -57,7 +57,7 @@ struct TransientHost: ~Copyable, MachineHost {
 
     /// The context of the running task, or nil while an actor's clause runs.
     var task: TaskContext?
-    private var taskHome: (node: UInt32, lane: Int, laneCount: Int) = (0, 0, 1)
+    private var taskHome: (node: UInt32, shard: Int, shardCount: Int) = (0, 0, 1)
     private var taskKey = ByteBuffer(capacity: 32)
 
     /// The capacity that buffers retain between clauses.
@@ -68,7 +68,7 @@ struct TransientHost: ~Copyable, MachineHost {
     init(_ actors: CompiledActors, program: String) {
         self.base = ActorHost(actors)
         self.program = program
-        self.letters = LetterWriter(actors.types, program: program)
+        self.messages = MessageRowWriter(actors.types, program: program)
         self.key = Value(.string, lasting: "").text
     }
 
@@ -79,17 +79,17 @@ struct TransientHost: ~Copyable, MachineHost {
     mutating func begin(_ type: Int, key: Bytes, state: Value, isTraced: Bool) {
         (self.type, self.key, self.state, self.isTraced) = (type, key, state, isTraced)
         self.newState.removeAll(capacityLimit: Self.keptBytes)
-        self.letters.rows.removeAll(capacityLimit: Self.keptBytes)
-        if !self.answers.isEmpty { self.answers.removeAll(keepingCapacity: self.answers.count == 1) }
-        (self.sendCount, self.answerBytes, self.hasUsedBase, self.stops) = (0, 0, false, false)
+        self.messages.rows.removeAll(capacityLimit: Self.keptBytes)
+        if !self.replies.isEmpty { self.replies.removeAll(keepingCapacity: self.replies.count == 1) }
+        (self.sendCount, self.replyBytes, self.hasUsedBase, self.stops) = (0, 0, false, false)
         self.transaction = TransactionProgress()
-        if !self.questions.isEmpty { self.questions.removeAll(keepingCapacity: self.questions.count == 1) }
+        if !self.requests.isEmpty { self.requests.removeAll(keepingCapacity: self.requests.count == 1) }
         if !self.base.namedData.isEmpty { self.base.namedData = [] }
     }
 
     /// Prepares to start a task.
     @inline(__always)
-    mutating func begin(_ request: TaskRequest, type: Int, home: (node: UInt32, lane: Int, laneCount: Int)) {
+    mutating func begin(_ request: TaskRequest, type: Int, home: (node: UInt32, shard: Int, shardCount: Int)) {
         self.taskKey.removeAll()
         self.begin(type, key: self.taskKey.bytes, state: .nil, isTraced: request.trace != nil)
         self.taskHome = home
@@ -108,7 +108,7 @@ struct TransientHost: ~Copyable, MachineHost {
             self.taskKey.removeAll()
             self.taskKey.append(ValueCodec.Mark.string)
             self.taskKey.append(utf8: "\(String(self.random.next(), radix: 36))@\(self.taskHome.node)")
-        } while ActorName(self.type, self.taskKey.bytes).lane(of: self.taskHome.laneCount) != self.taskHome.lane
+        } while ActorName(self.type, self.taskKey.bytes).shard(of: self.taskHome.shardCount) != self.taskHome.shard
         self.key = self.taskKey.bytes
     }
 
@@ -116,13 +116,13 @@ struct TransientHost: ~Copyable, MachineHost {
     @inline(__always)
     var isPlain: Bool { !self.hasUsedBase && !self.stops }
 
-    mutating func takeDeeds(isTaken: Bool) -> ClauseDeeds {
+    mutating func takeClauseEffects(isTaken: Bool) -> ClauseEffects {
         var step = self.hasUsedBase ? self.base.takeStep(isTaken: isTaken) : ActorStep(isTaken: isTaken)
         self.stops = self.stops || step.stops
         step.stops = self.stops
-        defer { self.letters.rows.removeAll() }
-        (self.sendCount, self.answerBytes, self.hasUsedBase) = (0, 0, false)
-        return ClauseDeeds(step: step, rows: self.letters.rows.bytes.array, answers: exchange(&self.answers, with: []))
+        defer { self.messages.rows.removeAll() }
+        (self.sendCount, self.replyBytes, self.hasUsedBase) = (0, 0, false)
+        return ClauseEffects(step: step, rows: self.messages.rows.bytes.array, replies: exchange(&self.replies, with: []))
     }
 
     mutating func isSuspending(after code: EvaluationError.Code) -> Bool {
@@ -131,7 +131,7 @@ struct TransientHost: ~Copyable, MachineHost {
         return self.wait != nil
     }
 
-    /// Returns an error that stops the machine, so that it repeats the current instruction when ``news`` is set.
+    /// Returns an error that stops the machine, so that it repeats the current instruction when ``event`` is set.
     mutating func suspension(for wait: ClauseWait, at range: SourceRange) -> EvaluationError {
         self.wait = wait
         return EvaluationError(.cancelled, at: range)
@@ -165,14 +165,14 @@ struct TransientHost: ~Copyable, MachineHost {
         case .state: return self.state
         case .now: return Value(self.world.millisecondsSince1970)
         case .groupKey: value = self.ownKey(in: &arena)
-        case .selfAddress: value = self.ownKey(in: &arena).flatMap { self.letters.reference(self.type, $0, in: &arena) }
-        case .actorAddress: value = unsafe self.letters.reference(arguments, in: &arena)
+        case .selfAddress: value = self.ownKey(in: &arena).flatMap { self.messages.reference(self.type, $0, in: &arena) }
+        case .actorAddress: value = unsafe self.messages.reference(arguments, in: &arena)
         case .become:
             try self.become(unsafe arguments[0], at: range)
             return .nil
         case .send: if try unsafe self.send(arguments[1], to: arguments[0], at: range, in: &arena) { return .nil }
         case .ask: return try unsafe self.ask(arguments, at: range, in: &arena)
-        case .await: return try self.answer(to: unsafe arguments[0], at: range, in: &arena)
+        case .await: return try self.reply(to: unsafe arguments[0], at: range, in: &arena)
         case .spawnActor: try self.checkLoad(at: range)
         case .sendAfter: try self.checkTimers(at: range)
         case .param: return try unsafe self.base.perform(builtin, arguments, at: range, in: &arena)

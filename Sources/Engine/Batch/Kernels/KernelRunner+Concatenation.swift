@@ -12,7 +12,7 @@ extension KernelRunner {
     private static let strideBytesLimit = 256
 
     /// The number of rows that are completed together, chosen so that their memory stays in the L1 cache.
-    private static let rowsAtOnce = 256
+    private static let rowsPerGroup = 256
 
     /// The number of bytes in one wide copy, however many of them are needed.
     private static let stepBytes = 16
@@ -30,9 +30,9 @@ extension KernelRunner {
     private mutating func part(_ scalar: KernelScalar, _ selection: Selection) -> Part {
         switch scalar {
         case .text(.constant(let bytes)):
-            let room = unsafe self.rooms.take(bytes.count)
-            for (index, byte) in bytes.enumerated() { unsafe room[index] = byte }
-            return .bytes(unsafe Bytes(start: UnsafePointer(room), count: bytes.count))
+            let memory = unsafe self.buffers.take(bytes.count)
+            for (index, byte) in bytes.enumerated() { unsafe memory[index] = byte }
+            return .bytes(unsafe Bytes(start: UnsafePointer(memory), count: bytes.count))
         case .text(let text): return .text(self.text(text, selection))
         case .integer(let integer): return .integer(self.integer(integer, selection))
         }
@@ -59,22 +59,22 @@ extension KernelRunner {
         _ selection: Selection,
         strideBytes: Int
     ) -> TextReference {
-        let room = unsafe self.rooms.take(strideBytes * selection.count)
+        let memory = unsafe self.buffers.take(strideBytes * selection.count)
         let starts = unsafe self.pool.takeOffsets()
         let lengths = unsafe self.pool.takeOffsets()
         for position in 0..<selection.count {
             unsafe starts[selection[position]] = UInt32(truncatingIfNeeded: position &* strideBytes)
             unsafe lengths[selection[position]] = 0
         }
-        for first in stride(from: 0, to: selection.count, by: Self.rowsAtOnce) {
+        for first in stride(from: 0, to: selection.count, by: Self.rowsPerGroup) {
             let some = unsafe Selection(
                 rows: selection.rows + first,
-                count: min(Self.rowsAtOnce, selection.count - first)
+                count: min(Self.rowsPerGroup, selection.count - first)
             )
-            let target = unsafe PartTarget(room: room + first * strideBytes, strideBytes: strideBytes, lengths: lengths)
+            let target = unsafe PartTarget(memory: memory + first * strideBytes, strideBytes: strideBytes, lengths: lengths)
             Self.append(parts, some, to: target)
         }
-        return unsafe TextReference(base: UnsafePointer(room), starts: starts, lengths: lengths, isInBlock: false)
+        return unsafe TextReference(base: UnsafePointer(memory), starts: starts, lengths: lengths, isInBlock: false)
     }
 
     private static func append(_ parts: [Part], _ selection: Selection, to target: PartTarget) {
@@ -125,7 +125,7 @@ extension KernelRunner {
     /// The output memory for a group of rows, with `strideBytes` for each row.
     @safe
     private struct PartTarget {
-        let room: UnsafeMutablePointer<UInt8>
+        let memory: UnsafeMutablePointer<UInt8>
         let strideBytes: Int
         let lengths: UnsafeMutablePointer<UInt32>
 
@@ -138,14 +138,14 @@ extension KernelRunner {
             and constant: ConstantPart,
             _ write: (Int, UnsafeMutablePointer<UInt8>) -> Int
         ) {
-            var start = unsafe self.room
+            var start = unsafe self.memory
             for position in 0..<selection.count {
                 let row = selection[position]
                 let end = unsafe start + Int(self.lengths[row])
                 let written = unsafe write(row, end)
-                let behind = unsafe UnsafeMutableRawPointer(end + written)
-                unsafe behind.storeBytes(of: constant.low, as: UInt64.self)
-                unsafe behind.storeBytes(of: constant.high, toByteOffset: 8, as: UInt64.self)
+                let tail = unsafe UnsafeMutableRawPointer(end + written)
+                unsafe tail.storeBytes(of: constant.low, as: UInt64.self)
+                unsafe tail.storeBytes(of: constant.high, toByteOffset: 8, as: UInt64.self)
                 unsafe self.lengths[row] &+= UInt32(truncatingIfNeeded: written &+ constant.count)
                 unsafe start += self.strideBytes
             }
@@ -155,7 +155,7 @@ extension KernelRunner {
     // MARK: Row by row
 
     private mutating func concatenateByRow(_ parts: [Part], _ selection: Selection) -> TextReference {
-        let room = unsafe self.rooms.take(Self.bytesNeeded(parts, selection))
+        let memory = unsafe self.buffers.take(Self.bytesNeeded(parts, selection))
         let starts = unsafe self.pool.takeOffsets()
         let lengths = unsafe self.pool.takeOffsets()
         var end = 0
@@ -164,15 +164,15 @@ extension KernelRunner {
             let start = end
             for part in parts {
                 switch part {
-                case .bytes(let bytes): unsafe end += Self.copy(bytes, to: room + end)
-                case .text(let text): unsafe end += Self.copy(text.slice(row), to: room + end)
-                case .integer(let integer): unsafe end += Self.write(integer.values[row], to: room + end)
+                case .bytes(let bytes): unsafe end += Self.copy(bytes, to: memory + end)
+                case .text(let text): unsafe end += Self.copy(text.slice(row), to: memory + end)
+                case .integer(let integer): unsafe end += Self.write(integer.values[row], to: memory + end)
                 }
             }
             unsafe starts[row] = UInt32(truncatingIfNeeded: start)
             unsafe lengths[row] = UInt32(truncatingIfNeeded: end - start)
         }
-        return unsafe TextReference(base: UnsafePointer(room), starts: starts, lengths: lengths, isInBlock: false)
+        return unsafe TextReference(base: UnsafePointer(memory), starts: starts, lengths: lengths, isInBlock: false)
     }
 
     private static func bytesNeeded(_ parts: [Part], _ selection: Selection) -> Int {
@@ -245,21 +245,21 @@ extension KernelRunner {
 
 /// The memory for the strings that are built for one batch, which is reused for the next batch.
 @safe
-struct TextRooms: ~Copyable {
+struct TextBuffers: ~Copyable {
     @unsafe
-    private struct Room {
+    private struct Buffer {
         var start: UnsafeMutablePointer<UInt8>
         var capacity: Int
     }
 
-    private var rooms: [Room] = unsafe []
+    private var buffers: [Buffer] = unsafe []
     private var taken = 0
 
     /// The padding after each buffer that is safe to read and write.
     private static let slackBytes = 64
 
     deinit {
-        for index in 0..<(unsafe self.rooms.count) { unsafe self.rooms[index].start.deallocate() }
+        for index in 0..<(unsafe self.buffers.count) { unsafe self.buffers[index].start.deallocate() }
     }
 
     mutating func beginBatch() {
@@ -268,19 +268,19 @@ struct TextRooms: ~Copyable {
 
     /// Returns a buffer of at least `bytes` bytes with arbitrary contents, which is valid until the next batch starts.
     mutating func take(_ bytes: Int) -> UnsafeMutablePointer<UInt8> {
-        if unsafe self.taken == self.rooms.count {
-            unsafe self.rooms.append(Self.makeRoom(bytes))
-        } else if unsafe self.rooms[self.taken].capacity < bytes {
-            unsafe self.rooms[self.taken].start.deallocate()
-            unsafe self.rooms[self.taken] = Self.makeRoom(bytes + bytes / 4)
+        if unsafe self.taken == self.buffers.count {
+            unsafe self.buffers.append(Self.makeBuffer(bytes))
+        } else if unsafe self.buffers[self.taken].capacity < bytes {
+            unsafe self.buffers[self.taken].start.deallocate()
+            unsafe self.buffers[self.taken] = Self.makeBuffer(bytes + bytes / 4)
         }
         defer { self.taken += 1 }
-        return unsafe self.rooms[self.taken].start
+        return unsafe self.buffers[self.taken].start
     }
 
-    private static func makeRoom(_ bytes: Int) -> Room {
+    private static func makeBuffer(_ bytes: Int) -> Buffer {
         let start = UnsafeMutablePointer<UInt8>.allocate(capacity: bytes + Self.slackBytes)
         unsafe start.initialize(repeating: 0, count: bytes + Self.slackBytes)
-        return unsafe Room(start: start, capacity: bytes)
+        return unsafe Buffer(start: start, capacity: bytes)
     }
 }

@@ -6,8 +6,8 @@ internal import CKernels
 extension KernelRunner {
     /// Builds strings of at most `longest` bytes, which must not exceed the capacity of a short key.
     mutating func concatenateAsKeys(_ parts: [Part], _ selection: Selection, longest: Int) -> TextReference {
-        let room = unsafe self.rooms.take(Self.batchCount * MemoryLayout<KeyWords>.stride)
-        let keys = unsafe UnsafeMutableRawPointer(room).assumingMemoryBound(to: KeyWords.self)
+        let memory = unsafe self.buffers.take(Self.batchCount * MemoryLayout<KeyWords>.stride)
+        let keys = unsafe UnsafeMutableRawPointer(memory).assumingMemoryBound(to: KeyWords.self)
         let lengths = unsafe self.pool.takeOffsets()
         let target = unsafe KeyTarget(keys: keys, lengths: lengths, decimals: self.decimals.entries)
         if longest <= MemoryLayout<UInt64>.size {
@@ -16,7 +16,7 @@ extension KernelRunner {
             target.append(parts, selection, as: UInt128.self)
         }
         return unsafe TextReference(
-            base: UnsafePointer(room),
+            base: UnsafePointer(memory),
             starts: self.keyStarts,
             lengths: lengths,
             isInBlock: false,

@@ -22,7 +22,7 @@ struct KernelRunner: ~Copyable {
 
     /// The buffers that back the strings built for this batch.
     var texts: [BuiltText] = []
-    var rooms = TextRooms()
+    var buffers = TextBuffers()
 
     /// The offset of each row's text in a column of keys.
     let keyStarts: UnsafeMutablePointer<UInt32>
@@ -96,19 +96,19 @@ struct KernelRunner: ~Copyable {
         let rows = unsafe self.mayBail ? self.rows : nil
         guard unsafe self.scanner.fill(&self.element, rows: rows) else { return false }
         self.pool.beginBatch()
-        self.rooms.beginBatch()
+        self.buffers.beginBatch()
         self.texts.removeAll(keepingCapacity: true)
         self.emits.removeAll(keepingCapacity: true)
         self.hasBailed = false
         var all = unsafe Selection(rows: self.identity, count: self.element.count)
-        if self.mayBail { self.leaveOutOpenRecord(&all) }
+        if self.mayBail { self.deselectOpenRecord(&all) }
         self.run(self.plan.effects, all)
         return true
     }
 
     /// Deselects the pieces of a record that bailed in an earlier batch, because the machine has already run that
     /// record.
-    private mutating func leaveOutOpenRecord(_ selection: inout Selection) {
+    private mutating func deselectOpenRecord(_ selection: inout Selection) {
         unsafe self.bailed.update(repeating: 0, count: self.element.count)
         guard self.openHasBailed else { return }
         let kept = unsafe self.pool.takeOffsets()

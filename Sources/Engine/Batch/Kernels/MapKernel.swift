@@ -154,8 +154,8 @@ extension KernelRunner {
         _ text: TextReference,
         _ selection: Selection
     ) -> TextSlices {
-        let room = unsafe self.rooms.take(selection.count * MemoryLayout<KeyWords>.stride)
-        let selected = unsafe UnsafeMutableRawPointer(room).assumingMemoryBound(to: KeyWords.self)
+        let memory = unsafe self.buffers.take(selection.count * MemoryLayout<KeyWords>.stride)
+        let selected = unsafe UnsafeMutableRawPointer(memory).assumingMemoryBound(to: KeyWords.self)
         let lengths = unsafe self.pool.takeOffsets()
         for position in 0..<selection.count {
             let row = selection[position]
@@ -163,7 +163,7 @@ extension KernelRunner {
             unsafe lengths[position] = text.lengths[row]
         }
         return unsafe TextSlices(
-            base: UnsafePointer(room),
+            base: UnsafePointer(memory),
             starts: text.starts,
             lengths: lengths,
             count: selection.count,

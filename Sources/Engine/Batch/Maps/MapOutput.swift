@@ -39,7 +39,7 @@ package struct MapOutput: ~Copyable {
     private let kind: Kind
 
     /// The context that functions can access in addition to the record.
-    package let surroundings: RecordSurroundings
+    package let context: RecordContext
     private let policy: RecordPolicy
     var pairs = PairBuffer(directLimit: Self.drainCount - 1)
     private var aggregation: Aggregation
@@ -104,10 +104,10 @@ package struct MapOutput: ~Copyable {
         policy: RecordPolicy,
         batchBytes: Int = Self.batchBytes,
         recordBytesLimit: Int = MachineLimits().memoryBytes,
-        surroundings: RecordSurroundings = RecordSurroundings(tables: []),
+        context: RecordContext = RecordContext(tables: []),
         warnings: DataWarnings? = nil
     ) {
-        self.surroundings = surroundings
+        self.context = context
         self.policy = policy
         self.recordBytesLimit = recordBytesLimit
         self.readyBytesLimit = recordBytesLimit + 2 * route.tableBytes

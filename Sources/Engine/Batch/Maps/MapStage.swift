@@ -54,13 +54,13 @@ package struct MapStage: ~Copyable {
         self.machine.stop(when: isCancelled)
     }
 
-    package var figures: MapFigures {
-        var figures = MapFigures()
-        figures.records = self.recordCount
-        figures.pairs = self.machine.host.pairCount
-        figures.rejected = self.rejectedCount
-        (figures.shuffledRows, figures.shuffledBytes) = self.machine.host.shuffled
-        return figures
+    package var metrics: MapMetrics {
+        var metrics = MapMetrics()
+        metrics.records = self.recordCount
+        metrics.pairs = self.machine.host.pairCount
+        metrics.rejected = self.rejectedCount
+        (metrics.shuffledRows, metrics.shuffledBytes) = self.machine.host.shuffled
+        return metrics
     }
 
     /// The output parts that this subtask wrote, if the job has no shuffle.
@@ -72,7 +72,7 @@ package struct MapStage: ~Copyable {
     /// Starts a new split.
     package mutating func beginSplit(at place: SplitPlace?) {
         self.decoder.setPlace(place)
-        self.machine.host.surroundings.begin(nil, reader: nil, origin: SplitOrigin(sourceName: "", place: place))
+        self.machine.host.context.begin(nil, reader: nil, origin: SplitOrigin(sourceName: "", place: place))
     }
 
     /// Starts a block, which must remain unchanged until ``step()`` returns false.
@@ -295,7 +295,7 @@ enum MapCall {
 }
 
 /// The metrics of a map subtask.
-package struct MapFigures: Hashable, Sendable {
+package struct MapMetrics: Hashable, Sendable {
     package var records = 0
     package var pairs = 0
     package var rejected = 0

@@ -305,7 +305,7 @@ extension ValueWalkError {
         switch self {
         case .notStorable(let tag): .typeMismatch(operation: operation, expected: expected, found: tag.typeName)
         case .tooDeep: .invalidArgument(operation: operation, reason: "the value is nested too deeply")
-        case .outOfSteps, .tooLarge, .unlikeHeader:
+        case .outOfSteps, .tooLarge, .headerMismatch:
             .invalidArgument(operation: operation, reason: "the value is too large")
         }
     }

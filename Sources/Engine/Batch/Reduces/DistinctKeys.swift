@@ -29,7 +29,7 @@ struct DistinctKeys: ~Copyable {
     private mutating func insert(_ encoded: Bytes) throws(EngineError) {
         let key = unsafe KeyWords(encoded.start, count: encoded.count, isText: false)
         let keyBytes = key.isLong ? encoded.count : 0
-        if !self.batch.hasRoom(RecordBatch.rowBytes(keyBytes: keyBytes, payloadBytes: 8)) { try self.pass() }
+        if !self.batch.hasCapacity(RecordBatch.rowBytes(keyBytes: keyBytes, payloadBytes: 8)) { try self.pass() }
         let longKey = unsafe key.isLong ? UnsafeRawPointer(encoded.start) : nil
         let payload = unsafe self.batch.append(key.a, key.b, key: longKey, keyBytes: keyBytes, payloadBytes: 8)
         unsafe payload.storeBytes(of: 1, as: UInt64.self)

@@ -34,7 +34,7 @@ struct MisfitValues: ~Copyable {
     /// An entry is ``unset`` if no record starts there, or ``unknown`` if the pairs from there on have no known record.
     private let offsets: UnsafeMutablePointer<Int64>
     private var current = Self.unknown
-    private var leftCount = Self.lookedAtLimit
+    private var leftCount = Self.inspectionLimit
     private var arena = Arena(limitBytes: 1 << 20)
 
     private static let unset = Int64.min
@@ -46,7 +46,7 @@ struct MisfitValues: ~Copyable {
     /// The maximum number of values to record.
     ///
     /// A job that compares strings on purpose emits many more.
-    private static let lookedAtLimit = 1_024
+    private static let inspectionLimit = 1_024
     private static let shownBytes = 80
 
     init(columns: [IntegerColumn]) {

@@ -23,7 +23,7 @@ struct ReduceHost: ~Copyable, RecordHost {
     /// The pairs that are staged until their group ends, if a failing group must leave no output.
     private var pairs = PairBuffer()
     private let isStaging: Bool
-    let surroundings: RecordSurroundings
+    let context: RecordContext
 
     /// The reason why an `emit` or the read of a value failed.
     ///
@@ -36,9 +36,9 @@ struct ReduceHost: ~Copyable, RecordHost {
         store: any SpillStore,
         isStaging: Bool,
         distinctBytesLimit: Int,
-        surroundings: RecordSurroundings
+        context: RecordContext
     ) {
-        self.surroundings = surroundings
+        self.context = context
         self.distinctBytesLimit = distinctBytesLimit
         self.output = output
         self.store = store

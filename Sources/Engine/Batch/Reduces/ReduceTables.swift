@@ -45,7 +45,7 @@ struct ReduceTables: ~Copyable {
 
     mutating func receive(_ batch: RecordBatch) throws(EngineError) {
         if self.kind == .groups {
-            let isDirect = batch.rowCount == 1 && batch.count > self.bytesLimit / Self.directShare
+            let isDirect = batch.rowCount == 1 && batch.count > self.bytesLimit / Self.directSpillDivisor
             if isDirect { return try self.spillDirectly(batch) }
             self.groups.merge(batch)
         } else {
@@ -69,7 +69,7 @@ struct ReduceTables: ~Copyable {
 
     /// The divisor of the memory limit that gives the size above which a large record is spilled instead of copied into
     /// the table.
-    private static let directShare = 4
+    private static let directSpillDivisor = 4
 
     /// Writes the single row of a batch to disk without copying it into the table.
     private mutating func spillDirectly(_ batch: RecordBatch) throws(EngineError) {

@@ -316,7 +316,7 @@ extension AggregateState {
         self.minimum = try Self.extremum(of: bytes, at: &offset, in: &arena)
         self.maximum = try Self.extremum(of: bytes, at: &offset, in: &arena)
         guard offset == bytes.count else { throw .trailingBytes(offset: offset) }
-        try self.checkFigures()
+        try self.checkTotals()
         try self.checkExtremes()
     }
 
@@ -333,7 +333,7 @@ extension AggregateState {
         return try ValueCodec.decode(bytes.slice(offset, offset + count), in: &arena, text: .borrowed)
     }
 
-    private func checkFigures() throws(ValueDecodingError) {
+    private func checkTotals() throws(ValueDecodingError) {
         guard (-Self.integerSumLimit...Self.integerSumLimit).contains(self.integerSum) else {
             throw .impossible(offset: 0)
         }

@@ -24,7 +24,7 @@ package struct IntegerAggregation: ~Copyable {
     /// The number of rows whose slots are prefetched while one row is added.
     ///
     /// It is a power of two.
-    private static let aheadCount = 32
+    private static let prefetchDistance = 32
 
     package init(columns: [IntegerColumn]) {
         precondition(!columns.isEmpty, "an aggregation needs at least one column")
@@ -120,18 +120,18 @@ package struct IntegerAggregation: ~Copyable {
             }
             return count
         }
-        return unsafe withUnsafeTemporaryAllocation(of: Waiting.self, capacity: Self.aheadCount) { waiting in
+        return unsafe withUnsafeTemporaryAllocation(of: Waiting.self, capacity: Self.prefetchDistance) { waiting in
             let waiting = unsafe waiting.baseAddress.unsafelyUnwrapped
-            for row in 0..<min(count, Self.aheadCount) {
+            for row in 0..<min(count, Self.prefetchDistance) {
                 let next = Waiting(key(row))
                 table.prefetch(next.hash)
                 unsafe waiting[row] = next
             }
             for row in 0..<count {
-                let place = row & (Self.aheadCount &- 1)
+                let place = row & (Self.prefetchDistance &- 1)
                 let this = unsafe waiting[place]
-                if row &+ Self.aheadCount < count {
-                    let next = Waiting(key(row &+ Self.aheadCount))
+                if row &+ Self.prefetchDistance < count {
+                    let next = Waiting(key(row &+ Self.prefetchDistance))
                     table.prefetch(next.hash)
                     unsafe waiting[place] = next
                 }

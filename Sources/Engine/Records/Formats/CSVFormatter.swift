@@ -20,7 +20,7 @@ struct CSVFormatter {
     private var spreadsKey = false
     private var keyCount = 0
 
-    /// A description of how the last record differed from the header, set when ``ValueWalkError/unlikeHeader`` is
+    /// A description of how the last record differed from the header, set when ``ValueWalkError/headerMismatch`` is
     /// thrown.
     private(set) var mismatch = ""
 
@@ -135,7 +135,7 @@ struct CSVFormatter {
             ? "different fields from the first record"
             : "\(keyCount + valueCount) fields (\(keyCount) of its key and \(valueCount) of its value), but the header has \(columnCount)"
         self.mismatch = "the record with the value \(shown) has \(difference)"
-        return .unlikeHeader
+        return .headerMismatch
     }
 
     private func names(_ count: Int, keyCount: Int) -> [String] {

@@ -28,7 +28,7 @@ package struct PairFormatter: ~Copyable {
 
     /// Explains an error that appending `what` has just thrown.
     func failure(_ error: ValueWalkError, _ what: String) -> EngineError {
-        guard error == .unlikeHeader else { return .corrupt("cannot format \(what): \(error)") }
+        guard error == .headerMismatch else { return .corrupt("cannot format \(what): \(error)") }
         let message =
             "cannot write the result as CSV: \(self.csv.mismatch); emit the same fields in all records, give :header "
             + "one name for each field, or omit :header"

@@ -87,7 +87,7 @@ package struct RowOutput: ~Copyable {
 
     @inline(__always)
     private mutating func batch(for destination: Int, rowBytes: Int, form: RecordBatch.Form) -> RecordBatch {
-        if let batch = self.open[destination], batch.form == form, batch.hasRoom(rowBytes) { return batch }
+        if let batch = self.open[destination], batch.form == form, batch.hasCapacity(rowBytes) { return batch }
         return self.openBatch(for: destination, rowBytes: rowBytes, form: form)
     }
 

@@ -169,7 +169,7 @@ package struct CombinerLaws: ~Copyable {
                 do throws(EvaluationError) {
                     _ = try self.trial.reduced(values, key: candidate)
                 } catch {
-                    isFitting = error.code.isOfRange
+                    isFitting = error.code.isOutOfRange
                 }
             }
             if isFitting { return candidate }
@@ -207,13 +207,13 @@ package struct CombinerLaws: ~Copyable {
             let equality = ApproximateEquality(scaledTo: first + second + [a, b, all])
             let shuffled = (first + second).shuffled(using: &self.random)
             let single = try self.trial.combined([first[0]])
-            let ways: [(CombinerLaw, expected: Constant, found: Constant)] = [
+            let comparisons: [(CombinerLaw, expected: Constant, found: Constant)] = [
                 (.order, all, try self.trial.combined(shuffled)),
                 (.parts, all, try self.trial.combined([a, b])),
                 (.again, a, try self.trial.combined([a])),
                 (.mixed, try self.trial.combined([first[0]] + second), try self.trial.combined([single] + second)),
             ]
-            for (law, expected, found) in ways where !self.areEquivalent(expected, found, equality) {
+            for (law, expected, found) in comparisons where !self.areEquivalent(expected, found, equality) {
                 return CombinerCounterexample(
                     law: law,
                     first: first,
@@ -253,7 +253,7 @@ package struct CombinerLaws: ~Copyable {
         _ first: [Constant],
         _ second: [Constant]
     ) -> CombinerCounterexample? {
-        if error.code.isOfRange { return nil }
+        if error.code.isOutOfRange { return nil }
         if let key = self.key, (try? self.trial.reduced(first + second, key: key)) == nil { return nil }
         return CombinerCounterexample(
             law: .total,
@@ -279,7 +279,7 @@ package struct CombinerLaws: ~Copyable {
             do throws(EvaluationError) {
                 found = try self.trial.reduced(values, key: key)
             } catch {
-                if error.code.isOfRange { continue }
+                if error.code.isOutOfRange { continue }
                 failure = error
             }
             if let found, equality.areSame(expected, found) { continue }
@@ -299,7 +299,7 @@ package struct CombinerLaws: ~Copyable {
 
 extension EvaluationError.Code {
     /// Whether the error means only that the generated numbers were too large, and not that the program is wrong.
-    fileprivate var isOfRange: Bool {
+    fileprivate var isOutOfRange: Bool {
         if case .integerOverflow = self { true } else { false }
     }
 }

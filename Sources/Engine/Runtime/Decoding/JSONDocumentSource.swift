@@ -43,7 +43,7 @@ package struct JSONDocumentSource: Source {
         }
         let lines = try self.source.makeReader(for: split, framing: framing)
         guard case .lines(let limit) = framing else { return lines }
-        guard split.start > 0 else { return JSONBeginningReader(lines, self, split, lengthLimit: limit) }
+        guard split.start > 0 else { return JSONFirstSplitReader(lines, self, split, lengthLimit: limit) }
         let layout: JSONLayout
         do throws(ConnectorError) {
             layout = try self.layout(of: split)
@@ -53,12 +53,12 @@ package struct JSONDocumentSource: Source {
         }
         guard layout == .document else { return lines }
         lines.close()
-        return NothingReader()
+        return EmptySourceReader()
     }
 
     /// Returns the layout of the resource to which a split belongs.
     package func layout(of split: Split) throws(ConnectorError) -> JSONLayout {
-        let limit = JSONLayout.judgedBytes
+        let limit = JSONLayout.detectionBytes
         let block = SourceBlock(capacity: limit)
         var text = ByteBuffer(capacity: limit + JSONFieldExtractor.readAhead)
         let reader = try self.source.makeReader(for: Self.whole(split), framing: .stream)
@@ -85,7 +85,7 @@ package struct JSONDocumentSource: Source {
 /// A reader for the first split of a resource.
 ///
 /// It reads lines, unless the first block shows that the resource is a document.
-private final class JSONBeginningReader: SourceReader {
+private final class JSONFirstSplitReader: SourceReader {
     private var reader: any SourceReader
     private let source: JSONDocumentSource
     private let split: Split
@@ -124,7 +124,7 @@ private final class JSONBeginningReader: SourceReader {
     private static func beginsWithLine(_ block: SourceBlock) -> Bool {
         let text = Bytes(block)
         guard block.count > 0, text[0] == UInt8(ascii: "{") else { return false }
-        let limit = min(text.count, JSONLayout.judgedBytes)
+        let limit = min(text.count, JSONLayout.detectionBytes)
         let end = JSONScan.valueEnd(text, 0, limit: limit, depth: 1)
         guard end > 0, end <= limit else { return false }
         // The value must not span lines. It may be followed by another value on the same line.
@@ -191,7 +191,7 @@ private final class JSONDocumentReader: SourceReader {
         block.consumedBytes += self.piece.consumedBytes
         guard let use = self.use else { return poll == .block }
         self.use = nil
-        let limit = JSONLayout.judgedBytes
+        let limit = JSONLayout.detectionBytes
         var head = ByteBuffer(capacity: limit)
         while poll == .block {
             head.append(Bytes(self.piece))
@@ -262,7 +262,7 @@ private final class JSONDocumentReader: SourceReader {
 }
 
 /// An empty reader, for every split of a document except the first.
-private final class NothingReader: SourceReader {
+private final class EmptySourceReader: SourceReader {
     func poll(into block: SourceBlock) throws(ConnectorError) -> SourcePoll {
         block.count = 0
         block.consumedBytes = 0

@@ -116,10 +116,10 @@ package struct JSONFieldExtractor: ~Copyable {
     }
 
     private static func padded(_ record: Bytes, in arena: inout Arena) -> Bytes? {
-        guard let room = unsafe arena.allocate(record.count + Self.readAhead) else { return nil }
-        unsafe room.copyMemory(from: record.start, byteCount: record.count)
-        unsafe (room + record.count).initializeMemory(as: UInt8.self, repeating: 0, count: Self.readAhead)
-        return unsafe Bytes(start: UnsafePointer(room.assumingMemoryBound(to: UInt8.self)), count: record.count)
+        guard let storage = unsafe arena.allocate(record.count + Self.readAhead) else { return nil }
+        unsafe storage.copyMemory(from: record.start, byteCount: record.count)
+        unsafe (storage + record.count).initializeMemory(as: UInt8.self, repeating: 0, count: Self.readAhead)
+        return unsafe Bytes(start: UnsafePointer(storage.assumingMemoryBound(to: UInt8.self)), count: record.count)
     }
 
     /// Copies the requested fields out of a fully parsed record.

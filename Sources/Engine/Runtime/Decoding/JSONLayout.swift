@@ -14,12 +14,12 @@ package enum JSONLayout: Sendable {
     /// The number of bytes used for detection.
     ///
     /// It is fixed so that all parts of a file reach the same conclusion.
-    package static let judgedBytes = 16 << 10
+    package static let detectionBytes = 16 << 10
 
     /// Detects the layout from the start of a file.
     ///
     /// - Parameters:
-    ///   - text: At most ``judgedBytes`` bytes, followed by ``JSONFieldExtractor/readAhead`` readable bytes.
+    ///   - text: At most ``detectionBytes`` bytes, followed by ``JSONFieldExtractor/readAhead`` readable bytes.
     ///   - isWhole: Whether `text` is the entire file.
     ///   - use: How the map interprets a line that is an array.
     package init(beginning text: Bytes, isWhole: Bool, use: RecordUse) {
@@ -33,7 +33,7 @@ package enum JSONLayout: Sendable {
         let end = JSONScan.valueEnd(text, start, limit: lineEnd ?? text.count, depth: 1)
         let endsOnLine = lineEnd == nil || (end >= 0 && end <= lineEnd ?? 0)
         if !endsOnLine {
-            self = Self.goesOn(text.slice(start, text.count), isWhole: isWhole && !isArray) ? .document : .lines
+            self = Self.continuesOnNextLine(text.slice(start, text.count), isWhole: isWhole && !isArray) ? .document : .lines
         } else {
             let isOpened = isArray && Self.holdsRecords(text, start, use, lineEnd: lineEnd)
             self = isOpened ? .document : .lines
@@ -64,11 +64,11 @@ package enum JSONLayout: Sendable {
     /// Returns whether a value that does not end on its first line is valid JSON as far as `text` extends.
     ///
     /// If `isWhole` is set, text that ends before the value does is treated as a truncated line.
-    private static func goesOn(_ text: Bytes, isWhole: Bool) -> Bool {
+    private static func continuesOnNextLine(_ text: Bytes, isWhole: Bool) -> Bool {
         // The last line may be cut at any byte, so drop it. No token spans a line break.
         var end = text.count
         while !isWhole, end > 0, text[end - 1] != UInt8(ascii: "\n") { end -= 1 }
-        var arena = Arena(limitBytes: 64 * Self.judgedBytes)
+        var arena = Arena(limitBytes: 64 * Self.detectionBytes)
         do {
             _ = try JSONReader.read(text.slice(0, end), in: &arena)
             return true

@@ -17,8 +17,8 @@ enum JSONText {
     /// An unpaired surrogate becomes U+FFFD.
     static func unescaped(_ raw: Bytes, in arena: inout Arena) -> Value? {
         // No escape sequence decodes to more bytes than it occupies.
-        guard let room = unsafe arena.allocate(raw.count) else { return nil }
-        let output = unsafe room.assumingMemoryBound(to: UInt8.self)
+        guard let storage = unsafe arena.allocate(raw.count) else { return nil }
+        let output = unsafe storage.assumingMemoryBound(to: UInt8.self)
         var count = 0
         var offset = 0
         while offset < raw.count {
@@ -38,7 +38,7 @@ enum JSONText {
                 offset &+= 2
             }
         }
-        return unsafe Value(.string, text: room, count: count)
+        return unsafe Value(.string, text: storage, count: count)
     }
 
     private static func plain(_ letter: UInt8) -> UInt8 {

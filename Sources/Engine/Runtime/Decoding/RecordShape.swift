@@ -87,8 +87,8 @@ struct RecordShape: ~Copyable {
             self.fieldCount = 0
             return
         }
-        let room = unsafe self.texts + index &* Self.tokenLimit
-        unsafe room.update(from: token.start, count: token.count)
+        let storage = unsafe self.texts + index &* Self.tokenLimit
+        unsafe storage.update(from: token.start, count: token.count)
         let mask = UInt32.max >> UInt32(Self.tokenLimit - token.count)
         unsafe self.tokens[index] = Token(
             mask: mask,

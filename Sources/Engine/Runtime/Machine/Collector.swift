@@ -70,9 +70,9 @@ struct Collector: ~Copyable {
 
     private mutating func copyClosure(_ closure: Value) -> Value? {
         let size = Value.closureHeaderBytes + closure.count * MemoryLayout<Value>.stride
-        guard let room = unsafe self.target.allocate(size) else { return nil }
-        unsafe room.copyMemory(from: closure.address, byteCount: size)
-        let copy = Value(bits: UInt64(UInt(bitPattern: room)), meta: closure.meta)
+        guard let memory = unsafe self.target.allocate(size) else { return nil }
+        unsafe memory.copyMemory(from: closure.address, byteCount: size)
+        let copy = Value(bits: UInt64(UInt(bitPattern: memory)), meta: closure.meta)
         if copy.count > 0 { self.waiting.append(copy.closureCaptures) }
         return copy
     }
@@ -83,9 +83,9 @@ struct Collector: ~Copyable {
     private mutating func copyBuilder(_ list: Value) -> Value? {
         let capacity = list.builderCapacity
         let size = Value.builderHeaderBytes + capacity * MemoryLayout<Value>.stride
-        guard let room = unsafe self.target.allocate(size) else { return nil }
-        unsafe room.copyMemory(from: list.address - Value.builderHeaderBytes, byteCount: Value.builderHeaderBytes)
-        let start = unsafe room + Value.builderHeaderBytes
+        guard let memory = unsafe self.target.allocate(size) else { return nil }
+        unsafe memory.copyMemory(from: list.address - Value.builderHeaderBytes, byteCount: Value.builderHeaderBytes)
+        let start = unsafe memory + Value.builderHeaderBytes
         let copy = Value(bits: UInt64(UInt(bitPattern: start)), meta: list.meta)
         copy.elements.copy(list.elements)
         if copy.count > 0 { self.waiting.append(copy.elements) }

@@ -9,7 +9,7 @@ extension Machine where Host: ~Copyable {
     mutating func append(_ value: Value, to register: UInt16, _ registers: Registers) throws(Code) {
         let list = registers[register]
         registers[register] =
-            list.count == list.builderCapacity ? try self.makeRoom(in: list).appended(value) : list.appended(value)
+            list.count == list.builderCapacity ? try self.makeCapacity(in: list).appended(value) : list.appended(value)
     }
 
     /// The minimum length of a list that is handed to the host.
@@ -21,18 +21,18 @@ extension Machine where Host: ~Copyable {
     private static var keptCapacity: Int { 4_096 }
 
     @inline(never)
-    private mutating func makeRoom(in list: Value) throws(Code) -> Value {
+    private mutating func makeCapacity(in list: Value) throws(Code) -> Value {
         let stream = list.builderStream
         guard stream != nil || self.isLarge(list) else { return try self.workspace.growing(list) }
         guard let number = try self.keep(list.elements, in: stream) else { return try self.workspace.growing(list) }
         // The elements are no longer needed here. Reuse the buffer only if it is small.
         let isReused = list.builderCapacity <= Self.keptCapacity
-        let room =
+        let builder =
             isReused
             ? Value(bits: list.bits, meta: Value.emptyBuilder.meta)
             : try self.workspace.makeBuilder(capacity: Self.keptCapacity)
-        room.builderStream = number
-        return room
+        builder.builderStream = number
+        return builder
     }
 
     /// Returns whether growing a list would leave too little memory for other values.

@@ -72,7 +72,7 @@ extension Machine where Host: ~Copyable {
         destination: Int
     ) throws(Code) {
         switch function.tag {
-        case .function where function.isOnlyName:
+        case .function where function.isNameReference:
             let found = try self.resolved(function)
             unsafe self.stack[first - 1] = found
             try self.callValue(found, at: first, count, destination: destination)

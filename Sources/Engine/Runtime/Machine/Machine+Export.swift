@@ -56,7 +56,7 @@ extension Machine where Host: ~Copyable {
         case .builtin:
             guard let builtin = Builtin(rawValue: UInt16(truncatingIfNeeded: value.bits)) else { break }
             return .builtin(builtin)
-        case .function where value.isOnlyName:
+        case .function where value.isNameReference:
             let found: Value
             do throws(Code) { found = try self.resolved(value) } catch { throw EvaluationError(error, at: range) }
             return try self.constant(found, at: range, depth: depth + 1)

@@ -6,7 +6,7 @@ extension Machine where Host: ~Copyable {
     ///
     /// A closure that has no name yet takes the name of the global.
     mutating func define(_ slot: Int, as value: Value) throws(Code) {
-        var value = value.isOnlyName ? self.function(calledLike: value) ?? value : value
+        var value = value.isNameReference ? self.function(calledLike: value) ?? value : value
         if value.has(.function), value.closureName == nil {
             let (number, name) = (UInt32(value.closureFunction), self.program.globalTexts[slot])
             guard let named = Value.closure(of: number, named: name, capturing: value.count, in: &self.workspace.arena)
@@ -23,7 +23,7 @@ extension Machine where Host: ~Copyable {
     func function(calledLike other: Value) -> Value? {
         guard let name = other.functionName else { return nil }
         if let defined = self.program.namedFunctions[name] ?? self.global(name) {
-            return defined.isFunction && !defined.isOnlyName ? defined : nil
+            return defined.isFunction && !defined.isNameReference ? defined : nil
         }
         return Builtin(name: name).map { Value(.builtin, bits: UInt64($0.rawValue)) }
     }

@@ -13,16 +13,16 @@ extension Machine where Host: ~Copyable {
                 }
                 try self.host.beginTransaction(registers[i.a], for: builtin, at: range)
             case .endTransaction:
-                let counts = try self.host.endTransaction(at: range)
-                if !counts { self.beginNextTry() }
-                registers[i.a] = Value(counts)
+                let didCommit = try self.host.endTransaction(at: range)
+                if !didCommit { self.beginRetry() }
+                registers[i.a] = Value(didCommit)
             default:
                 let place = Int(registers[i.b].integer)
                 let isRepeated = try self.host.failTransaction(self.pendingErrors[place])
                 if isRepeated {
                     self.pendingErrors.removeSubrange(place...)
                     self.pendingValues.removeSubrange(place...)
-                    self.beginNextTry()
+                    self.beginRetry()
                 }
                 registers[i.a] = Value(isRepeated)
             }
@@ -32,5 +32,5 @@ extension Machine where Host: ~Copyable {
     }
 
     /// Resets the step budget for a retry, because stale data may have sent the previous attempt into an endless loop.
-    private mutating func beginNextTry() { self.workspace.allStepsLeft = self.workspace.limits.steps }
+    private mutating func beginRetry() { self.workspace.allStepsLeft = self.workspace.limits.steps }
 }

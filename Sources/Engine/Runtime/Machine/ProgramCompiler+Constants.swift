@@ -259,7 +259,7 @@ extension ProgramCompiler {
         self.parts.regexes.append(expression)
         let byteClass = RegexByteClass(pattern: bytes)
         let made = self.parts.memory.withArena { arena -> Value? in
-            guard let room = unsafe arena.allocate(MemoryLayout<RegexRecord>.stride) else { return nil }
+            guard let space = unsafe arena.allocate(MemoryLayout<RegexRecord>.stride) else { return nil }
             var table: UnsafePointer<weir_byte_class>? = nil
             if let byteClass {
                 guard let members = unsafe arena.allocate(MemoryLayout<weir_byte_class>.stride) else { return nil }
@@ -274,8 +274,8 @@ extension ProgramCompiler {
                 byteClass: table,
                 isRepeated: byteClass?.isRepeated ?? false
             )
-            unsafe room.storeBytes(of: record, as: RegexRecord.self)
-            return Value(.regex, bits: UInt64(UInt(bitPattern: room)))
+            unsafe space.storeBytes(of: record, as: RegexRecord.self)
+            return Value(.regex, bits: UInt64(UInt(bitPattern: space)))
         }
         guard let made else { throw Self.memoryExhausted }
         return made

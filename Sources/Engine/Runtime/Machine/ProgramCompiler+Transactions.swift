@@ -12,7 +12,7 @@ extension ProgramCompiler {
         let limit = try self.operand(arguments[0], in: &builder)
         let callee = try self.compileCallee(arguments[1], argumentCount: 0, in: &builder)
         self.check(callee, for: .transaction, in: &builder, at: range)
-        try self.compileTries(of: .transaction, limit: limit, to: destination, in: &builder, at: range) {
+        try self.compileAttempts(of: .transaction, limit: limit, to: destination, in: &builder, at: range) {
             (compiler, builder, result) throws(CompilationError) in
             try compiler.compileCall(of: callee, with: [], to: result, in: &builder, at: range)
         }
@@ -36,7 +36,7 @@ extension ProgramCompiler {
             registers.append(register)
         }
         self.check(callee, for: .updateEntry, in: &builder, at: range)
-        try self.compileTries(of: .updateEntry, limit: entry, to: destination, in: &builder, at: range) {
+        try self.compileAttempts(of: .updateEntry, limit: entry, to: destination, in: &builder, at: range) {
             (compiler, builder, result) throws(CompilationError) in
             let lookUp = Instruction(.builtin, extra: 2, a: registers[0], b: entry, c: Int(Builtin.get.rawValue))
             builder.emit(lookUp, range)
@@ -48,7 +48,7 @@ extension ProgramCompiler {
         }
     }
 
-    private mutating func compileTries(
+    private mutating func compileAttempts(
         of builtin: Builtin,
         limit: Int,
         to destination: Int?,
@@ -58,18 +58,18 @@ extension ProgramCompiler {
     ) throws(CompilationError) {
         let result = builder.allocate()
         let pending = builder.allocate()
-        let answer = builder.allocate()
+        let reply = builder.allocate()
         builder.emit(Instruction(.beginTransaction, extra: builtin.code, a: limit), range)
         let start = builder.position
         let guarded = builder.emit(Instruction(.pushCleanup, extra: 1, a: pending), range)
         try body(&self, &builder, result)
         builder.emit(Instruction(.popHandler), range)
-        builder.emit(Instruction(.endTransaction, a: answer), range)
-        let end = builder.emit(Instruction(.jumpIfTrue, a: answer), range)
+        builder.emit(Instruction(.endTransaction, a: reply), range)
+        let end = builder.emit(Instruction(.jumpIfTrue, a: reply), range)
         builder.jumpBack(to: start, range)
         builder.land(guarded)
-        builder.emit(Instruction(.failTransaction, a: answer, b: pending), range)
-        let failed = builder.emit(Instruction(.jumpIfFalse, a: answer), range)
+        builder.emit(Instruction(.failTransaction, a: reply, b: pending), range)
+        let failed = builder.emit(Instruction(.jumpIfFalse, a: reply), range)
         builder.jumpBack(to: start, range)
         builder.land(failed)
         builder.emit(Instruction(.rethrow, a: pending), range)

@@ -16,7 +16,7 @@ struct RankSearch: ~Copyable {
     }
 
     private var step = Step.narrowing
-    private(set) var answer = Value.nil
+    private(set) var reply = Value.nil
     private var count = 0
 
     /// The zero-based rank of the target among the remaining candidates.
@@ -62,7 +62,7 @@ struct RankSearch: ~Copyable {
         case .finding(let sought):
             guard order == sought else { return }
             if self.rank == 0 {
-                self.answer = number
+                self.reply = number
                 self.step = .done
             }
             self.rank &-= 1
@@ -175,7 +175,7 @@ extension Workspace {
             for index in 0..<elements.count { search.add(elements[index]) }
             search.endPass(share: share)
         }
-        return search.answer
+        return search.reply
     }
 
     /// Returns the quantile by sorting all elements.
@@ -230,6 +230,6 @@ extension Machine where Host: ~Copyable {
             isChecked = true
             search.endPass(share: share)
         }
-        return search.answer
+        return search.reply
     }
 }

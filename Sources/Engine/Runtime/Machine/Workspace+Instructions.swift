@@ -100,8 +100,8 @@ extension Workspace {
     /// Returns a copy of a list builder with more capacity.
     @inline(never)
     mutating func growing(_ list: Value) throws(Code) -> Value {
-        let room = try self.makeBuilder(capacity: max(4, list.count * 2))
-        let grown = Value(bits: room.bits, meta: list.meta)
+        let storage = try self.makeBuilder(capacity: max(4, list.count * 2))
+        let grown = Value(bits: storage.bits, meta: list.meta)
         grown.elements.copy(list.elements)
         return grown
     }
@@ -109,12 +109,12 @@ extension Workspace {
     func builderBytes(capacity: Int) -> Int { Value.builderHeaderBytes + capacity * MemoryLayout<Value>.stride }
 
     mutating func makeBuilder(capacity: Int) throws(Code) -> Value {
-        guard let room = unsafe self.arena.allocate(self.builderBytes(capacity: capacity)) else {
+        guard let storage = unsafe self.arena.allocate(self.builderBytes(capacity: capacity)) else {
             throw self.memoryLimit
         }
-        unsafe room.storeBytes(of: UInt64(capacity), as: UInt64.self)
-        unsafe room.storeBytes(of: 0, toByteOffset: Value.builderStreamOffset, as: UInt64.self)
-        let start = unsafe room + Value.builderHeaderBytes
+        unsafe storage.storeBytes(of: UInt64(capacity), as: UInt64.self)
+        unsafe storage.storeBytes(of: 0, toByteOffset: Value.builderStreamOffset, as: UInt64.self)
+        let start = unsafe storage + Value.builderHeaderBytes
         return Value(bits: UInt64(UInt(bitPattern: start)), meta: Value.emptyBuilder.meta)
     }
 

@@ -99,10 +99,10 @@ extension Workspace {
             return unsafe Value(.string, text: UnsafeRawPointer(text.start), count: text.count + added.count)
         }
         try self.count(bytes: text.count)
-        guard let room = unsafe self.arena.allocate(text.count + added.count) else { throw self.memoryLimit }
-        unsafe room.copyMemory(from: text.start, byteCount: text.count)
-        unsafe (room + text.count).copyMemory(from: added.start, byteCount: added.count)
-        return unsafe Value(.string, text: room, count: text.count + added.count)
+        guard let storage = unsafe self.arena.allocate(text.count + added.count) else { throw self.memoryLimit }
+        unsafe storage.copyMemory(from: text.start, byteCount: text.count)
+        unsafe (storage + text.count).copyMemory(from: added.start, byteCount: added.count)
+        return unsafe Value(.string, text: storage, count: text.count + added.count)
     }
 
     private mutating func join(_ arguments: Elements) throws(Code) -> Value {
@@ -132,10 +132,10 @@ extension Workspace {
             letterCase.append(text, to: &self.scratch)
             return try self.takeScratch()
         }
-        guard let room = unsafe self.arena.allocate(text.count) else { throw self.memoryLimit }
-        let bytes = unsafe room.assumingMemoryBound(to: UInt8.self)
+        guard let storage = unsafe self.arena.allocate(text.count) else { throw self.memoryLimit }
+        let bytes = unsafe storage.assumingMemoryBound(to: UInt8.self)
         for index in 0..<text.count { unsafe bytes[index] = letterCase.map(text[index]) }
-        return unsafe Value(.string, text: room, count: text.count)
+        return unsafe Value(.string, text: storage, count: text.count)
     }
 
     private mutating func substring(_ arguments: Elements) throws(Code) -> Value {

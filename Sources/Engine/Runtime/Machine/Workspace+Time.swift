@@ -20,7 +20,7 @@ extension Workspace {
 
     private mutating func formatTime(_ arguments: Elements) throws(Code) -> Value {
         let milliseconds = try self.integer(arguments[0], .formatTime)
-        var pattern = TimeMemory.standardPattern
+        var pattern = TimeCache.standardPattern
         if arguments.count > 1, !arguments[1].has(.nil) { pattern = try self.timePattern(arguments[1], .formatTime) }
         if arguments.count == 3 { self.times.clock = try self.clock(arguments[2], .formatTime) }
         let hasZone = arguments.count == 3
@@ -50,7 +50,7 @@ extension Workspace {
         let unitIndex = amount == nil ? 1 : 2
         let unit = try self.calendarUnit(arguments[unitIndex], builtin)
         let zone = try self.clock(arguments.count > unitIndex + 1 ? arguments[unitIndex + 1] : .nil, builtin)
-        var clock = zone ?? TimeMemory.universalClock
+        var clock = zone ?? TimeCache.universalClock
         let result = if let amount { clock.adding(amount, unit, to: time) } else { clock.truncating(time, to: unit) }
         // The clock has cached the period, which the next record probably needs too.
         if zone != nil { self.times.clock = clock }
@@ -107,7 +107,7 @@ extension Workspace {
 }
 
 /// A cache of the most recently used time pattern and time zone.
-struct TimeMemory {
+struct TimeCache {
     var pattern: TimePattern?
     var patternText: [UInt8] = []
     /// The builtin for which the cached pattern was validated.

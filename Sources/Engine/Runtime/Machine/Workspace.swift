@@ -13,7 +13,7 @@ package struct Workspace: ~Copyable {
     /// If it is negative, ``refill()`` starts the next slice or throws.
     package private(set) var stepsLeft = 0
     /// The steps that the record has left after the current slice.
-    private var stepsBehind = 0
+    private var stepsAfterSlice = 0
     /// The number of remaining steps at which the function is preempted, or 0 if it runs to completion.
     private var preemptionMark = 0
     /// Whether the last failure only stopped the machine at the end of a time slice.
@@ -24,7 +24,7 @@ package struct Workspace: ~Copyable {
     var isCancelled: (@Sendable () -> Bool)?
     var scratch = ByteBuffer()
     var matcher = RegularExpressionMatcher()
-    var times = TimeMemory()
+    var times = TimeCache()
     let regexes: [RegularExpression]
 
     init(limits: MachineLimits, regexes: [RegularExpression]) {
@@ -47,10 +47,10 @@ package struct Workspace: ~Copyable {
 
     /// The total number of steps that the record may still take, including the current slice.
     var allStepsLeft: Int {
-        get { self.stepsLeft &+ self.stepsBehind }
+        get { self.stepsLeft &+ self.stepsAfterSlice }
         set {
             self.stepsLeft = min(newValue &- self.preemptionMark, Self.sliceSteps)
-            self.stepsBehind = newValue &- self.stepsLeft
+            self.stepsAfterSlice = newValue &- self.stepsLeft
         }
     }
 
@@ -120,7 +120,7 @@ package struct Workspace: ~Copyable {
     func failure(_ error: ValueWalkError, _ builtin: Builtin) -> Code {
         switch error {
         case .outOfSteps: self.stepLimit
-        case .tooLarge, .unlikeHeader: self.memoryLimit
+        case .tooLarge, .headerMismatch: self.memoryLimit
         case .tooDeep:
             .invalidArgument(
                 operation: builtin.name,

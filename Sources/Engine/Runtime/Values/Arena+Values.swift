@@ -5,15 +5,15 @@ extension Arena {
     /// Allocates space for `count` values, which the caller must initialise before they are used.
     @inline(__always)
     package mutating func makeElements(_ count: Int) -> Elements? {
-        guard let room = unsafe self.allocate(count &* MemoryLayout<Value>.stride) else { return nil }
-        return unsafe Elements(start: room.assumingMemoryBound(to: Value.self), count: count)
+        guard let memory = unsafe self.allocate(count &* MemoryLayout<Value>.stride) else { return nil }
+        return unsafe Elements(start: memory.assumingMemoryBound(to: Value.self), count: count)
     }
 
     @inline(__always)
     package mutating func makeText(_ tag: Value.Tag, copying bytes: Bytes) -> Value? {
-        guard let room = unsafe self.allocate(bytes.count) else { return nil }
-        unsafe room.copyMemory(from: bytes.start, byteCount: bytes.count)
-        return unsafe Value(tag, text: room, count: bytes.count)
+        guard let memory = unsafe self.allocate(bytes.count) else { return nil }
+        unsafe memory.copyMemory(from: bytes.start, byteCount: bytes.count)
+        return unsafe Value(tag, text: memory, count: bytes.count)
     }
 
     package mutating func makeText(_ tag: Value.Tag, utf8 text: String) -> Value? {
@@ -25,7 +25,7 @@ extension Arena {
     }
 
     private mutating func makeEmptyText(_ tag: Value.Tag) -> Value? {
-        guard let room = unsafe self.allocate(0) else { return nil }
-        return unsafe Value(tag, text: room, count: 0)
+        guard let memory = unsafe self.allocate(0) else { return nil }
+        return unsafe Value(tag, text: memory, count: 0)
     }
 }

@@ -25,11 +25,11 @@ extension Value {
     }
 
     @inline(__always)
-    var isOnlyName: Bool { self.has(.function) && self.closureFunction == Self.noFunction }
+    var isNameReference: Bool { self.has(.function) && self.closureFunction == Self.noFunction }
 
     /// The name of a closure, or nil if it is anonymous.
     var closureName: Bytes? {
-        if self.isOnlyName { return self.closureCaptures[0].text }
+        if self.isNameReference { return self.closureCaptures[0].text }
         let count = Int(unsafe self.address.load(fromByteOffset: 4, as: UInt32.self))
         let bits = unsafe self.address.load(fromByteOffset: 8, as: UInt64.self)
         return count == 0 ? nil : Value(.string, bits: bits, count: count).text
@@ -52,13 +52,13 @@ extension Value {
     )
         -> Value?
     {
-        guard let room = unsafe arena.allocate(Self.closureHeaderBytes + count * MemoryLayout<Value>.stride) else {
+        guard let space = unsafe arena.allocate(Self.closureHeaderBytes + count * MemoryLayout<Value>.stride) else {
             return nil
         }
-        unsafe room.storeBytes(of: function, as: UInt32.self)
-        unsafe room.storeBytes(of: UInt32(truncatingIfNeeded: name.count), toByteOffset: 4, as: UInt32.self)
-        unsafe room.storeBytes(of: name.bits, toByteOffset: 8, as: UInt64.self)
-        return Value(.function, bits: UInt64(UInt(bitPattern: room)), count: count)
+        unsafe space.storeBytes(of: function, as: UInt32.self)
+        unsafe space.storeBytes(of: UInt32(truncatingIfNeeded: name.count), toByteOffset: 4, as: UInt32.self)
+        unsafe space.storeBytes(of: name.bits, toByteOffset: 8, as: UInt64.self)
+        return Value(.function, bits: UInt64(UInt(bitPattern: space)), count: count)
     }
 
     /// Allocates a function that is only a reference by name, or returns nil if the arena is full.

@@ -56,7 +56,7 @@ extension Value {
     ///
     /// A reference by name equals every function with that name.
     private static func areEqualFunctions(_ left: Value, _ right: Value) -> Bool {
-        if left.isOnlyName || right.isOnlyName { return left.functionName == right.functionName }
+        if left.isNameReference || right.isNameReference { return left.functionName == right.functionName }
         guard left.rawTag == right.rawTag else { return false }
         if left.bits == right.bits { return true }
         guard left.count == right.count, left.closureFunction == right.closureFunction else { return false }

@@ -46,7 +46,7 @@ private struct ValueDecoder {
     let text: ValueCodec.TextStorage
     var offset = 0
     /// The number of elements of enclosing collections that have not been decoded yet.
-    private var promisedCount = 0
+    private var pendingElementCount = 0
 
     init(bytes: Bytes, text: ValueCodec.TextStorage) {
         self.bytes = bytes
@@ -137,13 +137,13 @@ private struct ValueDecoder {
         guard depth <= ValueWalk.depthLimit else { throw .tooDeep(offset: self.offset - 1) }
         let count = Int(try self.number(UInt32.self)) * perEntry
         // Every value takes at least one byte, so a count above the remaining size is rejected before allocating.
-        guard count <= self.bytes.count - self.offset - self.promisedCount else {
+        guard count <= self.bytes.count - self.offset - self.pendingElementCount else {
             throw .truncated(offset: self.offset)
         }
         guard let elements = arena.makeElements(count) else { throw .outOfMemory }
-        self.promisedCount += count
+        self.pendingElementCount += count
         for index in 0..<count {
-            self.promisedCount -= 1
+            self.pendingElementCount -= 1
             elements[index] = try self.decode(in: &arena, depth: depth + 1)
         }
         return Value(tag, of: elements)

@@ -31,5 +31,5 @@ package enum ValueWalkError: Error, Hashable, Sendable {
     /// The value contains a function, regex, stream or handle, which cannot be stored.
     case notStorable(Value.Tag)
     /// The fields of a CSV record do not match the header.
-    case unlikeHeader
+    case headerMismatch
 }

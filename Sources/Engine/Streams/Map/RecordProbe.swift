@@ -140,7 +140,7 @@ struct RecordProbe {
 }
 
 extension StreamMapStage {
-    package var flow: StepFlow { self.probe.flow(received: self.figures.records, passed: self.figures.pairs) }
+    package var flow: StepFlow { self.probe.flow(received: self.metrics.records, passed: self.metrics.pairs) }
 
     /// Allows more records to be examined.
     ///
@@ -151,17 +151,17 @@ extension StreamMapStage {
     ///
     /// - Returns: False if the block is exhausted.
     mutating func examineRecords(_ left: inout Int) throws(EngineError) -> Bool {
-        while left > 0, self.probe.isDue(pairs: self.figures.pairs) {
+        while left > 0, self.probe.isDue(pairs: self.metrics.pairs) {
             left -= 1
-            let before = self.figures
+            let before = self.metrics
             guard try self.nextRecord() else {
                 self.takePairs()
                 self.input = .none
                 return false
             }
-            let isProcessed = self.figures.records > before.records && self.figures.rejected == before.rejected
+            let isProcessed = self.metrics.records > before.records && self.metrics.rejected == before.rejected
             let record = isProcessed ? self.lastRecord() : nil
-            self.probe.examine(record, isDropped: self.figures.pairs == before.pairs, with: &self.machine)
+            self.probe.examine(record, isDropped: self.metrics.pairs == before.pairs, with: &self.machine)
         }
         return true
     }

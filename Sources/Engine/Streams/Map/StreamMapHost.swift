@@ -13,7 +13,7 @@ struct StreamMapHost: ~Copyable, RecordHost {
     static let drainCount = 128
 
     /// The context that functions can access in addition to the record.
-    let surroundings: RecordSurroundings
+    let context: RecordContext
 
     /// The maximum number of bytes that one record may emit.
     private let recordBytesLimit: Int
@@ -21,8 +21,8 @@ struct StreamMapHost: ~Copyable, RecordHost {
     /// Whether the current record exceeded `recordBytesLimit`, even if the program caught the error.
     private(set) var hasEmittedTooMuch = false
 
-    init(columnCount: Int, recordBytesLimit: Int, surroundings: RecordSurroundings) {
-        self.surroundings = surroundings
+    init(columnCount: Int, recordBytesLimit: Int, context: RecordContext) {
+        self.context = context
         // With several columns each emitted list must be unpacked, so the virtual machine may not append pairs
         // directly.
         self.pairs = PairBuffer(directLimit: columnCount > 1 ? 0 : Self.drainCount - 1)

@@ -30,7 +30,7 @@ extension StreamMapStage {
     /// `numbers` maps each split of the reader to the index that ``addSplit(named:latest:origin:isOfMessages:)``
     /// returned.
     package mutating func begin(_ messages: MessageBlock, of reader: any StreamReader, numbers: [Int]) {
-        self.surroundings.beginBlock(of: reader, numbers: numbers)
+        self.context.beginBlock(of: reader, numbers: numbers)
         self.input = .messages(messages, next: 0)
     }
 
@@ -44,11 +44,11 @@ extension StreamMapStage {
     mutating func currentMetadata() -> Bytes? {
         switch self.input {
         case .none, .block: nil
-        case .messages(let block, let next): self.surroundings.metadata(of: block[next - 1])
+        case .messages(let block, let next): self.context.metadata(of: block[next - 1])
         case .records(let records, let next): records.metadata(next - 1)
         }
     }
 
     /// The pending output blocks of the side outputs, in definition order.
-    package var sideBlocks: [OutputBlock] { self.surroundings.sideBlocks }
+    package var sideBlocks: [OutputBlock] { self.context.sideBlocks }
 }

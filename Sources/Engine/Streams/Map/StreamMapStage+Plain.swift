@@ -12,8 +12,8 @@ extension StreamMapStage {
     mutating func takePlainRecords(_ left: inout Int) -> Bool {
         guard case .block(let split) = self.input, let emission = self.functions.emission,
             let run = self.clock.run(of: split),
-            self.functions.time?.isField == true, !self.functions.usesSurroundings,
-            self.windows.isAggregated, self.span.isInWindow, !self.isPerhapsLate(self.span.start)
+            self.functions.time?.isField == true, !self.functions.usesRecordContext,
+            self.windows.isAggregated, self.span.isInWindow, !self.isPossiblyLate(self.span.start)
         else { return false }
         let box = self.decoders[split]
         guard box.firstOffset <= box.nextLineOffset else { return false }
@@ -37,8 +37,8 @@ extension StreamMapStage {
         let fields = unsafe box.fieldStart
         let limit = left
         defer {
-            self.figures.records += limit - left
-            self.figures.pairs += limit - left
+            self.metrics.records += limit - left
+            self.metrics.pairs += limit - left
         }
         while left > 0 {
             self.machine.workspace.arena.reset()

@@ -23,10 +23,10 @@ extension StreamMapStage {
         error: (RecordPlace) -> EngineError
     ) throws(EngineError) {
         let place = box.place
-        self.surroundings.takeBack()
+        self.context.takeBack()
         guard self.policy.passes(over: error(place)) else { throw error(place) }
         self.machine.host.truncateToMark()
-        self.figures.rejected += 1
+        self.metrics.rejected += 1
         let record = RejectedRecord(place: place, bytes: box.rawBytes.array, reason: reason, range: range)
         self.examples.add(record)
         guard let deadLetters = self.deadLetters else { return }

@@ -10,7 +10,7 @@ extension StreamMapStage {
 
     /// Returns the event time of a block's first record, if it can be determined, without consuming the block.
     package mutating func firstTime(of block: SourceBlock, split: Split, origin: SplitOrigin?) -> Int64? {
-        self.surroundings.beginBlock(from: origin)
+        self.context.beginBlock(from: origin)
         let box = SplitDecoder(self.decode, place: origin?.place)
         box.decoder.begin(block, of: split)
         self.machine.beginRecord()

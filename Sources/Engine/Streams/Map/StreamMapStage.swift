@@ -18,7 +18,7 @@ package struct StreamMapStage: ~Copyable {
 
     /// The decoder for messages, which arrive individually.
     let messageDecoder: SplitDecoder
-    var surroundings: StageSurroundings
+    var context: StageContext
     private var splitNames: [String] = []
     package internal(set) var clock: WatermarkTracker
     var input = StreamMapInput.none
@@ -36,7 +36,7 @@ package struct StreamMapStage: ~Copyable {
     private var readyBytes = 0
 
     package private(set) var sentWatermark = WatermarkTracker.none
-    private var saysIdle = false
+    private var hasSentIdle = false
     private var buffer = ByteBuffer()
 
     /// Scratch space for building the aggregate states of records that are sent individually.
@@ -44,7 +44,7 @@ package struct StreamMapStage: ~Copyable {
     private var scratchCount = 0
     private static let scratchLimit = 1_024
 
-    package internal(set) var figures = StreamMapFigures()
+    package internal(set) var metrics = StreamMapMetrics()
     var examples = RejectedExamples()
     var probe: RecordProbe
 
@@ -66,9 +66,9 @@ package struct StreamMapStage: ~Copyable {
         limits: StreamLimits,
         deadLetters: OutputBlock?
     ) {
-        self.surroundings = StageSurroundings(
-            machine.host.surroundings,
-            areUsed: functions.usesSurroundings,
+        self.context = StageContext(
+            machine.host.context,
+            areUsed: functions.usesRecordContext,
             output: functions.output
         )
         self.probe = RecordProbe(functions.probe)
@@ -87,12 +87,12 @@ package struct StreamMapStage: ~Copyable {
     }
 
     /// Metrics on the data that has been pre-aggregated but not sent yet.
-    package var gathered: GatheredFigures {
-        var figures = GatheredFigures(keyCount: self.tables.keyCount, bytes: self.tables.bytes)
-        figures.bound = self.clock.bound
-        guard case .sliced(let grid) = self.windows.kind, let start = self.tables.firstStart else { return figures }
-        figures.firstEnd = grid.firstWindowEnd(holding: start)
-        return figures
+    package var gathered: GatheredMetrics {
+        var metrics = GatheredMetrics(keyCount: self.tables.keyCount, bytes: self.tables.bytes)
+        metrics.bound = self.clock.bound
+        guard case .sliced(let grid) = self.windows.kind, let start = self.tables.firstStart else { return metrics }
+        metrics.firstEnd = grid.firstWindowEnd(holding: start)
+        return metrics
     }
 
     /// The first rejected records, which are shown in the summary.
@@ -109,7 +109,7 @@ package struct StreamMapStage: ~Copyable {
         isOfMessages: Bool = false
     ) -> Int {
         self.splitNames.append(name)
-        self.surroundings.addSplit(origin)
+        self.context.addSplit(origin)
         let warnings = self.machine.workspace.limits.warnings
         self.decoders.append(
             isOfMessages ? self.messageDecoder : SplitDecoder(self.decode, place: origin?.place, warnings: warnings)
@@ -125,7 +125,7 @@ package struct StreamMapStage: ~Copyable {
     }
 
     /// Returns a position after the start of the split's last processed record and not after the start of the next one.
-    package func positionBehindLastRecord(of split: Int) -> Int64 { self.decoders[split].recordOffset + 1 }
+    package func positionAfterLastRecord(of split: Int) -> Int64 { self.decoders[split].recordOffset + 1 }
 
     /// Advances event time to its end, which fires every window.
     package mutating func endTime() {
@@ -150,7 +150,7 @@ package struct StreamMapStage: ~Copyable {
 
     /// Starts processing a block of a split, which must remain unchanged until ``step()`` returns false.
     package mutating func begin(_ block: SourceBlock, of split: Split, number: Int) {
-        self.surroundings.beginBlock(of: number)
+        self.context.beginBlock(of: number)
         self.decoders[number].decoder.begin(block, of: split)
         self.input = .block(split: number)
     }
@@ -160,7 +160,7 @@ package struct StreamMapStage: ~Copyable {
     /// - Returns: False when the block is exhausted.
     package mutating func step() throws(EngineError) -> Bool {
         var left = Self.recordsPerStep
-        if self.probe.isDue(pairs: self.figures.pairs), try !self.examineRecords(&left) { return false }
+        if self.probe.isDue(pairs: self.metrics.pairs), try !self.examineRecords(&left) { return false }
         while left > 0 {
             let isDecoded = self.takePlainRecords(&left)
             guard left > 0 else { break }
@@ -179,7 +179,7 @@ package struct StreamMapStage: ~Copyable {
 
     /// Finishes a split after its last block has been processed.
     package mutating func endSplit(_ number: Int) throws(EngineError) {
-        self.surroundings.beginBlock(of: number)
+        self.context.beginBlock(of: number)
         self.decoders[number].decoder.endResource()
         self.input = .block(split: number)
         while try self.nextRecord() {}
@@ -221,7 +221,7 @@ package struct StreamMapStage: ~Copyable {
     private mutating func process(_ records: EmittedRecords, _ index: Int) throws(EngineError) -> Bool {
         let time = records.time(index)
         let place = RecordPlace(resource: self.splitNames[0], offset: Int64(index))
-        let isLate = self.isPerhapsLate(time)
+        let isLate = self.isPossiblyLate(time)
         return try self.process(self.messageDecoder, split: 0, sourceTime: time) { decoder, arena in
             try decoder.decode(encoded: records.record(index), at: place, writesText: isLate, in: &arena)
             return true
@@ -231,11 +231,11 @@ package struct StreamMapStage: ~Copyable {
     private mutating func process(_ message: StreamMessage) throws(EngineError) -> Bool {
         guard let value = unsafe message.value else {
             // A tombstone marks the deletion of a key and contains no record to process.
-            self.figures.records += 1
+            self.metrics.records += 1
             return true
         }
-        let split = self.surroundings.begin(message)
-        if self.surroundings.changesFields(at: split) { self.messageDecoder.decoder.setPlace(self.surroundings.place) }
+        let split = self.context.begin(message)
+        if self.context.changesFields(at: split) { self.messageDecoder.decoder.setPlace(self.context.place) }
         let name = self.splitNames[split]
         return try self.process(self.messageDecoder, split: split, sourceTime: message.timestamp) {
             decoder,
@@ -271,7 +271,7 @@ package struct StreamMapStage: ~Copyable {
     private mutating func beginDecoded() {
         self.machine.beginCalls()
         self.machine.host.beginRecord()
-        self.surroundings.mark()
+        self.context.mark()
         self.machine.host.setMark()
     }
 
@@ -282,10 +282,10 @@ package struct StreamMapStage: ~Copyable {
     ) throws(EngineError) {
         do {
             if box.firstOffset > 0, box.recordOffset < box.firstOffset { return }
-            self.figures.records += 1
+            self.metrics.records += 1
             let time = try self.time(box, sourceTime)
             if self.clock.observe(time, in: split) { self.clock.findings.setPlace(box.place) }
-            self.surroundings.setTime(time)
+            self.context.setTime(time)
             self.beginTime(time)
             // The pairs of another slice may have been flushed since the mark was set.
             self.machine.host.setMark()
@@ -308,11 +308,11 @@ package struct StreamMapStage: ~Copyable {
         let first = self.machine.host.markCount
         let count = self.machine.host.pairs.count
         guard count > first else { return }
-        self.figures.pairs += count - first
-        let isLate = self.isPerhapsLate(time)
+        self.metrics.pairs += count - first
+        let isLate = self.isPossiblyLate(time)
         if isLate { self.clock.noteLate(time, at: box.place) }
         if !self.windows.isAggregated || isLate {
-            let trailer = self.surroundings.carriesMetadata ? self.currentMetadata() : isLate ? box.rawBytes : nil
+            let trailer = self.context.carriesMetadata ? self.currentMetadata() : isLate ? box.rawBytes : nil
             for index in first..<count { self.ship(index, time: time, record: trailer) }
             return self.machine.host.truncateToMark()
         }
@@ -327,7 +327,7 @@ package struct StreamMapStage: ~Copyable {
 
     /// Returns whether a window containing the record may already have fired.
     @inline(__always)
-    func isPerhapsLate(_ time: Int64) -> Bool {
+    func isPossiblyLate(_ time: Int64) -> Bool {
         guard self.sentWatermark != WatermarkTracker.none else { return false }
         return (self.windows.isAggregated ? self.span.firstWindowEnd - 1 : time) <= self.sentWatermark
     }
@@ -398,7 +398,7 @@ package struct StreamMapStage: ~Copyable {
     private mutating func drainSlices(upTo time: Int64) {
         if self.tables.areHandedOver { self.flushRows(as: .timed) }
         for (destination, tables) in self.tables.takeShipped(through: time) {
-            self.figures.shippedRows += tables.rowCount
+            self.metrics.shippedRows += tables.rowCount
             self.readyBytes += tables.byteCount
             self.ready.append(RoutedElement(destination: destination, element: .tables(tables)))
         }
@@ -413,7 +413,7 @@ package struct StreamMapStage: ~Copyable {
     private mutating func flushRows(as form: OpenForm) {
         self.rows.flush()
         for batch in self.rows.takeReady() {
-            self.figures.shippedRows += batch.batch.rowCount
+            self.metrics.shippedRows += batch.batch.rowCount
             self.readyBytes += batch.batch.count
             let element: StreamElement =
                 switch self.openForm {
@@ -441,7 +441,7 @@ package struct StreamMapStage: ~Copyable {
     /// `isComplete` means that no more splits will be added.
     package mutating func advance(isComplete: Bool, isForced: Bool) {
         let watermark = self.clock.advance(isComplete: isComplete)
-        self.pass(watermark, isIdle: self.clock.isWhollyIdle, isForced: isForced)
+        self.pass(watermark, isIdle: self.clock.isFullyIdle, isForced: isForced)
     }
 
     /// Sends a watermark if it may fire a window or, if `isForced` is true, if it has advanced at all.
@@ -455,15 +455,15 @@ package struct StreamMapStage: ~Copyable {
             self.drainSlices(upTo: isLarge ? watermark : self.windows.lastTimeFired(by: watermark))
             self.flushRows(as: .timed)
             self.sentWatermark = watermark
-            self.saysIdle = false
+            self.hasSentIdle = false
             self.ready.append(RoutedElement(destination: nil, element: .watermark(watermark)))
-        } else if isIdle, !self.saysIdle {
+        } else if isIdle, !self.hasSentIdle {
             self.drain()
-            self.saysIdle = true
+            self.hasSentIdle = true
             self.ready.append(RoutedElement(destination: nil, element: .idle))
-        } else if self.saysIdle, !isIdle {
+        } else if self.hasSentIdle, !isIdle {
             // The subtask is active again. Repeating the unchanged watermark clears its idle status downstream.
-            self.saysIdle = false
+            self.hasSentIdle = false
             self.ready.append(RoutedElement(destination: nil, element: .watermark(self.sentWatermark)))
         }
     }

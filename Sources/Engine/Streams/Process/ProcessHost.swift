@@ -24,7 +24,7 @@ struct ProcessHost: ~Copyable, MachineHost {
     private let recordBytesLimit: Int
 
     /// The context that functions can access in addition to the record.
-    private let surroundings: RecordSurroundings
+    private let context: RecordContext
 
     /// The key of the current call.
     private var key: StateKey?
@@ -49,9 +49,9 @@ struct ProcessHost: ~Copyable, MachineHost {
         keepsKeys: Bool,
         hasTimers: Bool,
         recordBytesLimit: Int,
-        surroundings: RecordSurroundings
+        context: RecordContext
     ) {
-        self.surroundings = surroundings
+        self.context = context
         self.hasTimers = hasTimers
         self.jobName = jobName
         self.keepsKeys = keepsKeys
@@ -114,7 +114,7 @@ struct ProcessHost: ~Copyable, MachineHost {
             try unsafe self.setTimer(arguments[0], name: arguments.count > 1 ? arguments[1] : nil, at: range)
         case .clearTimer: try self.namedChanges.append(unsafe arguments[0], time: nil, by: builtin, at: range)
         case .alert: try self.alert(unsafe Array(arguments), at: range, in: &arena)
-        default: return try unsafe self.surroundings.perform(builtin, arguments, at: range, in: &arena)
+        default: return try unsafe self.context.perform(builtin, arguments, at: range, in: &arena)
         }
         return .nil
     }

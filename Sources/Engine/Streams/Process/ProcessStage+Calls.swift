@@ -87,7 +87,7 @@ extension ProcessStage where Store: ~Copyable {
         _ body: (inout Machine<ProcessHost>) throws(EvaluationError) -> Void
     ) throws(EngineError) {
         guard case .process(_, let onTimer, let timeToLive) = self.operation else { return }
-        let isAlive = timeToLive.map { life in stored.map { time < $0.writtenAt + life } ?? false } ?? true
+        let isAlive = timeToLive.map { ttl in stored.map { time < $0.writtenAt + ttl } ?? false } ?? true
         self.machine.beginRecord()
         self.machine.host.begin(
             key,

@@ -248,11 +248,11 @@ extension ProcessStage where Store: ~Copyable {
         var reader = try ProcessSnapshotReader(snapshot)
         if let watermark = reader.watermark { self.restore(watermark: watermark) }
         var entries: [ProcessSnapshotReader.Entry] = []
-        entries.reserveCapacity(Self.keysAhead)
+        entries.reserveCapacity(Self.prefetchCount)
         var isAtEnd = false
         while !isAtEnd {
             // Keys are scattered in memory, so a batch of them is prefetched to hide cache misses.
-            while entries.count < Self.keysAhead {
+            while entries.count < Self.prefetchCount {
                 guard let entry = try reader.next() else {
                     isAtEnd = true
                     break
@@ -268,7 +268,7 @@ extension ProcessStage where Store: ~Copyable {
     }
 
     /// The number of keys that are prefetched before the first one is restored.
-    private static var keysAhead: Int { 16 }
+    private static var prefetchCount: Int { 16 }
 
     private mutating func restore(_ entry: ProcessSnapshotReader.Entry, replacing: Bool) throws(SpillError) {
         try self.store.fetch(entry.key)

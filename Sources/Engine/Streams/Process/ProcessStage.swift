@@ -311,7 +311,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
         switch self.operation {
         case .pass, .process(_, _, nil): return false
         case .join(let operation): time = self.watermark - operation.lateness
-        case .process(_, _, .some(let life)), .deduplicate(_, let life): time = self.watermark - life + 1
+        case .process(_, _, .some(let ttl)), .deduplicate(_, let ttl): time = self.watermark - ttl + 1
         }
         return try self.spilling { store throws(SpillError) in try store.dropSome(writtenUpTo: time) }
     }

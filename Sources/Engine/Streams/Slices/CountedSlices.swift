@@ -5,7 +5,7 @@ struct CountedSlices {
     private(set) var all = OrderedSlices<LayeredSlice>()
 
     /// The sum of the metrics of the slices that are not marked as changed.
-    private var unchanged = SliceFigures()
+    private var unchanged = SliceMetrics()
 
     /// The start times of the changed slices.
     private var changedStarts: [Int64] = []
@@ -47,22 +47,22 @@ struct CountedSlices {
     }
 
     /// The total metrics of all slices.
-    var figures: SliceFigures {
+    var metrics: SliceMetrics {
         var sum = self.unchanged
         for start in self.changedStarts {
-            if let position = self.position(at: start) { sum += self.figures(of: position) }
+            if let position = self.position(at: start) { sum += self.metrics(of: position) }
         }
         return sum
     }
 
-    func figures(of position: Index) -> SliceFigures { self.all[position].figures(spillingFrom: self.leastSpilled) }
+    func metrics(of position: Index) -> SliceMetrics { self.all[position].metrics(spillingFrom: self.leastSpilled) }
 
     /// The positions and spillable sizes of the slices that have data to spill, largest first.
     var largestToSpill: [(position: Index, bytes: Int)] {
         var found: [(position: Index, bytes: Int)] = []
         var position = self.all.startIndex
         while position < self.all.endIndex {
-            let bytes = self.figures(of: position).bytesToSpill
+            let bytes = self.metrics(of: position).bytesToSpill
             if bytes > 0 { found.append((position, bytes)) }
             position = self.all.index(after: position)
         }
@@ -72,7 +72,7 @@ struct CountedSlices {
     private mutating func noteChange(of position: Index) {
         guard !self.all[position].isChanged else { return }
         if self.changedStarts.count == Self.changedLimit { self.addChanged() }
-        self.unchanged -= self.figures(of: position)
+        self.unchanged -= self.metrics(of: position)
         self.all[position].isChanged = true
         self.changedStarts.append(self.all[position].start)
     }
@@ -80,7 +80,7 @@ struct CountedSlices {
     private mutating func addChanged() {
         for start in self.changedStarts {
             guard let position = self.position(at: start) else { continue }
-            self.unchanged += self.figures(of: position)
+            self.unchanged += self.metrics(of: position)
             self.all[position].isChanged = false
         }
         self.changedStarts.removeAll(keepingCapacity: true)
@@ -89,7 +89,7 @@ struct CountedSlices {
     /// Inserts a slice at the position that ``position(of:)`` returned for it.
     mutating func insert(_ slice: LayeredSlice, at position: Index) {
         let position = self.all.insert(slice, at: position)
-        self.unchanged += self.figures(of: position)
+        self.unchanged += self.metrics(of: position)
         self.noteChange(of: position)
     }
 
@@ -99,20 +99,20 @@ struct CountedSlices {
         if slice.isChanged {
             self.changedStarts.removeAll { $0 == slice.start }
         } else {
-            self.unchanged -= slice.figures(spillingFrom: self.leastSpilled)
+            self.unchanged -= slice.metrics(spillingFrom: self.leastSpilled)
         }
         return slice
     }
 
     /// Applies a mutation to each slice, in order.
     mutating func changeAll<Failure: Error>(_ body: (inout LayeredSlice) throws(Failure) -> Void) throws(Failure) {
-        var unchanged = SliceFigures()
+        var unchanged = SliceMetrics()
         let least = self.leastSpilled
         self.changedStarts.removeAll(keepingCapacity: true)
         try self.all.changeAll { (slice) throws(Failure) in
             try body(&slice)
             slice.isChanged = false
-            unchanged += slice.figures(spillingFrom: least)
+            unchanged += slice.metrics(spillingFrom: least)
         }
         self.unchanged = unchanged
     }

@@ -152,8 +152,8 @@ struct DistinctValues: ~Copyable {
             if value.isLong {
                 body(value, self.longBytes(number, count: value.count))
             } else {
-                unsafe withUnsafeTemporaryAllocation(byteCount: 16, alignment: 8) { room in
-                    let start = unsafe room.baseAddress.unsafelyUnwrapped
+                unsafe withUnsafeTemporaryAllocation(byteCount: 16, alignment: 8) { space in
+                    let start = unsafe space.baseAddress.unsafelyUnwrapped
                     unsafe value.store(to: start)
                     body(
                         value,

@@ -12,7 +12,7 @@ internal import WireFormat
 /// consumes them, since the window deduplicates anyway.
 ///
 /// A new slice has no layers and stores its first rows as they arrived; see ``PackedRows``.
-struct LayeredSlice: BeginsAtTime {
+struct LayeredSlice: HasStartTime {
     struct Layer {
         enum Content {
             case table(SliceBox)
@@ -72,7 +72,7 @@ struct LayeredSlice: BeginsAtTime {
     /// The slice's rows while it has no layers.
     private(set) var packed = PackedRows()
 
-    /// Whether the slice's ``SliceFigures`` may have changed since they were last added to the total.
+    /// Whether the slice's ``SliceMetrics`` may have changed since they were last added to the total.
     var isChanged = false
 
     /// The layer that is being merged into its predecessor.
@@ -159,20 +159,20 @@ struct LayeredSlice: BeginsAtTime {
     /// Returns the slice's size metrics.
     ///
     /// Tables smaller than `least` are not spilled, as a spilled table uses memory too.
-    func figures(spillingFrom least: Int) -> SliceFigures {
-        var figures = SliceFigures()
-        figures.bytes = Self.ownBytes + self.packed.bytes
-        figures.keyCount = self.packed.rowCount
+    func metrics(spillingFrom least: Int) -> SliceMetrics {
+        var metrics = SliceMetrics()
+        metrics.bytes = Self.ownBytes + self.packed.bytes
+        metrics.keyCount = self.packed.rowCount
         for layer in self.layers {
             let bytes = layer.bytes
-            figures.bytes += bytes
-            figures.keyCount += layer.keyCount
+            metrics.bytes += bytes
+            metrics.keyCount += layer.keyCount
             // A layer cannot be spilled while a checkpoint is being written from it or restored into it.
-            if layer.writing == nil, !layer.isRestoring, bytes >= least { figures.bytesToSpill += bytes }
-            if case .spilled(let table) = layer.content { figures.storedBytes += table.storedBytes }
+            if layer.writing == nil, !layer.isRestoring, bytes >= least { metrics.bytesToSpill += bytes }
+            if case .spilled(let table) = layer.content { metrics.storedBytes += table.storedBytes }
         }
-        figures.growthBytes = self.layers.last?.box?.table.growthBytes ?? 0
-        return figures
+        metrics.growthBytes = self.layers.last?.box?.table.growthBytes ?? 0
+        return metrics
     }
 
     /// The fixed memory overhead of a slice.

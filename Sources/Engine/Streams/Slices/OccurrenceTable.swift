@@ -40,7 +40,7 @@ struct OccurrenceTable: ~Copyable {
         unsafe self.entries + index &* Self.entryWords
     }
 
-    private func find(_ value: KeyWords, _ key: UInt64, _ hash: UInt64) -> (index: Int, isThere: Bool) {
+    private func find(_ value: KeyWords, _ key: UInt64, _ hash: UInt64) -> (index: Int, isPresent: Bool) {
         var index = Int(truncatingIfNeeded: hash) & self.mask
         while true {
             let words = unsafe self.entry(index)
@@ -66,10 +66,10 @@ struct OccurrenceTable: ~Copyable {
     mutating func enter(_ value: KeyWords, key: UInt64, slice: Int64) -> Bool {
         if (self.count + 1) * 2 > self.mask + 1 { self.grow() }
         let hash = Self.hash(value, key)
-        let (index, isThere) = self.find(value, key, hash)
+        let (index, isPresent) = self.find(value, key, hash)
         let words = unsafe self.entry(index)
         unsafe words[4] = UInt64(bitPattern: slice)
-        guard !isThere else { return false }
+        guard !isPresent else { return false }
         unsafe words[0] = hash
         unsafe words[1] = value.a
         unsafe words[2] = value.b
@@ -82,8 +82,8 @@ struct OccurrenceTable: ~Copyable {
     ///
     /// - Returns: Whether it was the last slice that contained the value.
     mutating func leave(_ value: KeyWords, key: UInt64, slice: Int64) -> Bool {
-        let (index, isThere) = self.find(value, key, Self.hash(value, key))
-        guard isThere, unsafe self.entry(index)[4] == UInt64(bitPattern: slice) else { return false }
+        let (index, isPresent) = self.find(value, key, Self.hash(value, key))
+        guard isPresent, unsafe self.entry(index)[4] == UInt64(bitPattern: slice) else { return false }
         self.remove(index)
         return true
     }

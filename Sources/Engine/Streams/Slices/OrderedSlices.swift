@@ -1,12 +1,12 @@
 /// A type that has a start time.
-protocol BeginsAtTime {
+protocol HasStartTime {
     var start: Int64 { get }
 }
 
 /// A collection of slices sorted by start time, with fast lookup, insertion and removal even for millions of slices.
 ///
 /// The slices are stored in non-empty runs of at most ``runLimit``, so an update moves only part of one run.
-struct OrderedSlices<Slice: BeginsAtTime>: BidirectionalCollection {
+struct OrderedSlices<Slice: HasStartTime>: BidirectionalCollection {
     struct Index: Comparable {
         fileprivate var run: Int
         fileprivate var offset: Int
@@ -56,11 +56,11 @@ struct OrderedSlices<Slice: BeginsAtTime>: BidirectionalCollection {
     }
 
     /// Returns the first index in `low..<high` that satisfies a monotonic predicate, or `high` if none does.
-    private static func first(_ low: Int, _ high: Int, _ isBehind: (Int) -> Bool) -> Int {
+    private static func first(_ low: Int, _ high: Int, _ isPastTarget: (Int) -> Bool) -> Int {
         var (low, high) = (low, high)
         while low < high {
             let middle = (low + high) / 2
-            if isBehind(middle) { high = middle } else { low = middle + 1 }
+            if isPastTarget(middle) { high = middle } else { low = middle + 1 }
         }
         return low
     }

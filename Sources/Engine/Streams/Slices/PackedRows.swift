@@ -51,7 +51,7 @@ struct PackedRows {
             buffer.removeAll()
             unsafe table.encode(row.payload.assumingMemoryBound(to: UInt64.self), into: &buffer)
             let keyBytes = unsafe row.longKey == nil ? 0 : row.key.count
-            guard batch.hasRoom(RecordBatch.rowBytes(keyBytes: keyBytes, payloadBytes: buffer.count)) else {
+            guard batch.hasCapacity(RecordBatch.rowBytes(keyBytes: keyBytes, payloadBytes: buffer.count)) else {
                 return false
             }
             let target = unsafe batch.append(

@@ -30,9 +30,9 @@ struct TableExpectation {
             }
             self.valueCounts[index] = Self.learned(set.count, self.valueCounts[index])
             guard !set.keepsRepeats else { continue }
-            self.areUnique[index] = set.count >= Self.judgedCount && set.repeatCount * Self.repeatLimit < set.count
+            self.areUnique[index] = set.count >= Self.minimumSampleCount && set.repeatCount * Self.repeatLimit < set.count
         }
-        self.unseenCount = (self.unseenCount + 1) % Self.lookEvery
+        self.unseenCount = (self.unseenCount + 1) % Self.duplicateCheckInterval
     }
 
     /// Returns whether the next table skips deduplication for a distinct state.
@@ -43,11 +43,11 @@ struct TableExpectation {
     /// The minimum number of values for a meaningful estimate.
     ///
     /// Smaller sets are cheap to deduplicate anyway.
-    private static let judgedCount = 256
+    private static let minimumSampleCount = 256
 
     /// Values are considered unique if fewer than one in this many is a duplicate.
     private static let repeatLimit = 4
-    private static let lookEvery = 16
+    private static let duplicateCheckInterval = 16
 
     private static func learned(_ count: Int, _ known: Int) -> Int { max(count, known - known / 8) }
 }

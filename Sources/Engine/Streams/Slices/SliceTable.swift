@@ -343,9 +343,9 @@ struct SliceTable: ~Copyable {
     /// Returns the registers of a sketch, allocating them if necessary.
     mutating func sketch(_ words: UnsafeMutablePointer<UInt64>) -> UnsafeMutablePointer<UInt8> {
         if let registers = unsafe UnsafeMutablePointer<UInt8>(bitPattern: UInt(words[0])) { return unsafe registers }
-        let room = unsafe self.store.reserve(ValueSketch.registerCount, alignment: ByteStore.lineBytes)
-        let registers = unsafe room.initializeMemory(as: UInt8.self, repeating: 0, count: ValueSketch.registerCount)
-        unsafe words[0] = UInt64(UInt(bitPattern: room))
+        let space = unsafe self.store.reserve(ValueSketch.registerCount, alignment: ByteStore.lineBytes)
+        let registers = unsafe space.initializeMemory(as: UInt8.self, repeating: 0, count: ValueSketch.registerCount)
+        unsafe words[0] = UInt64(UInt(bitPattern: space))
         return unsafe registers
     }
 

@@ -21,7 +21,7 @@ final class ColdStates {
     /// The number of keys that have a record.
     private(set) var keyCount = 0
     private(set) var spills = StateSpills()
-    private(set) var figures: (memoryBytes: Int, storedBytes: Int64) = (0, 0)
+    private(set) var metrics: (memoryBytes: Int, storedBytes: Int64) = (0, 0)
 
     private let expires: Bool
     private var filter: ColdFilter
@@ -47,7 +47,7 @@ final class ColdStates {
     }
 
     /// The memory use in bytes.
-    var memoryBytes: Int { self.figures.memoryBytes + self.filter.bytes }
+    var memoryBytes: Int { self.metrics.memoryBytes + self.filter.bytes }
 
     private func setKey(_ key: StateKey) {
         self.key.removeAll(capacityLimit: Self.bufferBytesLimit)
@@ -136,7 +136,7 @@ final class ColdStates {
         }
         try self.commit()
         self.spills.tables += 1
-        self.figures = self.table.figures
+        self.metrics = self.table.metrics
     }
 
     // MARK: Checkpoints

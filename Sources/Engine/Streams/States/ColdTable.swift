@@ -36,7 +36,7 @@ package protocol ColdTable: AnyObject, Sendable {
     func makeSnapshot() throws(SpillError) -> any ColdSnapshot
 
     /// The table's size in memory and on disk, in bytes.
-    var figures: (memoryBytes: Int, storedBytes: Int64) { get }
+    var metrics: (memoryBytes: Int, storedBytes: Int64) { get }
 }
 
 /// A range of keys that includes `first` and excludes `end`.

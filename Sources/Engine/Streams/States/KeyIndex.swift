@@ -18,10 +18,10 @@ struct KeyIndex: ~Copyable {
     /// The maximum number of bytes used per entry.
     static let bytesPerNumber = MemoryLayout<Slot>.stride * 8 / 3
 
-    /// Creates an index that can hold `room` entries without growing.
-    init(room: Int = 0) {
+    /// Creates an index that can hold `space` entries without growing.
+    init(space: Int = 0) {
         self.slotCount = Self.slotCountInitial
-        while (room + 1) * 4 > self.slotCount * 3 { self.slotCount *= 2 }
+        while (space + 1) * 4 > self.slotCount * 3 { self.slotCount *= 2 }
         unsafe self.slots = Self.make(self.slotCount)
     }
 
@@ -43,12 +43,12 @@ struct KeyIndex: ~Copyable {
     func prefetch(hash: UInt64) { unsafe weir_prefetch(self.slots + self.home(hash)) }
 
     /// Returns the entry number with this hash that satisfies the predicate.
-    func find(hash: UInt64, where isIt: (Int) -> Bool) -> Int? {
+    func find(hash: UInt64, where matches: (Int) -> Bool) -> Int? {
         var position = self.home(hash)
         while true {
             let slot = unsafe self.slots[position]
             if slot.number == 0 { return nil }
-            if slot.hash == hash, isIt(Int(slot.number) - 1) { return Int(slot.number) - 1 }
+            if slot.hash == hash, matches(Int(slot.number) - 1) { return Int(slot.number) - 1 }
             position = self.next(position)
         }
     }

@@ -1,7 +1,7 @@
 /// The changes to a ``MemoryStateStore`` since its last snapshot.
 ///
 /// Isolation: the same as that of the owning store.
-final class NotedChanges {
+final class TrackedChanges {
     /// The numbers of the changed entries, without duplicates.
     ///
     /// Some of them may no longer be live.
@@ -35,7 +35,7 @@ extension MemoryStateStore {
         let key = self.key(number)
         self.changes?.noteRemoved(key)
         // Stop tracking once the log of deletions is large compared with the state itself.
-        let limit = NotedChanges.removedBytesAllowed + self.heldBytes / 2
+        let limit = TrackedChanges.removedBytesAllowed + self.heldBytes / 2
         if let bytes = self.changes?.bytes, bytes > limit { self.forgetChanges() }
     }
 
@@ -47,7 +47,7 @@ extension MemoryStateStore {
     package mutating func noteChanges() {
         self.forgetChanges()
         for number in self.entries.indices { self.entries[number].isHeld = true }
-        self.changes = NotedChanges()
+        self.changes = TrackedChanges()
     }
 
     package mutating func freeze() -> any FrozenState {
@@ -73,12 +73,12 @@ extension MemoryStateStore {
             writer.append(self.key(number), self.state(number), self.times(number)) { chunks.append($0) }
         }
         writer.end { chunks.append($0) }
-        self.changes = NotedChanges()
+        self.changes = TrackedChanges()
         return FrozenChanges(content: EncodedState(chunks), keyCount: changes.keyCount)
     }
 }
 
-extension NotedChanges {
+extension TrackedChanges {
     fileprivate func noteRemoved(_ key: StateKey) {
         key.append(to: &self.removed)
         self.removedCount += 1

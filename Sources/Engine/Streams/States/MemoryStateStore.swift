@@ -29,11 +29,11 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         /// Whether the entry differs from its record in the lower tier.
         var isChanged = true
         /// Whether the entry has been accessed since the eviction scan last passed it.
-        var isAsked = false
+        var isRecentlyUsed = false
         /// Whether the entry is a tombstone that only hides its record in the lower tier.
         var isGone = false
         var isLive = true
-        /// Whether the entry is listed in the ``NotedChanges``.
+        /// Whether the entry is listed in the ``TrackedChanges``.
         var isNoted = false
         /// Whether a checkpoint may contain the key.
         var isHeld = false
@@ -64,7 +64,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
     private(set) var heldBytes = 0
 
     /// The changes since the last snapshot, or nil if changes are not being tracked.
-    var changes: NotedChanges?
+    var changes: TrackedChanges?
 
     /// The position at which the eviction scan resumes.
     var hand = 0
@@ -82,12 +82,12 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         self.expiries = expires ? TimerHeap() : nil
     }
 
-    /// Creates a replacement store that continues the serial numbers, with capacity for `room` keys.
-    init(expires: Bool, behind serial: Int64, room: Int) {
+    /// Creates a replacement store that continues the serial numbers, with capacity for `space` keys.
+    init(expires: Bool, after serial: Int64, space: Int) {
         self.init(expires: expires)
         self.nextSerial = serial
-        self.index = KeyIndex(room: room)
-        self.entries.reserveCapacity(room)
+        self.index = KeyIndex(space: space)
+        self.entries.reserveCapacity(space)
     }
 
     deinit {
@@ -132,7 +132,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
 
     package mutating func expect(keyCount: Int) {
         guard self.entries.isEmpty else { return }
-        self.index = KeyIndex(room: keyCount)
+        self.index = KeyIndex(space: keyCount)
         self.entries.reserveCapacity(keyCount)
     }
 

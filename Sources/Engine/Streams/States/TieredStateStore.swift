@@ -27,7 +27,7 @@ package struct TieredStateStore: ~Copyable, KeyedStateStore {
     }
 
     package var bytes: Int { self.upper.bytes + (self.lower?.memoryBytes ?? 0) }
-    package var diskBytes: Int64 { self.lower?.figures.storedBytes ?? 0 }
+    package var diskBytes: Int64 { self.lower?.metrics.storedBytes ?? 0 }
     package var spills: StateSpills { self.lower?.spills ?? StateSpills() }
 
     // MARK: Tiers
@@ -53,7 +53,7 @@ package struct TieredStateStore: ~Copyable, KeyedStateStore {
             return try self.moveDown(spill)
         }
         guard self.upper.usedBytes > spill.upperBytes, self.upper.entryCount > 0 else { return }
-        try self.upper.putAway(to: lower, leaving: spill.upperBytes / 8 * 7)
+        try self.upper.evict(to: lower, leaving: spill.upperBytes / 8 * 7)
     }
 
     private mutating func moveDown(_ spill: KeyedSpill) throws(SpillError) {
@@ -65,8 +65,8 @@ package struct TieredStateStore: ~Copyable, KeyedStateStore {
         try self.upper.writeChanges(to: lower)
         self.upper = MemoryStateStore(
             expires: self.expires,
-            behind: self.upper.nextSerial,
-            roomBytes: spill.upperBytes
+            after: self.upper.nextSerial,
+            capacityBytes: spill.upperBytes
         )
         self.lower = lower
     }
@@ -149,12 +149,12 @@ package struct TieredStateStore: ~Copyable, KeyedStateStore {
             guard let lower = self.lower, !lower.timers.isEmpty(upTo: next?.time ?? time) else { return next }
             guard let due = try lower.timers.first(upTo: time, of: lower.table) else { return next }
             if let next, self.upper.place(of: next) <= due { return next }
-            try self.bringUp(due, lower)
+            try self.promote(due, lower)
         }
     }
 
     /// Loads the key of the first entry in the timer queue if its timer is due, and otherwise removes the stale entry.
-    private mutating func bringUp(_ due: ColdQueue.Place, _ lower: ColdStates) throws(SpillError) {
+    private mutating func promote(_ due: ColdQueue.Place, _ lower: ColdStates) throws(SpillError) {
         let key = try ColdKey.key(lower.timers.firstKey)
         // A key in memory no longer has a timer this early, or that timer would have been returned as the next one.
         if !self.upper.ask(for: key), let record = try lower.record(of: key), record.serial == due.serial,
@@ -195,9 +195,9 @@ extension MemoryStateStore {
     /// The size in bytes of an entry and its share of the index.
     fileprivate static var entryBytes: Int { MemoryLayout<Entry>.stride + KeyIndex.bytesPerNumber }
 
-    /// Creates a store that replaces a spilled one, with capacity for as many entries as fit in `roomBytes`.
-    init(expires: Bool, behind serial: Int64, roomBytes: Int) {
-        self.init(expires: expires, behind: serial, room: roomBytes / Self.entryBytes + 1)
+    /// Creates a store that replaces a spilled one, with capacity for as many entries as fit in `capacityBytes`.
+    init(expires: Bool, after serial: Int64, capacityBytes: Int) {
+        self.init(expires: expires, after: serial, space: capacityBytes / Self.entryBytes + 1)
     }
 
     /// The number of bytes in use, excluding spare capacity.
@@ -210,7 +210,7 @@ extension MemoryStateStore {
     /// Returns whether a key has an entry, and marks the entry as recently used.
     mutating func ask(for key: StateKey) -> Bool {
         guard let number = self.find(key) else { return false }
-        self.entries[number].isAsked = true
+        self.entries[number].isRecentlyUsed = true
         return true
     }
 
@@ -231,14 +231,14 @@ extension MemoryStateStore {
     /// Evicts keys until at most `bytes` are in use, starting with those not accessed since the last scan.
     ///
     /// Source: the CLOCK algorithm of Corbató, "A Paging Experiment with the Multics System", 1968.
-    mutating func putAway(to lower: ColdStates, leaving bytes: Int) throws(SpillError) {
+    mutating func evict(to lower: ColdStates, leaving bytes: Int) throws(SpillError) {
         while self.usedBytes > bytes, self.entryCount > 0 {
             if self.hand >= self.entries.count { self.hand = 0 }
             let number = self.hand
             self.hand += 1
             guard self.entries[number].isLive else { continue }
-            guard !self.entries[number].isAsked else {
-                self.entries[number].isAsked = false
+            guard !self.entries[number].isRecentlyUsed else {
+                self.entries[number].isRecentlyUsed = false
                 continue
             }
             _ = try lower.put(number, of: self)

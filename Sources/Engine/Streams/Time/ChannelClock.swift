@@ -48,7 +48,7 @@ package struct ChannelClock: Sendable {
     }
 
     /// Whether all channels are idle.
-    package var isWhollyIdle: Bool { self.channels.allSatisfy(\.isIdle) }
+    package var isFullyIdle: Bool { self.channels.allSatisfy(\.isIdle) }
 
     private mutating func update() -> Int64 {
         let active = self.channels.lazy.filter { !$0.isIdle }.map(\.watermark)

@@ -17,7 +17,7 @@ package struct TournamentTree: Sendable {
     package var smallest: Int64 { self.nodes[1] }
 
     /// The first index that has the minimum time, or nil if all entries are absent.
-    package var placeOfSmallest: Int? {
+    package var indexOfSmallest: Int? {
         guard self.smallest != Self.absent else { return nil }
         var node = 1
         while node < self.capacity { node = self.nodes[2 * node] == self.smallest ? 2 * node : 2 * node + 1 }

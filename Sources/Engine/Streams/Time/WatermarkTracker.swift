@@ -163,7 +163,7 @@ package struct WatermarkTracker: Sendable {
     package func isIdle(_ split: Int) -> Bool { self.splits[split].phase == .idle }
 
     /// Whether no split holds back the watermark, because all are idle or finished or there are none.
-    package var isWhollyIdle: Bool { self.activeCount == 0 }
+    package var isFullyIdle: Bool { self.activeCount == 0 }
 
     /// Returns the watermark of a single split.
     package func watermark(of split: Int) -> Int64 {

@@ -306,7 +306,7 @@ struct KeyedWindows: ~Copyable {
     mutating func rowOfWindow(_ number: Int) -> KeyedRow { self.store.row(number) }
 
     /// Whether a window can be removed immediately after it fires on time.
-    var forgetsAtOnce: Bool { self.allowedLateness == 0 }
+    var discardsImmediately: Bool { self.allowedLateness == 0 }
 
     /// Compacts the store if most of it is garbage.
     mutating func tidy() {
@@ -346,17 +346,17 @@ struct KeyedWindows: ~Copyable {
 
     /// Restores a window from its stored form.
     mutating func restore(
-        _ figures: WindowFigures,
+        _ metrics: WindowMetadata,
         _ states: Bytes,
         of key: KeyWords,
         longKey: UnsafeRawPointer?
     ) throws(ValueDecodingError) {
-        let number = unsafe self.store.add(key, longKey: longKey, start: figures.start, end: figures.end)
-        self.store[number].count = figures.records
-        self.store[number].pane = figures.pane
-        self.store[number].earlyCount = figures.early
-        self.store[number].freshCount = figures.fresh
-        self.store[number].isFired = figures.isFired
+        let number = unsafe self.store.add(key, longKey: longKey, start: metrics.start, end: metrics.end)
+        self.store[number].count = metrics.records
+        self.store[number].pane = metrics.pane
+        self.store[number].earlyCount = metrics.early
+        self.store[number].freshCount = metrics.fresh
+        self.store[number].isFired = metrics.isFired
         let target = unsafe self.store.states(of: number)
         try unsafe self.store.states.table.merge(states, into: target, arena: &self.arena)
         self.setTimer(number)
@@ -369,7 +369,7 @@ struct KeyedWindows: ~Copyable {
 /// | ----: | -------------------------------------------------------------------- |
 /// |    48 | i64 start, end, records, pane, early firings, records since then     |
 /// |     1 | 1 if the window has fired with its current contents                  |
-struct WindowFigures {
+struct WindowMetadata {
     let start: Int64
     let end: Int64
     let records: Int64

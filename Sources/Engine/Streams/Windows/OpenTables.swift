@@ -1,7 +1,7 @@
 internal import CoreTypes
 
 /// A slice that has not been sent yet, with one table for each downstream subtask that has keys in it.
-struct OpenSlice: BeginsAtTime {
+struct OpenSlice: HasStartTime {
     let start: Int64
     fileprivate(set) var boxes: [SliceBox?]
 }
@@ -88,15 +88,15 @@ struct OpenTables {
 
     /// Partitions buffered pairs among the tables by key.
     private mutating func select(_ pairs: Range<Int>, of host: borrowing StreamMapHost) {
-        let room = 1 + Self.selectedLimit
+        let space = 1 + Self.selectedLimit
         let keys = unsafe host.pairs.keys
         let tableCount = self.tableCount
         let tables = self.tablesOfGroups
         unsafe self.selections.withUnsafeMutableBufferPointer { selections in
-            for table in 0..<tableCount { unsafe selections[table * room] = 0 }
+            for table in 0..<tableCount { unsafe selections[table * space] = 0 }
             for index in pairs {
                 let group = unsafe KeyGroup(hash: keys[index].hash, groupCount: tables.count)
-                let first = Int(tables[group.rawValue]) * room
+                let first = Int(tables[group.rawValue]) * space
                 let number = unsafe selections[first] + 1
                 unsafe selections[first] = number
                 unsafe selections[first + Int(number)] = Int32(index)

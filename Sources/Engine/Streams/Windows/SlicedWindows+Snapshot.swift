@@ -59,13 +59,13 @@ extension SlicedWindows {
     /// Rows were written in slot order, so a table of the same size is filled in one sequential pass.
     mutating func expect(_ keyCount: Int, slice start: Int64) {
         let bytes = SliceTable.bytes(forKeys: keyCount, of: self.layout)
-        guard keyCount > 0, bytes <= self.roomForExpected else { return }
-        self.roomForExpected -= bytes
+        guard keyCount > 0, bytes <= self.capacityForExpected else { return }
+        self.capacityForExpected -= bytes
         self.expectedKeys[start, default: 0] += keyCount
     }
 
     /// Presizes a slice's table before its first rows are restored, using their proportion of long keys.
-    mutating func makeRoom(in box: SliceBox, slice start: Int64, rows: Int, longRows: Int) {
+    mutating func makeCapacity(in box: SliceBox, slice start: Int64, rows: Int, longRows: Int) {
         guard rows > 0, let keyCount = self.expectedKeys.removeValue(forKey: start) else { return }
         let long = Int(Double(keyCount) * Double(longRows) / Double(rows))
         self.takenBytes += box.table.bytes
@@ -73,8 +73,8 @@ extension SlicedWindows {
     }
 
     /// Returns whether tables with these key counts fit in the memory available for restored slices.
-    func hasRoom(forTables keyCounts: [Int]) -> Bool {
-        keyCounts.reduce(0) { $0 + SliceTable.bytes(forKeys: $1, of: self.layout) } <= self.roomForExpected
+    func hasCapacity(forTables keyCounts: [Int]) -> Bool {
+        keyCounts.reduce(0) { $0 + SliceTable.bytes(forKeys: $1, of: self.layout) } <= self.capacityForExpected
     }
 
     /// Creates a slice that is about to be restored from these pieces of a completed checkpoint.

@@ -32,16 +32,16 @@ extension SlicedWindows {
     mutating func spillIfLarge() throws(EngineError) {
         guard let spill = self.spill else { return }
         // Check only occasionally, since there may be hundreds of slices and each batch changes only a few.
-        guard self.takenBytes >= spill.bytesLimit / Self.looksPerLimit else { return }
+        guard self.takenBytes >= spill.bytesLimit / Self.checksPerLimit else { return }
         self.takenBytes = 0
-        let figures = self.slices.figures
-        let lent = figures.bytes - figures.bytesToSpill
+        let metrics = self.slices.metrics
+        let lent = metrics.bytes - metrics.bytesToSpill
         let limit = max(spill.bytesLimit - lent, spill.bytesLimit / 4)
-        let free = (self.rolls ? self.rolling.bytes : 0) + figures.bytesToSpill + figures.growthBytes
-        guard free > limit, figures.bytesToSpill > 0 else { return }
+        let free = (self.rolls ? self.rolling.bytes : 0) + metrics.bytesToSpill + metrics.growthBytes
+        guard free > limit, metrics.bytesToSpill > 0 else { return }
         // The rolling window is built from in-memory slices, so spilling invalidates it.
         self.rolling.reset()
-        var bytes = figures.bytesToSpill
+        var bytes = metrics.bytesToSpill
         for (position, size) in self.slices.largestToSpill where bytes > limit / 2 {
             bytes -= size
             try self.spill(position, to: spill.store, all: false)
@@ -51,7 +51,7 @@ extension SlicedWindows {
     /// The number of memory checks per limit's worth of input.
     ///
     /// The interval is less than the tables' headroom for growth.
-    static var looksPerLimit: Int { 32 }
+    static var checksPerLimit: Int { 32 }
 
     private mutating func spill(
         _ position: CountedSlices.Index,
@@ -159,17 +159,17 @@ extension SlicedWindows {
     ///
     /// - Returns: A table with these columns of the key, which is reused for further keys until the next window.
     func gathered(_ key: KeyWords, longKey: UnsafeRawPointer?, windowEnding end: Int64) -> SliceBox {
-        self.gatherings.areUsed = true
+        self.mergeScratch.areUsed = true
         // The slices were unpacked into tables when they entered the rolling window.
         let positions = self.positions(ofWindowEnding: end)
         if positions.count == 1, let box = self.slices.all[positions[0]].onlyBox { return box }
-        let box = unsafe self.gatherings.box(for: key, longKey: longKey, self.layout)
+        let box = unsafe self.mergeScratch.box(for: key, longKey: longKey, self.layout)
         unsafe self.merge(key, longKey: longKey, of: positions, into: box, columns: self.rolling.gatheredColumns)
         return box
     }
 
     /// The disk use in bytes.
-    var spilledBytes: Int64 { self.slices.figures.storedBytes }
+    var spilledBytes: Int64 { self.slices.metrics.storedBytes }
 }
 
 extension SliceTable {
@@ -192,7 +192,7 @@ extension SliceTable {
 /// A scratch table in which the states of successive keys are merged, to avoid allocating a table for each key.
 ///
 /// Isolation: the same as that of the owning stage.
-final class Gatherings {
+final class MergeScratch {
     private var box: SliceBox?
 
     /// Whether any key has needed the table.

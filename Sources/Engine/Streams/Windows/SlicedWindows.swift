@@ -27,7 +27,7 @@ struct SlicedWindows: ~Copyable {
 
     /// The number of keys that each slice expects from a checkpoint, and the memory that may be reserved for them.
     var expectedKeys: [Int64: Int] = [:]
-    var roomForExpected: Int
+    var capacityForExpected: Int
 
     /// The current watermark.
     ///
@@ -45,7 +45,7 @@ struct SlicedWindows: ~Copyable {
     /// The per-key aggregates of the last fired window, if windows consist of several slices.
     var rolling: RollingWindow
     let rolls: Bool
-    let gatherings = Gatherings()
+    let mergeScratch = MergeScratch()
 
     /// The window end up to which each key group had fired before a restart, if some were further ahead than others.
     private var groupEnds: [Int64] = []
@@ -68,9 +68,9 @@ struct SlicedWindows: ~Copyable {
     init(_ grid: SliceGrid, _ windows: StreamWindows, spill: StateSpill?) {
         self.grid = grid
         self.spill = spill
-        let least = spill.map { min(Self.spilledBytesLeast, $0.bytesLimit / Self.looksPerLimit) } ?? .max
+        let least = spill.map { min(Self.spilledBytesLeast, $0.bytesLimit / Self.checksPerLimit) } ?? .max
         self.slices = CountedSlices(leastSpilled: least)
-        self.roomForExpected = (spill?.bytesLimit ?? Self.expectedBytesLimit) / 4 * 3
+        self.capacityForExpected = (spill?.bytesLimit ?? Self.expectedBytesLimit) / 4 * 3
         self.layout = windows.layout
         self.rolling = RollingWindow(windows.layout)
         self.rolls = grid.size > grid.slide && windows.takesAggregates
@@ -92,12 +92,12 @@ struct SlicedWindows: ~Copyable {
     private var packs: Bool { self.spill.map { $0.bytesLimit >= Self.spilledBytesLeast } ?? true }
 
     /// The memory use in bytes.
-    var bytes: Int { self.slices.figures.bytes + (self.rolls ? self.rolling.bytes : 0) }
+    var bytes: Int { self.slices.metrics.bytes + (self.rolls ? self.rolling.bytes : 0) }
 
     /// The number of keys in all slices.
     ///
     /// A key is counted once for each slice that contains it.
-    var keyCount: Int { self.slices.figures.keyCount }
+    var keyCount: Int { self.slices.metrics.keyCount }
 
     // MARK: Rows
 
@@ -162,12 +162,12 @@ struct SlicedWindows: ~Copyable {
     /// Whether a slice may consist of several tables.
     ///
     /// Each extra table slows down results that are merged per key.
-    private var takesLayers: Bool { self.rolls && !self.gatherings.areUsed }
+    private var takesLayers: Bool { self.rolls && !self.mergeScratch.areUsed }
 
     private mutating func insert(_ slice: LayeredSlice) {
         let position = self.slices.position(of: slice.start)
         self.slices.insert(slice, at: position)
-        self.takenBytes += slice.figures(spillingFrom: 0).bytes
+        self.takenBytes += slice.metrics(spillingFrom: 0).bytes
     }
 
     mutating func merge(

@@ -10,7 +10,7 @@ internal import WireFormat
 /// | bytes of a state | field, little-endian                                                       |
 /// | ---------------- | -------------------------------------------------------------------------- |
 /// | i64              | the due time of the key's first timer, or the maximum value if it has none |
-/// | each window      | ``WindowFigures``; u32 length, states; oldest first                        |
+/// | each window      | ``WindowMetadata``; u32 length, states; oldest first                        |
 ///
 /// ## Call sequence
 /// Call `load` or `nextDue`, then `save` for the same key, before working on another key.
@@ -113,8 +113,8 @@ final class StoredWindows {
         var reader = StateReader(state)
         let dueAt = try reader.number(Int64.self)
         while reader.offset < state.count {
-            let figures = try WindowFigures(&reader)
-            try unsafe windows.restore(figures, try reader.bytes(), of: key.words, longKey: key.longKey)
+            let metrics = try WindowMetadata(&reader)
+            try unsafe windows.restore(metrics, try reader.bytes(), of: key.words, longKey: key.longKey)
         }
         return dueAt
     }
@@ -142,7 +142,7 @@ final class StoredWindows {
         self.state.append(littleEndian: self.dueAt)
         // The segments are linked newest first.
         for number in numbers.reversed() {
-            WindowFigures(windows.store[number]).append(to: &self.state)
+            WindowMetadata(windows.store[number]).append(to: &self.state)
             let start = self.state.count
             self.state.append(littleEndian: UInt32(0))
             unsafe windows.store.states.table.encode(windows.store.states(of: number), into: &self.state)

@@ -7,17 +7,17 @@ extension WindowStage {
 
     /// Restores a per-key global window into the slice.
     mutating func restoreAllTime(
-        _ figures: WindowFigures,
+        _ metrics: WindowMetadata,
         _ states: Bytes,
         of key: KeyWords,
         longKey: UnsafeRawPointer?
     ) throws(EngineError) {
-        guard !figures.isFired else { return }
+        guard !metrics.isFired else { return }
         var encoded = ByteBuffer()
         encoded.append(states)
-        encoded.append(littleEndian: figures.start)
-        encoded.append(littleEndian: figures.end - 1)
-        let box = try self.sliced.slice(self.sliced.grid.sliceStart(of: figures.start))
+        encoded.append(littleEndian: metrics.start)
+        encoded.append(littleEndian: metrics.end - 1)
+        let box = try self.sliced.slice(self.sliced.grid.sliceStart(of: metrics.start))
         try unsafe self.sliced.merge(encoded.bytes, of: key, longKey: longKey, into: box)
     }
 
@@ -32,8 +32,8 @@ extension WindowStage {
         var reader = StateReader(stored)
         _ = try reader.number(Int64.self)
         while reader.remainingCount > 0 {
-            let figures = try WindowFigures(&reader)
-            try unsafe self.restoreAllTime(figures, try reader.bytes(), of: key.words, longKey: key.longKey)
+            let metrics = try WindowMetadata(&reader)
+            try unsafe self.restoreAllTime(metrics, try reader.bytes(), of: key.words, longKey: key.longKey)
         }
     }
 
@@ -50,8 +50,8 @@ extension WindowStage {
             guard first <= last, SlicedWindows.arePossible(watermark: first, firedEnd: last) else {
                 throw ValueDecodingError.impossible(offset: reader.offset)
             }
-            let figures = WindowFigures(start: first, end: last + 1)
-            try unsafe self.restoreKeyed(figures, row.states.slice(0, count), of: row.key, longKey: row.longKey)
+            let metrics = WindowMetadata(start: first, end: last + 1)
+            try unsafe self.restoreKeyed(metrics, row.states.slice(0, count), of: row.key, longKey: row.longKey)
         }
         try reader.end()
     }

@@ -1,5 +1,5 @@
 /// A stage's checkpointed state, which is read lazily, one piece at a time.
-package protocol AwaitedState {
+package protocol LazilyRestoredState {
     /// Returns the next chunk of a needed piece with the piece's ID, or nil at the end.
     ///
     /// Pieces that are not needed may no longer exist.
@@ -22,7 +22,7 @@ private struct SliceChunk {
             self.start = try slices.readHeader(&reader)
             let counts = SnapshotRow.counts(reader)
             if let box = slices.restoringBox(self.start) {
-                slices.makeRoom(in: box, slice: self.start, rows: counts.all, longRows: counts.long)
+                slices.makeCapacity(in: box, slice: self.start, rows: counts.all, longRows: counts.long)
             }
             self.rowCount = try reader.number(UInt32.self)
             self.offset = reader.offset
@@ -49,7 +49,7 @@ private struct SliceChunk {
 
 /// The progress of lazily restoring slices from a checkpoint.
 struct RestoringSlices {
-    private var state: any AwaitedState
+    private var state: any LazilyRestoredState
     private var chunk: SliceChunk?
 
     /// The piece that is being read, and the start of its slice.
@@ -58,7 +58,7 @@ struct RestoringSlices {
     /// Whether later checkpoints may reference the restored pieces.
     let isShared: Bool
 
-    init(_ state: any AwaitedState, isShared: Bool) {
+    init(_ state: any LazilyRestoredState, isShared: Bool) {
         self.state = state
         self.isShared = isShared
     }
@@ -101,7 +101,7 @@ extension WindowStage {
     ///   or the windows are per key.
     package mutating func restore(
         _ pieces: [StatePiece],
-        lazilyFrom state: any AwaitedState,
+        lazilyFrom state: any LazilyRestoredState,
         isShared: Bool
     ) throws(EngineError) -> Bool {
         guard !self.isKeyed else { return false }
@@ -111,7 +111,7 @@ extension WindowStage {
             slices[start, default: []].append(.init(id: piece.id, keyCount: piece.keyCount))
         }
         let keyCounts = slices.values.map { $0.reduce(0) { max($0, $1.keyCount) } }
-        guard self.sliced.hasRoom(forTables: keyCounts) else { return false }
+        guard self.sliced.hasCapacity(forTables: keyCounts) else { return false }
         var rest = state
         while let next = try rest.next({ $0 == Self.restName }) { try self.restore(next.chunk, of: Self.restName) }
         guard !slices.isEmpty else { return true }

@@ -11,7 +11,7 @@ internal import WireFormat
 /// | i64, i64              | the watermark, the window end up to which windows have fired                              |
 /// | u32, then each        | windows with late firings: i64 end, u32 number of rows, rows with the firing counts       |
 /// | u32, then each        | key groups that had fired further before a restart: u32 group, i64 end                    |
-/// | u32, then each        | per-key windows: ``WindowFigures``, a row                                                 |
+/// | u32, then each        | per-key windows: ``WindowMetadata``, a row                                                 |
 /// | u32, then each        | unfired windows: i64 end, u32 number of rows, rows with the early firing counts           |
 /// | u32, then each        | windows that late records have changed: i64 end, u32 number of rows, rows                 |
 ///
@@ -68,14 +68,14 @@ struct SnapshotRow {
     }
 
     /// The number of rows in a chunk that are sampled to estimate the proportion of long keys.
-    private static let rowsLookedAt: UInt32 = 256
+    private static let sampledRowCount: UInt32 = 256
 
     /// Samples the first rows after a row count, and returns how many are readable and how many have long keys.
     static func counts(_ rows: StateReader) -> (all: Int, long: Int) {
         var reader = rows
         var counts = (all: 0, long: 0)
         let limit = (try? reader.number(UInt32.self)) ?? 0
-        for _ in 0..<min(limit, Self.rowsLookedAt) {
+        for _ in 0..<min(limit, Self.sampledRowCount) {
             guard let row = try? SnapshotRow(&reader) else { break }
             counts.all += 1
             counts.long += row.key.isLong ? 1 : 0
@@ -162,7 +162,7 @@ extension WindowStage {
         buffer.append(littleEndian: UInt32(self.keyed.store.liveCount))
         for number in self.keyed.store.segments.indices where self.keyed.store[number].isLive {
             let segment = self.keyed.store[number]
-            WindowFigures(segment).append(to: &buffer)
+            WindowMetadata(segment).append(to: &buffer)
             let row = self.keyed.rowOfWindow(number)
             SnapshotFormat.append(row, of: self.keyed.store.states.table, to: &buffer)
             if buffer.count >= Self.chunkBytes {
@@ -232,7 +232,7 @@ extension WindowStage {
         let rows = SnapshotRow.counts(reader)
         try self.readRows(&reader, firedEnd: self.sliced.restoredEnd) { stage in
             let box = try stage.sliced.slice(start)
-            stage.sliced.makeRoom(in: box, slice: start, rows: rows.all, longRows: rows.long)
+            stage.sliced.makeCapacity(in: box, slice: start, rows: rows.all, longRows: rows.long)
             return box
         }
         try reader.end()
@@ -285,28 +285,28 @@ extension WindowStage {
     }
 
     private mutating func readKeyed(_ reader: inout StateReader) throws {
-        let figures = try WindowFigures(&reader)
+        let metrics = try WindowMetadata(&reader)
         let row = try SnapshotRow(&reader)
         guard self.owns(row.key.hash) else { return }
         if self.keepsAllTimeAsSlice {
-            return try unsafe self.restoreAllTime(figures, row.states, of: row.key, longKey: row.longKey)
+            return try unsafe self.restoreAllTime(metrics, row.states, of: row.key, longKey: row.longKey)
         }
-        try unsafe self.restoreKeyed(figures, row.states, of: row.key, longKey: row.longKey)
+        try unsafe self.restoreKeyed(metrics, row.states, of: row.key, longKey: row.longKey)
     }
 
     /// Restores a per-key window.
     mutating func restoreKeyed(
-        _ figures: WindowFigures,
+        _ metrics: WindowMetadata,
         _ states: Bytes,
         of key: KeyWords,
         longKey: UnsafeRawPointer?
     ) throws {
         guard let stored = self.stored else {
-            return try unsafe self.keyed.restore(figures, states, of: key, longKey: longKey)
+            return try unsafe self.keyed.restore(metrics, states, of: key, longKey: longKey)
         }
         let stateKey = unsafe StateKey(key, longKey: longKey)
         try stored.load(stateKey, into: &self.keyed)
-        try unsafe self.keyed.restore(figures, states, of: key, longKey: longKey)
+        try unsafe self.keyed.restore(metrics, states, of: key, longKey: longKey)
         try stored.save(stateKey, from: &self.keyed)
     }
 

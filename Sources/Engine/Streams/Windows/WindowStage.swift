@@ -222,7 +222,7 @@ package struct WindowStage: ~Copyable {
         guard grid.contains(time) else { return }
         if self.sliced.isPassed(time, hash: key.hash) {
             let row = unsafe KeyedRow(key: key, longKey: longKey, payload: UnsafeRawPointer(encoded.start))
-            return try self.putAside(record, time: time, key: row)
+            return try self.dropLate(record, time: time, key: row)
         }
         let box = try self.sliced.slice(grid.sliceStart(of: time))
         try unsafe self.sliced.merge(encoded, of: key, longKey: longKey, into: box)
@@ -241,7 +241,7 @@ package struct WindowStage: ~Copyable {
         case .kept: return
         case .late:
             let row = unsafe KeyedRow(key: key, longKey: longKey, payload: UnsafeRawPointer(record.states.start))
-            try self.putAside(record.record, time: record.time, key: row)
+            try self.dropLate(record.record, time: record.time, key: row)
         case .fires(let number, let forgets):
             if case .count(let count, let slide) = self.windows.kind {
                 let (box, span) = self.keyed.window(endingIn: number, count: count, slide: slide)
@@ -263,7 +263,7 @@ package struct WindowStage: ~Copyable {
         self.keyed.noteFired(number, forgets: forgets)
     }
 
-    private mutating func putAside(_ record: Bytes?, time: Int64, key row: KeyedRow) throws(EngineError) {
+    private mutating func dropLate(_ record: Bytes?, time: Int64, key row: KeyedRow) throws(EngineError) {
         self.lateCount += 1
         self.arena.reset()
         var line = ByteBuffer()
@@ -352,7 +352,7 @@ package struct WindowStage: ~Copyable {
                 self.hasAdvanced = false
                 return false
             }
-            try self.fireKeyed(number, forgets: self.keyed.forgetsAtOnce)
+            try self.fireKeyed(number, forgets: self.keyed.discardsImmediately)
         }
         return true
     }
@@ -364,7 +364,7 @@ package struct WindowStage: ~Copyable {
                 return false
             }
             while let number = self.keyed.nextDue() {
-                try self.fireKeyed(number, forgets: self.keyed.forgetsAtOnce)
+                try self.fireKeyed(number, forgets: self.keyed.discardsImmediately)
             }
             try stored.save(key, from: &self.keyed)
         }

@@ -88,7 +88,7 @@ enum CodeOwner: Hashable {
     var mayLookUp: Bool { self.mayHaveRecord || self == .batchMap || self == .job || self == .stateful }
 
     /// Whether the code may write to side outputs.
-    var mayEmitAside: Bool { self.mayHaveRecord && self != .valued }
+    var mayEmitToSideOutput: Bool { self.mayHaveRecord && self != .valued }
 
     /// Whether alerts from the code have a destination.
     var mayAlert: Bool { ![.batchMap, .job, .streamMap, .actorState, .invariant].contains(self) }

@@ -43,7 +43,7 @@ struct FunctionUseCheck {
     mutating func check() -> [Diagnostic] {
         self.checkEmissions()
         for place in LimitedPlace.allCases { self.check(self.limited[place] ?? [], place) }
-        self.checkTravel()
+        self.checkSerializability()
         return self.diagnostics.sorted()
     }
 
@@ -178,7 +178,7 @@ struct FunctionUseCheck {
 
     private mutating func visitVariable(_ variable: Variable, _ owner: CodeOwner, at range: SourceRange) {
         guard owner.isJob, let word = self.boundLocals[variable.id] else { return }
-        self.reportTravel(variable.name, word, at: range)
+        self.reportNotSerializable(variable.name, word, at: range)
     }
 
     private mutating func visitLimited(_ builtin: Builtin, _ owner: CodeOwner, at range: SourceRange) {
@@ -332,7 +332,7 @@ struct FunctionUseCheck {
             guard let site = callers[use.name] else { continue }
             self.diagnostics.error(
                 place.code,
-                "\(use.name) \(place.deed), so it works only \(place.text)",
+                "\(use.name) \(place.action), so it works only \(place.text)",
                 help: "the call is at \(self.place(site)); \(place.help)",
                 at: use.range
             )
@@ -369,22 +369,22 @@ struct FunctionUseCheck {
 
     // MARK: Values that cannot be sent
 
-    private mutating func checkTravel() {
+    private mutating func checkSerializability() {
         let away = self.names { $0 != .program }
         let inJobs = self.names { $0.isJob }
         var reported: Set<SourceRange> = []
         for use in self.uses {
             guard let word = self.boundGlobals[use.name] else { continue }
             // Data structures in the store can also be used in actors.
-            let isExact = DataForm.allCases.contains { $0.noun == word }
+            let isStoreValue = DataForm.allCases.contains { $0.noun == word }
             let isBound: Bool
             switch use.owner {
-            case .function(let name), .result(let name): isBound = (isExact ? inJobs : away).contains(name)
+            case .function(let name), .result(let name): isBound = (isStoreValue ? inJobs : away).contains(name)
             case .program: isBound = false
-            default: isBound = use.owner.isJob || !isExact
+            default: isBound = use.owner.isJob || !isStoreValue
             }
             guard isBound, reported.insert(use.range).inserted else { continue }
-            self.reportTravel(use.name, word, at: use.range)
+            self.reportNotSerializable(use.name, word, at: use.range)
         }
         // A strongly consistent map in a job is reported above, because it cannot be sent to workers.
         let refusedInJobs = self.hosts.filter { !(self.namesEventual && $0.builtin.acceptsEventual) }
@@ -413,13 +413,13 @@ struct FunctionUseCheck {
         self.checkHosts(final, in: "a transaction", "not-in-transaction", advice: \.adviceInTransaction) { $1 }
     }
 
-    /// Reports builtins that are allowed at the top level but are used in a context that `isThere` selects.
+    /// Reports builtins that are allowed at the top level but are used in a context that `isRestricted` selects.
     private mutating func checkHosts(
         _ hosts: [Site],
         in place: String,
         _ code: String,
         advice: (Builtin) -> String,
-        isThere: (_ owner: CodeOwner, _ isInTransaction: Bool) -> Bool
+        isRestricted: (_ owner: CodeOwner, _ isInTransaction: Bool) -> Bool
     ) {
         let reported = self.diagnostics.diagnostics.map(\.range)
         // An error in one of the arguments may already explain the problem.
@@ -428,13 +428,13 @@ struct FunctionUseCheck {
         }
         // One form may expand to several calls.
         var seen: Set<SourceRange> = []
-        for host in hosts where isThere(host.owner, host.isInTransaction) && !isReported(host.range) {
+        for host in hosts where isRestricted(host.owner, host.isInTransaction) && !isReported(host.range) {
             guard seen.insert(host.range).inserted else { continue }
             let message = "\(host.builtin.name) cannot be used inside \(place)"
             self.diagnostics.error(code, message, help: advice(host.builtin), at: host.range)
         }
         let callers = self.functions(reaching: hosts)
-        for use in self.uses where isThere(use.owner, use.isInTransaction) {
+        for use in self.uses where isRestricted(use.owner, use.isInTransaction) {
             guard let range = callers[use.name], !isReported(range),
                 let host = hosts.first(where: { $0.range == range })
             else { continue }
@@ -447,7 +447,7 @@ struct FunctionUseCheck {
         }
     }
 
-    private mutating func reportTravel(_ name: String, _ word: String, at range: SourceRange) {
+    private mutating func reportNotSerializable(_ name: String, _ word: String, at range: SourceRange) {
         self.diagnostics.error(
             "cannot-travel",
             "\(name) is \(word) and cannot be sent to the workers with the job's function",

@@ -23,7 +23,7 @@ package enum LimitedPlace: CaseIterable, Sendable {
         case .lookup: owner.mayLookUp
         case .file: owner.mayHaveRecord || owner == .batchMap
         case .record: owner.mayHaveRecord
-        case .side: owner.mayEmitAside
+        case .side: owner.mayEmitToSideOutput
         case .alert: owner.mayAlert
         }
     }
@@ -55,7 +55,7 @@ package enum LimitedPlace: CaseIterable, Sendable {
     }
 
     /// A phrase that describes what a function does by calling one of the restricted builtins.
-    var deed: String {
+    var action: String {
         switch self {
         case .window: "accesses the current window"
         case .record: "accesses the current stream record"

@@ -33,7 +33,7 @@ package struct DiagnosticRenderer {
     private func excerpt(_ range: SourceRange) -> String {
         let (start, end) = (self.source.location(of: range.start), self.source.location(of: range.end))
         let (previous, current) = self.source.lines(at: range.start)
-        let line = Secret.masking(Array(current.unicodeScalars), behind: Array(previous.unicodeScalars))
+        let line = Secret.masking(Array(current.unicodeScalars), after: Array(previous.unicodeScalars))
         let first = min(start.column - 1, line.count)
         let last = start.line == end.line ? min(end.column - 1, line.count) : line.count
         let cut = max(0, first - Self.lineLengthLimit / 2)

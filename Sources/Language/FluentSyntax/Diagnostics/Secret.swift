@@ -29,7 +29,7 @@ package enum Secret {
     /// character.
     ///
     /// `former` is the previous line, which may end with such a name.
-    static func masking(_ line: [Unicode.Scalar], behind former: [Unicode.Scalar]) -> [Unicode.Scalar] {
+    static func masking(_ line: [Unicode.Scalar], after former: [Unicode.Scalar]) -> [Unicode.Scalar] {
         var scanner = SecretScanner()
         _ = scanner.masked(former)
         return scanner.masked(line)
@@ -46,10 +46,10 @@ package enum Secret {
     }
 }
 
-/// A scanner that tokenises source lines for ``Secret/masking(_:behind:)``.
+/// A scanner that tokenises source lines for ``Secret/masking(_:after:)``.
 private struct SecretScanner {
     /// Whether the last word names a secret.
-    private var isBehindName = false
+    private var isAfterSecretName = false
 
     mutating func masked(_ line: [Unicode.Scalar]) -> [Unicode.Scalar] {
         var shown = line
@@ -59,9 +59,9 @@ private struct SecretScanner {
             switch line[place] {
             case "\"":
                 let end = Self.end(ofTextFrom: place + 1, in: line)
-                if self.isBehindName {
+                if self.isAfterSecretName {
                     for index in (place + 1)..<end { shown[index] = "*" }
-                    self.isBehindName = false
+                    self.isAfterSecretName = false
                 } else {
                     self.note(line[(place + 1)..<end])
                 }
@@ -73,7 +73,7 @@ private struct SecretScanner {
             case " ", "\t", ",", "'": place += 1
             default:
                 // A quoted string in a computed value is not the secret itself, but may be the name of a parameter.
-                self.isBehindName = false
+                self.isAfterSecretName = false
                 place += 1
             }
         }
@@ -83,7 +83,7 @@ private struct SecretScanner {
     private mutating func note(_ word: ArraySlice<Unicode.Scalar>) {
         var name = String.UnicodeScalarView()
         name.append(contentsOf: word.drop { $0 == ":" })
-        self.isBehindName = Secret.isSecret(String(name))
+        self.isAfterSecretName = Secret.isSecret(String(name))
     }
 
     /// Returns the index of the quote that closes a string, or the end of the line.

@@ -49,7 +49,7 @@ extension Lowering {
         }
         if !written.contains(where: { $0.name == "state" }) {
             let nothing = SyntaxNode(.nil, range: name.range)
-            entries.append(MapEntry(Self.key("state", at: name.range), self.lowerAnswer(nothing)))
+            entries.append(MapEntry(Self.key("state", at: name.range), self.lowerThunk(nothing)))
         }
         let version = written.first { $0.name == "version" }
         if let upgrade = written.first(where: { $0.name == "upgrade" }), version?.value.isAboveOne != true {
@@ -64,7 +64,7 @@ extension Lowering {
     }
 
     private mutating func lowerActorOption(_ option: WrittenOption) -> Expression {
-        if option.name == "state" { return self.lowerAnswer(option.value) }
+        if option.name == "state" { return self.lowerThunk(option.value) }
         if option.name == "supervisor" {
             return Expression(.constant(self.supervisorName(option) ?? .nil), range: option.value.range)
         }
@@ -105,7 +105,7 @@ extension Lowering {
     }
 
     /// Wraps a form in a function without parameters, so that it is evaluated for each actor.
-    private mutating func lowerAnswer(_ value: SyntaxNode) -> Expression {
+    private mutating func lowerThunk(_ value: SyntaxNode) -> Expression {
         let function = FunctionText(name: "", parameters: [], body: [value], range: value.range)
         return Expression(.lambda(self.lowerFunction(function)), range: value.range)
     }

@@ -205,7 +205,7 @@ extension Lowering {
         let sent = Self.message(name, message.isList ? arguments : nil, at: message.range)
         let target = first[first.count - 1]
         let choice = Expression.Kind.if(
-            condition: Self.isAnswer(target),
+            condition: Self.isReplyAddress(target),
             then: Expression(.builtin(builtin, arguments: first + [value]), range: range),
             else: Expression(.builtin(builtin, arguments: first + [sent]), range: range)
         )
@@ -213,7 +213,7 @@ extension Lowering {
     }
 
     /// Returns an expression that tests whether `target` is a reply address.
-    private static func isAnswer(_ target: Expression) -> Expression {
+    private static func isReplyAddress(_ target: Expression) -> Expression {
         let range = target.range
         let key = Expression(.constant(.keyword("reply")), range: range)
         let nothing = Expression(.constant(.nil), range: range)

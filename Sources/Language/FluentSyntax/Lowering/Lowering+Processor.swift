@@ -56,7 +56,7 @@ extension Lowering {
             } else if clause.headSymbol == "window" {
                 window = clause
             } else if let step = clause.headSymbol.flatMap(ProcessorForm.Step.init) {
-                if step == .side, !stages.isEmpty { self.reportSideBehindStage(clause) }
+                if step == .side, !stages.isEmpty { self.reportSideAfterStage(clause) }
                 self.lowerStep(step, clause, at: steps.count, &options)
                 steps.append(step)
             } else if let kind = clause.headSymbol.flatMap(ProcessorForm.Stage.Kind.init) {
@@ -69,7 +69,7 @@ extension Lowering {
         guard let window else {
             return ProcessorForm(steps: steps, stages: stages, keyCount: 0, hasKeyList: false, aggregates: [])
         }
-        return self.lowerWindow(window, behind: (steps, stages), &options)
+        return self.lowerWindow(window, after: (steps, stages), &options)
     }
 
     private static func adviceAfterWindow(_ clause: SyntaxNode) -> String {
@@ -123,7 +123,7 @@ extension Lowering {
         options.append(JobForm.Option(name: ProcessorForm.stepOption(index), value: value))
     }
 
-    private mutating func reportSideBehindStage(_ clause: SyntaxNode) {
+    private mutating func reportSideAfterStage(_ clause: SyntaxNode) {
         self.diagnostics.error(
             "malformed-form",
             "a side output must come before the keyed stages of a processor",
@@ -156,7 +156,7 @@ extension Lowering {
 
     private mutating func lowerWindow(
         _ clause: SyntaxNode,
-        behind clauses: (steps: [ProcessorForm.Step], stages: [ProcessorForm.Stage]),
+        after clauses: (steps: [ProcessorForm.Step], stages: [ProcessorForm.Stage]),
         _ options: inout [JobForm.Option]
     ) -> ProcessorForm? {
         guard let parts = clause.elements, parts.count == 3 else {

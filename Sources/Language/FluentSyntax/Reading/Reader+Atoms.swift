@@ -12,7 +12,7 @@ extension Reader {
             if TextByte.isDigit(byte) || (byte == UInt8(ascii: "-") && self.peek(1).map(TextByte.isDigit) == true) {
                 return self.readNumber()
             }
-            return TextByte.beginsSymbol(byte) ? self.readSymbol() : self.skipUnexpected()
+            return TextByte.startsSymbol(byte) ? self.readSymbol() : self.skipUnexpected()
         }
     }
 

@@ -20,7 +20,7 @@ enum TextByte {
     }
 
     /// Returns whether `byte` can start a symbol.
-    static func beginsSymbol(_ byte: UInt8) -> Bool {
+    static func startsSymbol(_ byte: UInt8) -> Bool {
         let lowered = byte | 0x20
         if lowered >= UInt8(ascii: "a"), lowered <= UInt8(ascii: "z") { return true }
         return self.isSymbolPunctuation(byte)
@@ -28,7 +28,7 @@ enum TextByte {
 
     /// Returns whether `byte` can continue a symbol, keyword or number.
     static func continuesSymbol(_ byte: UInt8) -> Bool {
-        self.beginsSymbol(byte) || self.isDigit(byte) || byte == UInt8(ascii: ":") || byte == UInt8(ascii: "'")
+        self.startsSymbol(byte) || self.isDigit(byte) || byte == UInt8(ascii: ":") || byte == UInt8(ascii: "'")
     }
 
     private static func isSymbolPunctuation(_ byte: UInt8) -> Bool {

@@ -191,9 +191,9 @@ extension StreamStage {
         case .join(let join):
             return [StreamStep("join", "\(self.shape), \(printer.text(join.function.lambda))"), map]
         case .process(let functions):
-            let life = functions.timeToLive.map { ", state TTL \(TimeSpan.text(of: $0))" } ?? ""
+            let ttl = functions.timeToLive.map { ", state TTL \(TimeSpan.text(of: $0))" } ?? ""
             let timer = functions.onTimer.map { ", on timer \(printer.text($0.lambda))" } ?? ""
-            let summary = "\(self.shape)\(life), on event \(printer.text(functions.onEvent.lambda))\(timer)"
+            let summary = "\(self.shape)\(ttl), on event \(printer.text(functions.onEvent.lambda))\(timer)"
             return [StreamStep("process", summary), map]
         }
     }
@@ -211,8 +211,8 @@ extension StreamDefinition.Settings {
     fileprivate var watermarkSummary: String {
         let bound = self.outOfOrdernessBound.map { "\(TimeSpan.text(of: $0)) behind the newest event time" }
         let drift = self.driftLimit.map { ", splits pause when \(TimeSpan.text(of: $0)) ahead" } ?? ""
-        let saysLateness = self.allowedLateness > 0 || self.late != nil
-        let standard = "the source's default delay\(saysLateness ? "" : ", no late records if all sources are files")"
+        let specifiesLateness = self.allowedLateness > 0 || self.late != nil
+        let standard = "the source's default delay\(specifiesLateness ? "" : ", no late records if all sources are files")"
         return "\(bound ?? standard), idle after \(TimeSpan.text(of: self.idleAfter))"
             + drift
     }

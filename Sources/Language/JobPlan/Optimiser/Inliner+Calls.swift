@@ -106,8 +106,8 @@ extension Inliner {
 
     func canGrow(by lambda: Lambda) -> Bool {
         let size = lambda.body.nodeCount
-        let hasRoom = size <= Self.functionSizeLimit && self.growth + size <= Self.growthLimit
-        return hasRoom && self.open.count <= Self.depthLimit
+        let fits = size <= Self.functionSizeLimit && self.growth + size <= Self.growthLimit
+        return fits && self.open.count <= Self.depthLimit
     }
 
     /// Returns the body of a function with its parameters bound to `arguments`, which have already been visited.

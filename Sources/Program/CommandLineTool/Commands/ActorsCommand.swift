@@ -13,7 +13,7 @@ struct ActorsCommand: ToolCommand {
     @OptionGroup var watching: WatchOptions
     @OptionGroup var options: ServerOptions
 
-    struct Answer: Decodable {
+    struct Reply: Decodable {
         struct Count: Decodable {
             let program: String
             let type: String
@@ -33,9 +33,9 @@ struct ActorsCommand: ToolCommand {
 
     func perform(_ console: Console) -> CommandStatus {
         self.watching.show(console) {
-            switch self.options.ask(.get, "/v1/actors", as: Answer.self, console) {
+            switch self.options.ask(.get, "/v1/actors", as: Reply.self, console) {
             case .failure(let problem): .init(problem)
-            case .success(let answer): .init(self.options.json ? nil : MarkedText(answer.table))
+            case .success(let reply): .init(self.options.json ? nil : MarkedText(reply.table))
             }
         }
     }
@@ -73,7 +73,7 @@ struct ActorCommand: ToolCommand {
     func perform(_ console: Console) -> CommandStatus {
         if self.sendAgain {
             do throws(ServerProblem) {
-                let count = try self.sendLettersAgain()
+                let count = try self.redeliverDeadLetters()
                 console.note("redelivered \(count == 1 ? "1 message" : "\(count) messages")")
             } catch {
                 console.note("error: \(error.message)")
@@ -82,7 +82,7 @@ struct ActorCommand: ToolCommand {
         }
         return self.watching.show(console) {
             do throws(ServerProblem) {
-                let text = try self.answer()
+                let text = try self.reply()
                 guard !self.options.json else {
                     console.write(text: text)
                     return .init(nil)
@@ -96,34 +96,34 @@ struct ActorCommand: ToolCommand {
     }
 
     /// Fetches the description of the actor, or of all actors of its type.
-    private func answer() throws(ServerProblem) -> String {
+    private func reply() throws(ServerProblem) -> String {
         let server = ServerOptions(self.options.address)
         let place = "/v1/actors/\(URLText.encoded(self.type))"
         let program = self.program.map { "program=\(URLText.encoded($0))" } ?? ""
         do throws(ServerProblem) {
             let path = self.key.map { "\(place)/\(URLText.encoded($0))" } ?? place
-            return try server.answer(.get, "\(path)?\(program)", as: AnyAnswer.self).text
+            return try server.reply(.get, "\(path)?\(program)", as: AnyReply.self).text
         } catch {
             guard error.isMissing else { throw error }
             // Try again with the key as JSON, since it may be a number, or list the actors of a keyed type.
             let other =
                 self.key.map { "\(place)/\(URLText.encoded($0))?key=json" }
                 ?? "/v1/actors?type=\(URLText.encoded(self.type))"
-            guard let answer = try? server.answer(.get, "\(other)&\(program)", as: AnyAnswer.self) else { throw error }
-            let isKnown = answer.0.actors?.isEmpty == false || answer.0.longest?.isEmpty == false
+            guard let reply = try? server.reply(.get, "\(other)&\(program)", as: AnyReply.self) else { throw error }
+            let isKnown = reply.0.actors?.isEmpty == false || reply.0.longest?.isEmpty == false
             guard self.key != nil || isKnown else { throw error }
-            return answer.text
+            return reply.text
         }
     }
 
     /// Redelivers the dead letters and returns their number.
-    private func sendLettersAgain() throws(ServerProblem) -> Int {
+    private func redeliverDeadLetters() throws(ServerProblem) -> Int {
         func send(_ key: String?) throws(ServerProblem) -> Int {
             let key = key.map { "key=\(URLText.encoded($0))" }
             let program = self.program.map { "program=\(URLText.encoded($0))" }
             let parts = ["type=\(URLText.encoded(self.type))", key, program].compactMap(\.self)
             let path = "/v1/dead-letters?\(parts.joined(separator: "&"))"
-            return try ServerOptions(self.options.address).answer(.post, path, as: RedeliveryDocument.self).0.sent
+            return try ServerOptions(self.options.address).reply(.post, path, as: RedeliveryDocument.self).0.sent
         }
         guard let key = self.key else { return try send(nil) }
         let count = try send(ActorReport.quoted(key))
@@ -132,7 +132,7 @@ struct ActorCommand: ToolCommand {
     }
 
     /// A response whose contents are decoded elsewhere.
-    private struct AnyAnswer: Decodable {
+    private struct AnyReply: Decodable {
         struct Anything: Decodable { init(from decoder: any Decoder) {} }
 
         let actors: [Anything]?

@@ -129,8 +129,8 @@ enum DataSpace {
         _ take: @escaping ControlClient.Receiver
     ) -> ServerProblem? {
         do {
-            let answer = try address.client().send(.get, path, seconds: self.seconds, to: take)
-            return answer.status == 200 ? nil : ServerProblem(answer)
+            let reply = try address.client().send(.get, path, seconds: self.seconds, to: take)
+            return reply.status == 200 ? nil : ServerProblem(reply)
         } catch let error as ClusterError {
             return ServerProblem(status: .undecided, message: "\(error)", isPassing: true)
         } catch {

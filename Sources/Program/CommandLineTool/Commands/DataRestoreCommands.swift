@@ -81,7 +81,7 @@ struct RestoreDataCommand: ToolCommand {
                 return .refused
             }
             let server = ServerOptions(self.address)
-            let known = Set(try server.answer(.get, "/v1/data", as: DataSizesDocument.self).0.spaces.map(\.name))
+            let known = Set(try server.reply(.get, "/v1/data", as: DataSizesDocument.self).0.spaces.map(\.name))
             for space in spaces where known.contains(space) {
                 guard self.replace else {
                     console.note(
@@ -90,7 +90,7 @@ struct RestoreDataCommand: ToolCommand {
                     )
                     return .refused
                 }
-                _ = try server.answer(.delete, "/v1/data/\(URLText.encoded(space))", as: RemovalDocument.self)
+                _ = try server.reply(.delete, "/v1/data/\(URLText.encoded(space))", as: RemovalDocument.self)
             }
             var lines = try LineFile(self.file, lineLimit: SnapshotSender.lineLimit)
             while let line = try lines.next() { try sender.add(line) }
@@ -152,7 +152,7 @@ struct SnapshotSender {
         let headers = [(name: "Idempotency-Key", value: "\(self.name)-\(self.count)")]
         for attempt in 1...Self.attemptLimit {
             do throws(ServerProblem) {
-                _ = try self.options.answer(
+                _ = try self.options.reply(
                     .post,
                     "/v1/snapshot",
                     body: self.part,

@@ -26,7 +26,7 @@ struct DeploymentWait {
         while clock.now < end {
             do {
                 let seconds = max(1, Int64((end - clock.now) / .seconds(1)))
-                let (job, _) = try self.options.answer(
+                let (job, _) = try self.options.reply(
                     .get,
                     "/v1/jobs/\(self.id)",
                     seconds: seconds,

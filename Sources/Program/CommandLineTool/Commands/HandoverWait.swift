@@ -19,7 +19,7 @@ struct HandoverWait {
         let end = clock.now + Self.timeout
         while clock.now < end {
             do {
-                let (job, _) = try self.options.answer(.get, "/v1/jobs/\(self.id)", as: JobDocument.self)
+                let (job, _) = try self.options.reply(.get, "/v1/jobs/\(self.id)", as: JobDocument.self)
                 if job.replacing == nil { return self.conclude(job) }
             } catch {
                 guard error.isPassing else {

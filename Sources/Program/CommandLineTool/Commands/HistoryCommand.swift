@@ -68,11 +68,11 @@ struct HistoryCommand: ToolCommand {
             return .refused
         }
         if history.skippedCount > 0 {
-            let lines = HistoryAnswer.count(history.skippedCount, "line")
+            let lines = HistoryResult.count(history.skippedCount, "line")
             console.note("note: skipped \(lines) whose \"f\" \(history.form.functions)")
         }
-        let answer = history.answer(stepLimit: self.steps, isOrdered: !self.unordered)
-        console.write(text: self.json ? answer.json.text : answer.text)
-        return answer.status
+        let reply = history.reply(stepLimit: self.steps, isOrdered: !self.unordered)
+        console.write(text: self.json ? reply.json.text : reply.text)
+        return reply.status
     }
 }

@@ -184,7 +184,7 @@ struct SubmitCommand: ToolCommand {
                 return self.waitForStart(of: job, file.program, console)
             }
             console.note("submitted \(job.id); Ctrl-C stops waiting but does not stop the job")
-            return JobWait(id: job.id, options: self.options, console: console).run(hasAnswered: true)
+            return JobWait(id: job.id, options: self.options, console: console).run(hasResponded: true)
         }
     }
 

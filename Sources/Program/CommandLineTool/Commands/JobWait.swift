@@ -23,8 +23,8 @@ struct JobWait {
 
     /// Waits for the job.
     ///
-    /// Connection failures are retried only after the node has responded once, or if `hasAnswered` is true.
-    func run(hasAnswered: Bool = false) -> CommandStatus {
+    /// Connection failures are retried only after the node has responded once, or if `hasResponded` is true.
+    func run(hasResponded: Bool = false) -> CommandStatus {
         // Without the signal handler, Ctrl-C still ends the wait but prints no message.
         let watch = try? TerminationWatch { [console, id] signal in
             console.flush()
@@ -37,23 +37,23 @@ struct JobWait {
         }
         defer { withExtendedLifetime(watch) {} }
         let (clock, wakeup) = (SystemMonotonicClock(), Wakeup())
-        var answeredAt = hasAnswered ? clock.now : nil
+        var respondedAt = hasResponded ? clock.now : nil
         var isAway = false
-        var way = ShownWay(at: clock.now)
+        var shown = ShownProgress(at: clock.now)
         let path = "/v1/jobs/\(self.id)?wait=\(self.console.showsBars ? 1 : 5)s"
         while true {
             do {
-                let (job, text) = try self.options.answer(.get, path, seconds: 60, as: JobDocument.self)
-                (answeredAt, isAway) = (clock.now, false)
+                let (job, text) = try self.options.reply(.get, path, seconds: 60, as: JobDocument.self)
+                (respondedAt, isAway) = (clock.now, false)
                 guard job.hasEnded else {
-                    self.show(job, &way, at: clock.now)
+                    self.show(job, &shown, at: clock.now)
                     continue
                 }
                 self.console.flush()
                 if self.options.json { self.console.write(text: text) } else { self.console.write(job.report.text) }
                 return job.status
             } catch {
-                guard error.isPassing, let answeredAt, clock.now - answeredAt < Self.absenceLimit else {
+                guard error.isPassing, let respondedAt, clock.now - respondedAt < Self.absenceLimit else {
                     self.console.note("error: \(error.message)")
                     return error.status
                 }
@@ -65,7 +65,7 @@ struct JobWait {
     }
 
     /// The progress that has been shown so far.
-    private struct ShownWay {
+    private struct ShownProgress {
         var restartCount: UInt32 = 0
         var headline = ""
         var at: Duration
@@ -73,18 +73,18 @@ struct JobWait {
         init(at moment: Duration) { self.at = moment }
     }
 
-    private func show(_ job: JobDocument, _ way: inout ShownWay, at now: Duration) {
+    private func show(_ job: JobDocument, _ shown: inout ShownProgress, at now: Duration) {
         let report = job.report
         // Report restarts immediately.
-        if let restarts = job.restarts, restarts.count > way.restartCount {
-            way.restartCount = restarts.count
+        if let restarts = job.restarts, restarts.count > shown.restartCount {
+            shown.restartCount = restarts.count
             self.console.note("\(self.id) \(report.newestRestart.joined(separator: "\n"))")
         }
         guard !self.console.showsBars else {
             return self.console.draw([String(report.headline.prefix(max(1, self.console.columnCount - 1)))])
         }
-        guard now - way.at >= Self.noteInterval, report.headline != way.headline else { return }
-        (way.headline, way.at) = (report.headline, now)
+        guard now - shown.at >= Self.noteInterval, report.headline != shown.headline else { return }
+        (shown.headline, shown.at) = (report.headline, now)
         self.console.note(report.headline)
     }
 }

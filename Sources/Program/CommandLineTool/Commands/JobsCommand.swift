@@ -51,7 +51,7 @@ struct JobsCommand: ToolCommand {
         quiet.json = false
         return self.watching.show(console) {
             do {
-                let (jobs, text) = try quiet.answer(.get, "/v1/jobs", as: [JobDocument].self)
+                let (jobs, text) = try quiet.reply(.get, "/v1/jobs", as: [JobDocument].self)
                 guard !self.options.json else {
                     console.write(text: selection.isAll ? text : try selection.json(of: jobs, in: text))
                     return .init(nil)

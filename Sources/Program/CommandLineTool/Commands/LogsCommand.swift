@@ -37,10 +37,10 @@ struct LogsCommand: ToolCommand {
         guard !self.follow else { return self.followLogs(console) }
         switch self.options.ask(.get, "/v1/jobs/\(self.id)/logs", as: LogsDocument.self, console) {
         case .failure(let problem): return problem.status
-        case .success(let answer):
+        case .success(let reply):
             guard !self.options.json else { return .done }
-            for log in answer.logs {
-                if answer.logs.count > 1 { console.write("==> node \(log.node) <==") }
+            for log in reply.logs {
+                if reply.logs.count > 1 { console.write("==> node \(log.node) <==") }
                 console.write(text: log.text)
             }
             return .done
@@ -55,15 +55,15 @@ struct LogsCommand: ToolCommand {
         while console.outputFailure == nil {
             do {
                 // Read the state first, so that the logs read afterwards are complete if the job has ended.
-                let hasEnded = try self.options.answer(.get, "/v1/jobs/\(self.id)", as: JobDocument.self).0.hasEnded
-                let logs = try self.options.answer(.get, "/v1/jobs/\(self.id)/logs", as: LogsDocument.self).0.logs
+                let hasEnded = try self.options.reply(.get, "/v1/jobs/\(self.id)", as: JobDocument.self).0.hasEnded
+                let logs = try self.options.reply(.get, "/v1/jobs/\(self.id)/logs", as: LogsDocument.self).0.logs
                 isAway = false
                 for log in logs {
-                    let news = texts[log.node, default: FollowedText()].news(in: log.text)
-                    guard !news.isEmpty else { continue }
+                    let newText = texts[log.node, default: FollowedText()].newText(in: log.text)
+                    guard !newText.isEmpty else { continue }
                     if texts.count > 1, log.node != shownNode { console.write("==> node \(log.node) <==") }
                     shownNode = log.node
-                    console.write(text: news)
+                    console.write(text: newText)
                 }
                 console.flush()
                 if hasEnded { return .done }

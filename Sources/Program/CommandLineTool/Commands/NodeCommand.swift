@@ -150,7 +150,7 @@ struct NodeCommand: ToolCommand {
             guard let address = NodeAddress(text) else {
                 throw ValidationError("cannot use \(name) '\(text)': it must be HOST:PORT, like 127.0.0.1:7401")
             }
-            guard name != "--listen" || !address.isEverywhere else {
+            guard name != "--listen" || !address.isWildcard else {
                 throw ValidationError(
                     "cannot use --listen \(address): the address is advertised to other nodes, so it cannot be a "
                         + "wildcard; use an address at which they can reach this machine"

@@ -140,7 +140,7 @@ enum RunStyle: Hashable, Sendable {
     case json(isQuiet: Bool)
 
     /// Whether progress and summaries are shown.
-    var isTalkative: Bool { self == .standard }
+    var showsProgress: Bool { self == .standard }
 
     var showsWarnings: Bool { self == .standard || self == .json(isQuiet: false) }
 

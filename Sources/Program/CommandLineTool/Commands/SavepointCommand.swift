@@ -64,8 +64,8 @@ struct SavepointCommand: ToolCommand {
             console
         ) {
         case .failure(let problem): return problem.status
-        case .success(let answer):
-            if !self.options.json { for path in answer.savepoints { console.write(path) } }
+        case .success(let reply):
+            if !self.options.json { for path in reply.savepoints { console.write(path) } }
             return .done
         }
     }

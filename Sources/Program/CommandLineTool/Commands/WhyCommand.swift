@@ -98,7 +98,7 @@ struct WhyCommand: ToolCommand {
     /// Describes the services, health checks and circuit breakers of some jobs; returns false if there are none.
     private func showServices(_ jobs: (ServicesReport) -> Set<String>, _ console: Console) -> Bool {
         // A node of an older version has no such route.
-        guard let (document, text) = try? self.options.answer(.get, "/v1/services", as: ServicesDocument.self) else {
+        guard let (document, text) = try? self.options.reply(.get, "/v1/services", as: ServicesDocument.self) else {
             return false
         }
         let report = ServicesReport(document)
@@ -113,17 +113,17 @@ struct WhyCommand: ToolCommand {
         struct Anything: Decodable { init(from decoder: any Decoder) {} }
         // Actors are identified by their program's file name. Nodes of older versions have no actors.
         let name = URLText.encoded(program.split(separator: "/").last.map(String.init) ?? program)
-        guard let answer = try? self.options.answer(.get, "/v1/actors?program=\(name)", as: Anything.self).text else {
+        guard let reply = try? self.options.reply(.get, "/v1/actors?program=\(name)", as: Anything.self).text else {
             return
         }
-        let (lines, worst) = ActorReport.verdicts(of: answer)
+        let (lines, worst) = ActorReport.verdicts(of: reply)
         guard !lines.isEmpty else { return }
-        guard !self.options.json else { return console.write(text: answer) }
+        guard !self.options.json else { return console.write(text: reply) }
         for line in lines { console.write("  \(PlainText.line(line))") }
         guard let worst else { return }
         let path = "/v1/dead-letters?program=\(name)&type=\(URLText.encoded(worst))"
-        let letters = try? self.options.answer(.get, path, as: Anything.self).text
-        if let reason = letters.flatMap({ ActorReport.failure(of: worst, in: $0) }) {
+        let deadLetters = try? self.options.reply(.get, path, as: Anything.self).text
+        if let reason = deadLetters.flatMap({ ActorReport.failure(of: worst, in: $0) }) {
             console.write("  \(PlainText.line(reason))")
             console.write("  to resend the messages, run weir actor \(PlainText.line(worst)) --send-again")
         }

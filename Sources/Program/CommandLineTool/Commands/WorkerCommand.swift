@@ -33,8 +33,8 @@ struct WorkerCommand: ToolCommand {
     @Option(help: "The index of the worker within the job, starting at 0.")
     var place: Int
 
-    @Option(help: "The incarnation number of the worker with this index, starting at 1.")
-    var life = 1
+    @Option(name: .customLong("life"), help: "The incarnation number of the worker with this index, starting at 1.")
+    var incarnation = 1
 
     @Option(
         help: ArgumentHelp(
@@ -51,7 +51,7 @@ struct WorkerCommand: ToolCommand {
     var outputs: String?
 
     func validate() throws {
-        guard self.place >= 0, self.life >= 1 else {
+        guard self.place >= 0, self.incarnation >= 1 else {
             throw ValidationError("--place must be at least 0, and --life at least 1")
         }
         guard self.token != nil || Self.inheritedToken != nil else {
@@ -70,7 +70,7 @@ struct WorkerCommand: ToolCommand {
 
     func perform(_ console: Console) -> CommandStatus {
         guard let token = self.token ?? Self.inheritedToken else { return .refused }
-        ProcessRank.giveWayInMemory()
+        ProcessRank.preferForOutOfMemoryKill()
         ProcessRank.takePriorityOfParent()
         let security: NodeTLS?
         do {
@@ -83,7 +83,7 @@ struct WorkerCommand: ToolCommand {
         }
         if let state { return self.runProgram(token, keeping: state, security, console) }
         let session = WorkerSession(
-            identity: WorkerID(place: self.place, life: self.life),
+            identity: WorkerID(place: self.place, incarnation: self.incarnation),
             token: token,
             manager: (self.manager.host, self.manager.port),
             host: self.listen,
@@ -134,7 +134,7 @@ extension WorkerCommand {
         session.run(
             manager: (self.manager.host, self.manager.port),
             token: token,
-            life: self.life,
+            incarnation: self.incarnation,
             security: security
         )
         return .done

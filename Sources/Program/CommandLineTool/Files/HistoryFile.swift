@@ -99,24 +99,24 @@ struct WaitingProcesses {
     private(set) var names = ValueNumbers()
 
     /// The number of the pending operation of each process.
-    private var questions: [Int: Int] = [:]
+    private var requests: [Int: Int] = [:]
 
     /// Records an invocation.
     ///
     /// If the process already has a pending operation, the outcome of that operation remains unknown.
-    mutating func ask(_ question: Int, _ line: HistoryLine) throws(HistoryFileError) -> Int {
+    mutating func ask(_ request: Int, _ line: HistoryLine) throws(HistoryFileError) -> Int {
         let process = try self.number(of: line)
-        self.questions[process] = question
+        self.requests[process] = request
         return process
     }
 
     /// Removes and returns the pending operation of the line's process.
-    mutating func answer(_ line: HistoryLine) throws(HistoryFileError) -> Int {
+    mutating func reply(_ line: HistoryLine) throws(HistoryFileError) -> Int {
         let process = try self.number(of: line)
-        guard let question = self.questions.removeValue(forKey: process) else {
+        guard let request = self.requests.removeValue(forKey: process) else {
             throw line.error("process \(self.names.texts[process]) has a response without a preceding invocation")
         }
-        return question
+        return request
     }
 
     private mutating func number(of line: HistoryLine) throws(HistoryFileError) -> Int {

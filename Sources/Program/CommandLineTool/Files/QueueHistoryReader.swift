@@ -51,22 +51,22 @@ struct QueueHistoryReader {
 
     private mutating func end(_ line: HistoryLine) throws(HistoryFileError) {
         let queue = try self.keys.number(of: line.key, line)
-        let number = try self.processes.answer(line)
+        let number = try self.processes.reply(line)
         guard var operation = self.recorded[number] else { return }
         let isDequeue = operation.action == .dequeue(nil)
-        var answer = operation.action
+        var reply = operation.action
         if !line.value.has(.nil) {
             let value = try self.values.code(of: line.value, line)
-            answer = isDequeue ? .dequeue(value) : .enqueue(value)
+            reply = isDequeue ? .dequeue(value) : .enqueue(value)
         }
         guard operation.queue == queue, isDequeue == (line.function == .dequeue),
-            isDequeue || answer == operation.action
+            isDequeue || reply == operation.action
         else {
             throw line.error("the response does not match the invocation on line \(operation.invokedAt)")
         }
         switch line.event {
         case .ok:
-            operation.action = answer
+            operation.action = reply
             operation.returnedAt = Int64(line.number)
             self.recorded[number] = operation
         case .fail: self.recorded[number] = nil

@@ -53,7 +53,7 @@ struct RegisterHistoryReader {
 
     private mutating func end(_ line: HistoryLine) throws(HistoryFileError) {
         let key = try self.keys.number(of: line.key, line)
-        let number = try self.processes.answer(line)
+        let number = try self.processes.reply(line)
         guard var operation = self.recorded[number] else { return }
         let process = self.processes.names.texts[operation.client]
         guard operation.key == key, operation.action.name == line.function.rawValue else {

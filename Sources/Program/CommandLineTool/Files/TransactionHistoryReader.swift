@@ -26,7 +26,7 @@ struct TransactionHistoryReader {
     }
 
     private mutating func end(_ line: HistoryLine) throws(HistoryFileError) {
-        let number = try self.processes.answer(line)
+        let number = try self.processes.reply(line)
         switch line.event {
         case .ok:
             let operations = try self.operations(of: line)

@@ -32,8 +32,8 @@ enum JobCompletion {
             words.indices.contains(place + 1) ? words[place + 1] : nil
         }
         guard let client = try? server.client(),
-            let answer = try? client.send(.get, "/v1/jobs", seconds: self.seconds),
-            let jobs = try? JSONDecoder().decode([Job].self, from: Data(answer.body))
+            let reply = try? client.send(.get, "/v1/jobs", seconds: self.seconds),
+            let jobs = try? JSONDecoder().decode([Job].self, from: Data(reply.body))
         else { return [] }
         return Array(jobs.reversed().map(\.id).filter { $0.hasPrefix(prefix) }.prefix(self.limit))
     }

@@ -110,7 +110,7 @@ struct ServerOptions: ParsableArguments {
         _ console: Console
     ) -> Result<Value, ServerProblem> {
         do {
-            let (value, text) = try self.answer(method, path, body: body, seconds: seconds, as: type)
+            let (value, text) = try self.reply(method, path, body: body, seconds: seconds, as: type)
             if self.json { console.write(text: text) }
             return .success(value)
         } catch {
@@ -120,7 +120,7 @@ struct ServerOptions: ParsableArguments {
     }
 
     /// Sends a request like ``ask(_:_:body:seconds:as:_:)``, but prints nothing and also returns the response text.
-    func answer<Value: Decodable>(
+    func reply<Value: Decodable>(
         _ method: ControlClient.Method,
         _ path: String,
         body: [UInt8] = [],
@@ -130,10 +130,10 @@ struct ServerOptions: ParsableArguments {
     ) throws(ServerProblem) -> (Value, text: String) {
         do {
             let client = try self.address.client()
-            let answer = try client.send(method, path, body: body, headers: headers, seconds: seconds)
-            guard (200..<300).contains(answer.status) else { throw ServerProblem(answer) }
-            let text = String(decoding: answer.body, as: UTF8.self)
-            return (try JSONDecoder().decode(type, from: Data(answer.body)), text)
+            let reply = try client.send(method, path, body: body, headers: headers, seconds: seconds)
+            guard (200..<300).contains(reply.status) else { throw ServerProblem(reply) }
+            let text = String(decoding: reply.body, as: UTF8.self)
+            return (try JSONDecoder().decode(type, from: Data(reply.body)), text)
         } catch let problem as ServerProblem {
             throw problem
         } catch let error as ClusterError {
@@ -161,13 +161,13 @@ struct ServerProblem: Error {
 
 extension ServerProblem {
     /// Creates an error from a node's error response.
-    init(_ answer: ControlClient.Answer) {
-        let detail = (try? JSONDecoder().decode(ProblemDocument.self, from: Data(answer.body)))?.detail
+    init(_ reply: ControlClient.Reply) {
+        let detail = (try? JSONDecoder().decode(ProblemDocument.self, from: Data(reply.body)))?.detail
         self.init(
-            status: [400, 422].contains(answer.status) ? .refused : .failed,
-            message: detail ?? "the node responded with status \(answer.status)",
-            isPassing: [429, 503].contains(answer.status),
-            isMissing: answer.status == 404
+            status: [400, 422].contains(reply.status) ? .refused : .failed,
+            message: detail ?? "the node responded with status \(reply.status)",
+            isPassing: [429, 503].contains(reply.status),
+            isMissing: reply.status == 404
         )
     }
 }

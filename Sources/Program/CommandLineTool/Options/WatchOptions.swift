@@ -9,7 +9,7 @@ struct WatchOptions: ParsableArguments {
     private static let pauseMilliseconds: Int64 = 1_000
 
     /// The result of one poll.
-    struct Answer {
+    struct Reply {
         /// The text to show, or nil if the result has already been printed as JSON or as an error.
         var text: MarkedText?
         var status: CommandStatus
@@ -30,16 +30,16 @@ struct WatchOptions: ParsableArguments {
     }
 
     /// Polls once, or with `--watch` until the result is final, and shows the output whenever it changes.
-    func show(_ console: Console, _ ask: () -> Answer) -> CommandStatus {
+    func show(_ console: Console, _ ask: () -> Reply) -> CommandStatus {
         let wakeup = Wakeup()
         var shown: MarkedText?
         while true {
-            let answer = ask()
-            if let text = answer.text, text != shown {
+            let reply = ask()
+            if let text = reply.text, text != shown {
                 if self.watch { console.replace(text) } else { console.write(text) }
                 shown = text
             }
-            guard self.watch, !answer.isLast, console.outputFailure == nil else { return answer.status }
+            guard self.watch, !reply.isLast, console.outputFailure == nil else { return reply.status }
             console.flush()
             wakeup.wait(milliseconds: Self.pauseMilliseconds)
         }

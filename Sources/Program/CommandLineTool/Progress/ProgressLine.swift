@@ -64,14 +64,14 @@ struct ProgressLine: Hashable, Sendable {
     private static func streamDetails(_ snapshot: JobSnapshot, bytesPerSecond: Double) -> [String] {
         guard let stream = snapshot.stream else { return [] }
         if let warning = stream.status.warning {
-            return [warning] + Self.streamFigures(snapshot, stream, bytesPerSecond)
+            return [warning] + Self.streamMetrics(snapshot, stream, bytesPerSecond)
         }
-        return Self.streamFigures(snapshot, stream, bytesPerSecond)
+        return Self.streamMetrics(snapshot, stream, bytesPerSecond)
     }
 
-    private static func streamFigures(
+    private static func streamMetrics(
         _ snapshot: JobSnapshot,
-        _ stream: StreamFigures,
+        _ stream: StreamMetrics,
         _ bytesPerSecond: Double
     ) -> [String] {
         let status = stream.status
@@ -139,9 +139,9 @@ struct ProgressLine: Hashable, Sendable {
             text = ([head] + details).joined(separator: "  ")
         }
         // The bar also needs two brackets and two spaces.
-        let room = min(limit - text.count - 4, Self.barLimit)
-        if let fraction = self.fraction, room >= Self.barMinimum {
-            return ([head, Self.bar(fraction, length: room)] + details).joined(separator: "  ")
+        let space = min(limit - text.count - 4, Self.barLimit)
+        if let fraction = self.fraction, space >= Self.barMinimum {
+            return ([head, Self.bar(fraction, length: space)] + details).joined(separator: "  ")
         }
         return String(text.prefix(limit))
     }

@@ -73,14 +73,14 @@ final class RunReporter: RunObserver {
         let anonymousBytesPeak = self.memory.sample()
         let processorTimeBefore = self.state.withLock { state -> Duration in
             state.ended.append(summary)
-            if self.style.isTalkative { state.shownFailures.append(summary.failure) }
+            if self.style.showsProgress { state.shownFailures.append(summary.failure) }
             let index =
                 state.running.firstIndex { $0.id == summary.id }
                 ?? state.running.firstIndex { $0.id == nil && $0.name == summary.name }
             return index.map { state.running.remove(at: $0).processorTimeBefore } ?? .zero
         }
         // If the reader closed the pipe, there is no need to report that the rest was not written.
-        guard self.style.isTalkative, !summary.isReaderGone else { return }
+        guard self.style.showsProgress, !summary.isReaderGone else { return }
         let report = JobReport(
             summary: summary,
             usage: RunUsage(

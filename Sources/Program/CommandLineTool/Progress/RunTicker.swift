@@ -30,7 +30,7 @@ struct RunTicker: Sendable {
                 self.drawOrFlush()
                 if self.console.outputFailure != nil, ticks.isFirstFailure() { onOutputFailure() }
             }
-            if count.isMultiple(of: Self.ticksPerPlainLine), self.style.isTalkative, !self.console.showsBars {
+            if count.isMultiple(of: Self.ticksPerPlainLine), self.style.showsProgress, !self.console.showsBars {
                 self.reporter.notePlainLines()
             }
             if self.watches, count.isMultiple(of: Self.ticksPerStatus) { self.reporter.writeStatuses() }
@@ -43,7 +43,7 @@ struct RunTicker: Sendable {
     }
 
     private func drawOrFlush() {
-        if self.style.isTalkative, self.console.showsBars {
+        if self.style.showsProgress, self.console.showsBars {
             self.reporter.drawBars()
         } else {
             self.console.flush()

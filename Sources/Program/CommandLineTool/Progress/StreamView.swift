@@ -20,7 +20,7 @@ struct StreamView: Hashable, Sendable {
     private let bytesPerSecond: Double
     private let state: (bytes: Int64, diskBytes: Int64, keys: Int64)
 
-    init(_ snapshot: JobSnapshot, _ stream: StreamFigures, bytesPerSecond: Double) {
+    init(_ snapshot: JobSnapshot, _ stream: StreamMetrics, bytesPerSecond: Double) {
         self.name = snapshot.name
         self.status = stream.status
         self.elapsed = snapshot.elapsed

@@ -8,13 +8,13 @@ enum ActorReport {
     private static let memoryBytes = 64 << 20
 
     /// Formats a response from `/v1/actors/TYPE/KEY`, or a list of actors.
-    static func text(of answer: String) -> String { self.read(answer) { self.text(of: $0) } ?? answer }
+    static func text(of reply: String) -> String { self.read(reply) { self.text(of: $0) } ?? reply }
 
     /// Parses a response and passes its members to `body`, during which they are valid.
     ///
     /// Returns nil if the response is not JSON.
-    private static func read<Result>(_ answer: String, _ body: ([String: Value]) -> Result) -> Result? {
-        let bytes = Array(answer.utf8)
+    private static func read<Result>(_ reply: String, _ body: ([String: Value]) -> Result) -> Result? {
+        let bytes = Array(reply.utf8)
         var arena = Arena(limitBytes: self.memoryBytes + 64 * bytes.count)
         return unsafe bytes.withUnsafeBufferPointer { buffer in
             guard let start = buffer.baseAddress,
@@ -54,9 +54,9 @@ enum ActorReport {
         for name in ["oldest", "node", "durable", "copy"] {
             if let value = members[name] { rows.append([name, self.json(value)]) }
         }
-        for letter in self.elements(of: members["deadLetters"]) {
-            let letter = self.members(of: letter)
-            let text = "\(self.json(letter["message"])): \(letter["reason"]?.text.string ?? "")"
+        for message in self.elements(of: members["deadLetters"]) {
+            let message = self.members(of: message)
+            let text = "\(self.json(message["message"])): \(message["reason"]?.text.string ?? "")"
             rows += text.split(separator: "\n").enumerated().map {
                 [$0.offset == 0 ? "dead letter" : "", String($0.element)]
             }
@@ -88,9 +88,9 @@ enum ActorReport {
     ///
     /// The diagnosis is empty if the program has no actors.
     ///
-    /// `answer` is a response from `/v1/actors?program=…`.
-    static func verdicts(of answer: String) -> (lines: [String], worstType: String?) {
-        self.read(answer) { members in
+    /// `reply` is a response from `/v1/actors?program=…`.
+    static func verdicts(of reply: String) -> (lines: [String], worstType: String?) {
+        self.read(reply) { members in
             let types = self.elements(of: members["types"]).map { self.members(of: $0) }
             guard !types.isEmpty else { return ([], nil) }
             let worst = types.max { $0["deadLetters"]?.integer ?? 0 < $1["deadLetters"]?.integer ?? 0 }
@@ -118,9 +118,9 @@ enum ActorReport {
         } ?? ([], nil)
     }
 
-    /// Summarises a response from `/v1/dead-letters?type=…`, or returns nil if no dead letters remain.
-    static func failure(of type: String, in answer: String) -> String? {
-        self.read(answer) { members in
+    /// Summarises a response from `/v1/dead-messages?type=…`, or returns nil if no dead letters remain.
+    static func failure(of type: String, in reply: String) -> String? {
+        self.read(reply) { members in
             let reasons = self.elements(of: members["deadLetters"]).compactMap {
                 self.members(of: $0)["reason"]?.text.string
             }

@@ -18,7 +18,7 @@ struct ActorStoryReport {
     // MARK: Text
 
     var text: String {
-        guard let finding = self.search.finding else { return self.praise }
+        guard let finding = self.search.finding else { return self.successText }
         let when =
             finding.seed == nil
             ? " even without injected faults. The sequence of events:"
@@ -37,7 +37,7 @@ struct ActorStoryReport {
         return lines.joined(separator: "\n") + "\n"
     }
 
-    private var praise: String {
+    private var successText: String {
         var text = "\(self.search.runCount) runs, no failures\n"
         if let refusal = self.search.refusal {
             text = "\(self.search.runCount) runs, no invariant violations\n"

@@ -3,7 +3,7 @@ struct FollowedText {
     private var known: [UInt8] = []
 
     /// Returns the part of `text` that was appended since the previous call.
-    mutating func news(in text: String) -> String {
+    mutating func newText(in text: String) -> String {
         let bytes = Array(text.utf8)
         defer { self.known = bytes }
         // The new text starts with a suffix of the previous text, and that suffix starts at a line boundary.

@@ -12,8 +12,8 @@ struct HistoryReport {
     let values: [String]
     let processes: [String]
 
-    func answer(stepLimit: Int) -> HistoryAnswer {
-        HistoryAnswer(status: self.status, text: self.text(stepLimit: stepLimit), json: self.json)
+    func reply(stepLimit: Int) -> HistoryResult {
+        HistoryResult(status: self.status, text: self.text(stepLimit: stepLimit), json: self.json)
     }
 
     private var status: CommandStatus {
@@ -26,7 +26,7 @@ struct HistoryReport {
 
     private func text(stepLimit: Int) -> String {
         let size =
-            "\(HistoryAnswer.count(self.operationCount, "operation")) on \(HistoryAnswer.count(self.keys.count, "key"))"
+            "\(HistoryResult.count(self.operationCount, "operation")) on \(HistoryResult.count(self.keys.count, "key"))"
         switch self.verdict {
         case .linearizable: return "linearizable: \(size)"
         case .unknown:
@@ -69,7 +69,7 @@ struct HistoryReport {
                 "compares with \(self.values[Int(expected)]) and sets "
                     + "\(self.values[Int(new)])\(isDone == nil ? " (outcome unknown)" : "")"
             }
-        let lines = HistoryAnswer.lines(operation.invokedAt, operation.returnedAt)
+        let lines = HistoryResult.lines(operation.invokedAt, operation.returnedAt)
         return "\(lines): process \(self.processes[operation.client]) \(what)"
     }
 

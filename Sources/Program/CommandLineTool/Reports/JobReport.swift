@@ -51,7 +51,7 @@ struct JobReport: Sendable {
         return "\(summary.output): \(records), \(Quantity.bytes(summary.outputBytes))"
     }
 
-    private func rows(of stream: StreamFigures) -> [String] {
+    private func rows(of stream: StreamMetrics) -> [String] {
         var lines = [self.row("windows", "\(Quantity.exact(stream.firings)) per-key results")]
         let late = stream.status.lateRecords ?? 0
         if late > 0 {

@@ -12,11 +12,11 @@ struct QueueReport {
     let processes: [String]
     let values: ValueCodes
 
-    var answer: HistoryAnswer {
+    var reply: HistoryResult {
         let size =
-            "\(HistoryAnswer.count(self.operationCount, "operation")) on \(HistoryAnswer.count(self.keys.count, "queue"))"
+            "\(HistoryResult.count(self.operationCount, "operation")) on \(HistoryResult.count(self.keys.count, "queue"))"
         let verdict = self.anomalies.isEmpty ? "linearizable" : "not linearizable"
-        return HistoryAnswer(
+        return HistoryResult(
             status: self.anomalies.isEmpty ? .done : .failed,
             text: (["\(verdict): \(size)"] + self.anomalies.map(self.text)).joined(separator: "\n\n"),
             json: .object([
@@ -39,7 +39,7 @@ struct QueueReport {
             case .enqueue(let value): "enqueues \(self.values.text(of: value))"
             case .dequeue(let value): value.map { "dequeues \(self.values.text(of: $0))" } ?? "finds the queue empty"
             }
-        let lines = HistoryAnswer.lines(operation.invokedAt, operation.returnedAt)
+        let lines = HistoryResult.lines(operation.invokedAt, operation.returnedAt)
         let queue = self.keys.count > 1 ? " in \(self.keys[operation.queue])" : ""
         return "\(lines): process \(self.processes[operation.client]) \(what)\(queue)"
     }

@@ -63,7 +63,7 @@ struct RunReport: Sendable {
     }
 
     /// Returns the additional JSON members of a streaming job.
-    private static func members(_ stream: StreamFigures) -> [JSONValue.Member] {
+    private static func members(_ stream: StreamMetrics) -> [JSONValue.Member] {
         [
             .init("watermark", stream.status.watermark.map { .integer($0) } ?? .null),
             .init("lateRecords", .integer(stream.status.lateRecords ?? 0)),

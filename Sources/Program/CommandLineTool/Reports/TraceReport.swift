@@ -11,7 +11,7 @@ struct TraceReport {
     private let end: UInt64
     private let showsAll: Bool
 
-    private static let laneWidth = 24
+    private static let timelineWidth = 24
 
     /// The number of leading and trailing child spans that are shown if there are too many to show all.
     private static let firstCount = 4
@@ -62,7 +62,7 @@ struct TraceReport {
     private func row(_ span: TraceDocument.Span, _ indentation: String) -> [String] {
         let took = span.end.map { Self.duration($0 - min($0, span.start)) } ?? "running"
         return [
-            Self.duration(span.start - self.start), took, self.lane(span), indentation + span.name, span.place,
+            Self.duration(span.start - self.start), took, self.timeline(span), indentation + span.name, span.place,
             Self.detail(span),
         ]
     }
@@ -76,16 +76,16 @@ struct TraceReport {
         return (failure + facts).joined(separator: ", ")
     }
 
-    private func lane(_ span: TraceDocument.Span) -> String {
+    private func timeline(_ span: TraceDocument.Span) -> String {
         let whole = Double(max(1, self.end - self.start))
         let place: (UInt64) -> Int = { time in
-            Int(Double(time - self.start) / whole * Double(Self.laneWidth))
+            Int(Double(time - self.start) / whole * Double(Self.timelineWidth))
         }
-        let first = min(place(span.start), Self.laneWidth - 1)
-        let last = max(first + 1, min(place(max(span.end ?? self.end, span.start)), Self.laneWidth))
+        let first = min(place(span.start), Self.timelineWidth - 1)
+        let last = max(first + 1, min(place(max(span.end ?? self.end, span.start)), Self.timelineWidth))
         return "|" + String(repeating: " ", count: first)
             + String(repeating: span.end == nil ? ">" : "=", count: last - first)
-            + String(repeating: " ", count: Self.laneWidth - last) + "|"
+            + String(repeating: " ", count: Self.timelineWidth - last) + "|"
     }
 
     private static func duration(_ microseconds: UInt64) -> String {

@@ -16,8 +16,8 @@ struct TransactionReport {
     let processes: [String]
     let values: ValueCodes
 
-    var answer: HistoryAnswer {
-        HistoryAnswer(
+    var reply: HistoryResult {
+        HistoryResult(
             status: self.anomalies.isEmpty ? .done : .failed,
             text: ([self.summary] + self.anomalies.map(self.text)).joined(separator: "\n\n"),
             json: .object([
@@ -33,8 +33,8 @@ struct TransactionReport {
     }
 
     private var summary: String {
-        let transactions = HistoryAnswer.count(self.history.transactions.count, "transaction")
-        let size = "\(transactions) on \(HistoryAnswer.count(self.keys.count, "key"))"
+        let transactions = HistoryResult.count(self.history.transactions.count, "transaction")
+        let size = "\(transactions) on \(HistoryResult.count(self.keys.count, "key"))"
         return (self.anomalies.isEmpty ? "strictly serializable: " : "not strictly serializable: ") + size
     }
 
@@ -90,7 +90,7 @@ struct TransactionReport {
         let transaction = self.history.transactions[number]
         let end = transaction.outcome == .open ? nil : transaction.returnedAt
         return
-            "\(HistoryAnswer.lines(transaction.invokedAt, end)): process \(self.processes[Int(transaction.client)])"
+            "\(HistoryResult.lines(transaction.invokedAt, end)): process \(self.processes[Int(transaction.client)])"
     }
 
     /// Describes a transaction's operations on the given keys.

@@ -43,7 +43,7 @@ struct ActorRoutes {
     private func survey(_ request: Request, _ context: ControlContext) async throws -> Response {
         let program = context.program(namedIn: request)
         let store = try await self.data.copy()
-        let transients = await self.data.survey(TransientSurvey.Question(program: program))
+        let transients = await self.data.survey(TransientSurvey.Request(program: program))
         // With a million actors this is slow, so it runs on the thread pool to keep other requests responsive.
         let survey = try await NIOThreadPool.singleton.runIfActive { ActorSurvey(store, program: program, transients) }
         return MapRoutes.response(survey.json)
@@ -54,7 +54,7 @@ struct ActorRoutes {
         let after = try RequestPath.after(of: request)
         guard let prefix = ActorAddress(program: program, type: type).dataKey?.key else { throw MapRoutes.longName }
         let transients = await self.data.survey(
-            TransientSurvey.Question(program: program, type: type, showsStates: true)
+            TransientSurvey.Request(program: program, type: type, showsStates: true)
         )
         guard transients.members.isEmpty else { return MapRoutes.response(Self.list(transients, program).text) }
         let store = try await self.data.copy()
@@ -75,7 +75,7 @@ struct ActorRoutes {
     ) throws -> JSONValue {
         let space = ActorAddress.space(of: program)
         let query = DataQuery.rows(space: space, prefix: prefix, after: after)
-        let page = try DataStore.rows(from: store.answer(query.encoded))
+        let page = try DataStore.rows(from: store.reply(query.encoded))
         let actors = page.elements.map { key, row in
             JSONValue([
                 "key": ActorAddress(key)?.key.map(ValueDocument.member),
@@ -106,7 +106,7 @@ struct ActorRoutes {
             JSONValue([
                 "key": member.key.isEmpty ? nil : ValueDocument.member(member.key),
                 "state": member.state.isEmpty ? .null : ValueDocument.member(member.state),
-                "letters": .count(member.letterCount),
+                "letters": .count(member.messageCount),
             ])
         }
         return JSONValue([
@@ -119,13 +119,13 @@ struct ActorRoutes {
         let row = try await self.data.row(key)
         let mailbox = try await self.data.extent(of: key)
         let deadLetters = try await self.data.deadLetters(of: address.program) { $0 == address }
-        let question = TransientSurvey.Question(
+        let query = TransientSurvey.Request(
             program: address.program,
             type: address.type,
             key: address.key ?? [],
             showsStates: true
         )
-        let member = row == nil ? await self.data.survey(question).members.first : nil
+        let member = row == nil ? await self.data.survey(query).members.first : nil
         guard row != nil || member != nil || mailbox.count > 0 || !deadLetters.isEmpty else {
             throw Problem(
                 .notFound,
@@ -143,10 +143,10 @@ struct ActorRoutes {
             node = (chosen.flatMap { places.named(in: $0) } ?? places.owner(of: key.bucket)).map { .count($0.node) }
         }
         let copy = try await self.row(beside: key, in: ActorAddress.copySpace(of: address.program))
-        let failures = deadLetters.prefix(Self.shownLetters).map { _, letter in
-            JSONValue(["message": .encoded(LetterText.json(of: letter.letter)), "reason": .string(letter.reason)])
+        let failures = deadLetters.prefix(Self.shownDeadLetters).map { _, message in
+            JSONValue(["message": .encoded(MessageJSON.json(of: message.message)), "reason": .string(message.reason)])
         }
-        let waitingCount: Int = mailbox.freeCount + mailbox.heldCount + (member?.letterCount ?? 0)
+        let waitingCount: Int = mailbox.freeCount + mailbox.heldCount + (member?.messageCount ?? 0)
         let document = JSONValue([
             "program": .string(address.program),
             "type": .string(address.type),
@@ -158,7 +158,7 @@ struct ActorRoutes {
             "copy": copy.map { ValueDocument.member($0.value) },
             "letters": .count(waitingCount),
             "delayedLetters": .count(mailbox.delayedCount),
-            "oldest": mailbox.first.map { .encoded(LetterText.json(of: $0.content)) },
+            "oldest": mailbox.first.map { .encoded(MessageJSON.json(of: $0.content)) },
             "deadLetters": .array(failures),
         ])
         return MapRoutes.response(document.text)
@@ -169,7 +169,7 @@ struct ActorRoutes {
         return try await self.data.row(key)
     }
 
-    private static let shownLetters = 20
+    private static let shownDeadLetters = 20
     private static let shownMailboxes = 20
 
     // MARK: Messages
@@ -195,29 +195,29 @@ struct ActorRoutes {
             span: delay,
             in: self.data
         )
-        let number = wait.map { _ in remembered?.questionNumber ?? Int64.random(in: 0 ... .max) }
+        let number = wait.map { _ in remembered?.replyNumber ?? Int64.random(in: 0 ... .max) }
         let content = try ValueDocument.read(body, "the message") { value, arena in
-            try LetterText.content(of: value, to: address, asking: number.map(Self.question), in: &arena)
+            try MessageJSON.content(of: value, to: address, asking: number.map(Self.request), in: &arena)
         }
-        let letter = Letter.message(content, envelope).encoded
-        let transaction = DataTransaction(operations: [.append(key, letter, milliseconds: delay)])
-        let note = number.map(String.init) ?? Self.noQuestion
+        let message = MailboxMessage.message(content, envelope).encoded
+        let transaction = DataTransaction(operations: [.append(key, message, milliseconds: delay)])
+        let note = number.map(String.init) ?? Self.noRequest
         // A retry gets the value recorded by the first request, so it waits for the reply to that message.
         guard
             case .done(let version, _, let first) = try await self.data.commit(
                 transaction,
                 for: remembered,
-                answer: note
+                reply: note
             )
         else { throw Problem.otherVersions }
-        guard let wait, first != Self.noQuestion, let asked = Int64(first) ?? remembered?.legacyNumber else {
+        guard let wait, first != Self.noRequest, let asked = Int64(first) ?? remembered?.legacyNumber else {
             return MapRoutes.response("{\"version\":\(version)}", status: .accepted)
         }
-        let question = Self.question(asked)
-        let ticket = self.data.watch.begin(question.answerKey)
+        let query = Self.request(asked)
+        let ticket = self.data.watch.begin(query.replyKey)
         defer { self.data.watch.end(ticket) }
-        let answer = try await self.answer(to: question, ticket, milliseconds: wait, await context.presence())
-        guard let answer else {
+        let reply = try await self.reply(to: query, ticket, milliseconds: wait, await context.presence())
+        guard let reply else {
             throw Problem(
                 .gatewayTimeout,
                 "\(address.type) did not reply within \(TimeSpan.text(of: wait)); the message was delivered, and it "
@@ -226,9 +226,9 @@ struct ActorRoutes {
         }
         // Keep the reply of an idempotent request, so that a retry with the same Idempotency-Key gets it too.
         if remembered == nil {
-            _ = try await self.data.commit(DataTransaction(operations: [.remove(question.answerKey)]))
+            _ = try await self.data.commit(DataTransaction(operations: [.remove(query.replyKey)]))
         }
-        switch answer {
+        switch reply {
         case .value(let value): return MapRoutes.response(ValueDocument.json(of: value))
         case .failure(let reason): throw Problem(.unprocessableContent, reason)
         }
@@ -237,28 +237,28 @@ struct ActorRoutes {
     /// The value recorded for a message that expects no reply.
     ///
     /// For a request, the request number is recorded.
-    private static let noQuestion = "-"
+    private static let noRequest = "-"
 
     /// Returns the reply address with the given number.
     ///
     /// All HTTP requests share one client number.
-    private static func question(_ number: Int64) -> ActorQuestion { ActorQuestion(client: -1, number: number) }
+    private static func request(_ number: Int64) -> ActorRequest { ActorRequest(client: -1, number: number) }
 
     /// Waits for the reply.
     ///
     /// Returns nil if it does not arrive in time or the client has disconnected.
-    private func answer(
-        to question: ActorQuestion,
+    private func reply(
+        to request: ActorRequest,
         _ ticket: DataWatch.Ticket,
         milliseconds: Int64,
         _ presence: ClientPresence
-    ) async throws -> ActorAnswer? {
+    ) async throws -> ActorReply? {
         let end = ContinuousClock.now + .milliseconds(milliseconds)
         while !presence.isGone {
-            if let row = try await self.data.row(question.answerKey) { return try? ActorAnswer(row.value) }
+            if let row = try await self.data.row(request.replyKey) { return try? ActorReply(row.value) }
             let left = Int64((end - .now) / .milliseconds(1))
             guard left > 0 else { return nil }
-            await ticket.change(milliseconds: min(left, self.data.watch.lookMilliseconds))
+            await ticket.change(milliseconds: min(left, self.data.watch.pollMilliseconds))
         }
         return nil
     }

@@ -10,7 +10,7 @@ struct ActorSurvey: Sendable {
     /// A mailbox that may need attention.
     struct Mailbox: Sendable {
         let address: ActorAddress
-        let letterCount: Int
+        let messageCount: Int
         let first: QueueItem?
     }
 
@@ -40,7 +40,7 @@ struct ActorSurvey: Sendable {
         func mailbox(_ queue: DataKey?) -> Mailbox? {
             guard let queue, let address = ActorAddress(queue) else { return nil }
             let extent = store.extent(of: queue)
-            return Mailbox(address: address, letterCount: extent.waitingCount, first: extent.first)
+            return Mailbox(address: address, messageCount: extent.waitingCount, first: extent.first)
         }
         self.longest = mailbox(longest?.queue)
         self.oldest = mailbox(oldest?.queue)
@@ -52,7 +52,7 @@ struct ActorSurvey: Sendable {
                 "program": .string(count.program),
                 "type": .string(count.type),
                 "actors": .count(count.actorCount),
-                "letters": .count(count.letterCount),
+                "letters": .count(count.messageCount),
                 "delayedLetters": count.delayedCount > 0 ? .count(count.delayedCount) : nil,
                 "deadLetters": .count(count.deadLetterCount),
             ])
@@ -123,8 +123,8 @@ extension ActorSurvey.Mailbox {
             "program": .string(self.address.program),
             "type": .string(self.address.type),
             "key": self.address.key.map(ValueDocument.member),
-            "letters": .count(self.letterCount),
-            "oldest": self.first.map { .encoded(LetterText.json(of: $0.content)) },
+            "letters": .count(self.messageCount),
+            "oldest": self.first.map { .encoded(MessageJSON.json(of: $0.content)) },
         ])
     }
 }

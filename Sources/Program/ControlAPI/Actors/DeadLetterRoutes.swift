@@ -12,16 +12,16 @@ import WireFormat
 ///
 /// | Request | Effect |
 /// | --- | --- |
-/// | `GET /v1/dead-letters` | returns their number, and the newest ones with their reasons |
-/// | `POST /v1/dead-letters` | resends them |
+/// | `GET /v1/dead-deadLetters` | returns their number, and the newest ones with their reasons |
+/// | `POST /v1/dead-deadLetters` | resends them |
 struct DeadLetterRoutes {
     let data: DataAccess
 
-    private static let shownLetters = 100
+    private static let shownDeadLetters = 100
 
     /// The maximum number of dead letters, and of their bytes, that one transaction resends.
-    private static let sentLetters = 500
-    private static let sentBytes = 1 << 20
+    private static let resendCountLimit = 500
+    private static let resendBytesLimit = 1 << 20
 
     func add(to router: Router<ControlContext>) {
         router.get("/v1/dead-letters") { request, context in try await self.list(request, context) }
@@ -29,32 +29,32 @@ struct DeadLetterRoutes {
     }
 
     private func list(_ request: Request, _ context: ControlContext) async throws -> Response {
-        let letters = try await self.letters(of: request, context)
-        let shown = letters.prefix(Self.shownLetters).map { _, letter in
+        let deadLetters = try await self.deadLetters(of: request, context)
+        let shown = deadLetters.prefix(Self.shownDeadLetters).map { _, message in
             JSONValue([
-                "type": .string(letter.actor.type),
-                "key": letter.actor.key.map(ValueDocument.member),
-                "message": .encoded(LetterText.json(of: letter.letter)),
-                "reason": .string(letter.reason),
+                "type": .string(message.actor.type),
+                "key": message.actor.key.map(ValueDocument.member),
+                "message": .encoded(MessageJSON.json(of: message.message)),
+                "reason": .string(message.reason),
             ])
         }
-        let document = JSONValue(["count": .count(letters.count), "deadLetters": .array(shown)])
+        let document = JSONValue(["count": .count(deadLetters.count), "deadLetters": .array(shown)])
         return MapRoutes.response(document.text)
     }
 
     private func sendAgain(_ request: Request, _ context: ControlContext) async throws -> Response {
         var sentCount = 0
-        var left = try await self.letters(of: request, context)
+        var left = try await self.deadLetters(of: request, context)
         while !left.isEmpty {
             var transaction = DataTransaction(operations: [])
             var byteCount = 0
-            while transaction.reads.count < Self.sentLetters, byteCount < Self.sentBytes,
-                let (read, letter) = left.popLast()
+            while transaction.reads.count < Self.resendCountLimit, byteCount < Self.resendBytesLimit,
+                let (read, message) = left.popLast()
             {
-                guard let mailbox = letter.actor.dataKey else { continue }
+                guard let mailbox = message.actor.dataKey else { continue }
                 transaction.reads.append(read)
-                transaction.operations += [.remove(read.key), .append(mailbox, letter.letter, milliseconds: 0)]
-                byteCount += letter.letter.count
+                transaction.operations += [.remove(read.key), .append(mailbox, message.message, milliseconds: 0)]
+                byteCount += message.message.count
             }
             // On a conflict another client is resending them, and later messages must not overtake these.
             guard case .done = try await self.data.commit(transaction, for: nil) else { break }
@@ -63,7 +63,7 @@ struct DeadLetterRoutes {
         return try .json(RedeliveryDocument(sent: sentCount))
     }
 
-    private func letters(
+    private func deadLetters(
         of request: Request,
         _ context: ControlContext
     ) async throws -> [(DataTransaction.Read, DeadLetter)] {
@@ -89,8 +89,8 @@ extension DataAccess {
         while true {
             let page = try await self.rows(of: DeadLetter.space(of: program), prefix: [], after: last)
             for (key, row) in page.elements {
-                guard let letter = DeadLetter(row.value), isMeant(letter.actor) else { continue }
-                found.append((DataTransaction.Read(key, version: row.version), letter))
+                guard let message = DeadLetter(row.value), isMeant(message.actor) else { continue }
+                found.append((DataTransaction.Read(key, version: row.version), message))
             }
             last = page.elements.last?.key
             guard !page.isLast, last != nil else { return found.sorted { $0.0.key > $1.0.key } }

@@ -21,11 +21,11 @@ struct DataAccess: Sendable {
     static let attemptLimit = 100
 
     /// The maximum number of polls while waiting for the local replica to have all acknowledged writes.
-    private static let copyLooks = 100
+    private static let copyPollLimit = 100
 
     /// The maximum number of attempts to get the newest version if the leader is lost during the request.
     private static let entryAttempts = 5
-    private static let lookMilliseconds: Int64 = 50
+    private static let pollMilliseconds: Int64 = 50
 
     init(node: ClusterNode, log: any DataLog, groups: KnownMaps) {
         self.node = node
@@ -51,13 +51,13 @@ struct DataAccess: Sendable {
     }
 
     /// Collects information on transient actors from the nodes that respond.
-    func survey(_ question: TransientSurvey.Question) async -> TransientSurvey {
+    func survey(_ request: TransientSurvey.Request) async -> TransientSurvey {
         // Skip the request if possible, because a stalled node would delay queries about durable actors.
         if let store = await self.known, !ActorSurvey.hasTransients(in: store) { return TransientSurvey() }
         let result = await withCheckedContinuation { continuation in
-            self.log.askNodes(question.encoded) { continuation.resume(returning: $0) }
+            self.log.askNodes(request.encoded) { continuation.resume(returning: $0) }
         }
-        return TransientSurvey(answers: (try? result.get()) ?? [])
+        return TransientSurvey(replies: (try? result.get()) ?? [])
     }
 
     // MARK: Reading
@@ -88,10 +88,10 @@ struct DataAccess: Sendable {
     }
 
     private static func read<Value>(
-        _ answer: [UInt8],
+        _ reply: [UInt8],
         _ value: ([UInt8]) throws(MessageError) -> Value
     ) throws(Problem) -> Value {
-        do { return try value(answer) } catch { throw .otherVersions }
+        do { return try value(reply) } catch { throw .otherVersions }
     }
 
     // MARK: The whole store
@@ -104,13 +104,13 @@ struct DataAccess: Sendable {
     /// Returns a consistent snapshot of the whole store that includes all acknowledged writes.
     func copy() async throws -> DataStore {
         let version = try await self.newestVersion()
-        for _ in 0..<Self.copyLooks {
+        for _ in 0..<Self.copyPollLimit {
             if let store = await self.known {
                 if store.changes.newest >= version { return store }
             } else if let problem = await self.missingCopy {
                 throw problem
             }
-            await self.node.waitForChange(of: Self.group, milliseconds: Self.lookMilliseconds)
+            await self.node.waitForChange(of: Self.group, milliseconds: Self.pollMilliseconds)
         }
         let reason = "cannot copy the data: this node lags behind the others; retry, or use another node"
         throw Problem(.serviceUnavailable, reason)
@@ -138,7 +138,7 @@ struct DataAccess: Sendable {
     private var missingCopy: Problem? {
         get async {
             let status = await self.node.status
-            let voters = status.nodes.filter { $0.votes && $0.answers && !$0.http.isEmpty }
+            let voters = status.nodes.filter { $0.votes && $0.replies && !$0.http.isEmpty }
             guard let other = voters.first, !voters.contains(where: { $0.id == status.node }) else { return nil }
             return Problem(
                 .temporaryRedirect,

@@ -27,14 +27,14 @@ final class DataWatch: DataFollower {
         ///
         /// Returns false if an earlier signal is still unconsumed.
         @discardableResult fileprivate func ring() -> Bool {
-            let (continuation, isNews) = self.state.withLock { state in
-                let isNews = !state.isRung
+            let (continuation, isNew) = self.state.withLock { state in
+                let isNew = !state.isRung
                 let continuation = state.continuation.take()
                 state.isRung = continuation == nil
-                return (continuation, isNews)
+                return (continuation, isNew)
             }
             continuation?.resume()
-            return isNews
+            return isNew
         }
 
         /// Waits until there has been a change since the last call, or until the timeout expires.
@@ -68,7 +68,7 @@ final class DataWatch: DataFollower {
     /// The interval at which waiters poll.
     ///
     /// On a node without a replica, a change may be signalled late or not at all.
-    var lookMilliseconds: Int64 { self.state.withLock { $0.seen == 0 } ? 100 : 1_000 }
+    var pollMilliseconds: Int64 { self.state.withLock { $0.seen == 0 } ? 100 : 1_000 }
 
     /// The assignment of data to nodes, or nil if this node has no replica.
     var places: DataPlaces? { self.state.withLock { $0.places } }

@@ -13,7 +13,7 @@ import NIOCore
 /// | --- | --- |
 /// | `POST /v1/log/transactions` | commits a ``DataTransaction`` and returns a ``DataOutcome`` |
 /// | `POST /v1/log/queries` | returns the result of a ``DataQuery`` |
-/// | `POST /v1/log/surveys` | returns the result of a ``TransientSurvey/Question`` for all nodes |
+/// | `POST /v1/log/surveys` | returns the result of a ``TransientSurvey/Request`` for all nodes |
 struct LogRoutes {
     let data: DataAccess
 
@@ -41,8 +41,8 @@ struct LogRoutes {
         }
         router.post("/v1/log/surveys") { request, _ in
             let body = try await request.wholeBody(upTo: Self.queryBytesLimit)
-            guard let question = TransientSurvey.Question(body) else { throw Self.unreadable }
-            return Self.response(await self.data.survey(question).encoded)
+            guard let pending = TransientSurvey.Request(body) else { throw Self.unreadable }
+            return Self.response(await self.data.survey(pending).encoded)
         }
     }
 

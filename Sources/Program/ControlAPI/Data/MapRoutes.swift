@@ -71,7 +71,7 @@ struct MapRoutes {
             let verdict = preconditions.verdict(for: row?.version)
             let left = Int64((end - .now) / .milliseconds(1))
             if let ticket, row == nil ? !knowsValue : verdict == .unchanged, left > 0, presence?.isGone == false {
-                await ticket.change(milliseconds: min(left, self.data.watch.lookMilliseconds))
+                await ticket.change(milliseconds: min(left, self.data.watch.pollMilliseconds))
                 continue
             }
             guard let row else { throw Self.absence(of: key) }
@@ -117,7 +117,7 @@ struct MapRoutes {
             let transaction = DataTransaction(reads: reads, operations: [operation])
             if version == .max {
                 // The precondition fails, unless this is a retry of a request that has already succeeded.
-                if let known = try await remembered?.answer(from: self.data) {
+                if let known = try await remembered?.reply(from: self.data) {
                     return Self.response(version: known.version)
                 }
                 throw Problem.otherVersion(try await self.data.row(key)?.version ?? 0)

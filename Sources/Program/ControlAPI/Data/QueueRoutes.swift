@@ -139,7 +139,7 @@ struct QueueRoutes {
             repeat {
                 let left = Int64((end - .now) / .milliseconds(1))
                 guard left > 0 else { return Response(status: .noContent) }
-                await ticket.change(milliseconds: min(left, self.data.watch.lookMilliseconds))
+                await ticket.change(milliseconds: min(left, self.data.watch.pollMilliseconds))
             } while try await self.data.extent(of: queue).freeCount == 0 && !presence.isGone
         }
         return Response(status: .noContent)
@@ -153,14 +153,14 @@ struct QueueRoutes {
             }
             return items.first.flatMap(\.self).map { Self.document(of: $0) }
         }
-        if let known = try await remembered.answer(from: self.data) { return known.text }
+        if let known = try await remembered.reply(from: self.data) { return known.text }
         for _ in 0..<DataAccess.attemptLimit {
             // The response is stored in the same transaction, so the item must be read first.
             guard let item = try await self.data.extent(of: queue).first else { return nil }
             let operation = DataTransaction.Operation.take(queue, number: item.number, attempt: item.attempt)
             let transaction = DataTransaction(operations: [operation])
-            let commit = try await self.data.commit(transaction, for: remembered, answer: Self.document(of: item))
-            if case .done(_, _, let answer) = commit { return answer }
+            let commit = try await self.data.commit(transaction, for: remembered, reply: Self.document(of: item))
+            if case .done(_, _, let reply) = commit { return reply }
         }
         throw Problem(DataOutcome.conflict(read: 0))
     }

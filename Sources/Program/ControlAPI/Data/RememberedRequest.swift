@@ -7,7 +7,7 @@ import RaftKV
 
 /// A request with an `Idempotency-Key`, whose fingerprint and response are stored in the transaction that executes it.
 struct RememberedRequest: Sendable {
-    typealias Answer = (text: String, version: UInt64?)
+    typealias Reply = (text: String, version: UInt64?)
 
     static let space = KeySpace.requests.rawValue
 
@@ -52,19 +52,19 @@ struct RememberedRequest: Sendable {
     var legacyNumber: Int64 { self.legacyKey.key.prefix(8).reduce(0) { $0 << 8 | Int64($1) } & .max }
 
     /// The reply number to use when this request is sent to an actor, or nil if any number will do.
-    var questionNumber: Int64? { self.writesLegacyRow ? self.legacyNumber : nil }
+    var replyNumber: Int64? { self.writesLegacyRow ? self.legacyNumber : nil }
 
     /// Returns the rows that record the request.
-    func rows(answer: String) -> [(key: DataKey, value: [UInt8])] {
-        [(self.key, self.fingerprint + answer.utf8)]
-            + (self.writesLegacyRow ? [(self.legacyKey, Array(answer.utf8))] : [])
+    func rows(reply: String) -> [(key: DataKey, value: [UInt8])] {
+        [(self.key, self.fingerprint + reply.utf8)]
+            + (self.writesLegacyRow ? [(self.legacyKey, Array(reply.utf8))] : [])
     }
 
-    /// Returns the transaction extended so that it commits at most once and stores `answer` as the response.
-    func once(_ transaction: DataTransaction, answer: String) -> DataTransaction {
+    /// Returns the transaction extended so that it commits at most once and stores `reply` as the response.
+    func once(_ transaction: DataTransaction, reply: String) -> DataTransaction {
         var transaction = transaction
         transaction.reads.insert(contentsOf: self.keys.map { DataTransaction.Read($0, version: 0) }, at: 0)
-        transaction.operations += self.rows(answer: answer).map {
+        transaction.operations += self.rows(reply: reply).map {
             .set($0.key, $0.value, milliseconds: Self.milliseconds)
         }
         return transaction
@@ -73,7 +73,7 @@ struct RememberedRequest: Sendable {
     /// Returns the response to the first execution, or nil if there was none.
     ///
     /// - Throws: An error if a different request has used the key.
-    func answer(in row: (DataKey) -> (value: [UInt8], version: UInt64?)?) throws(Problem) -> Answer? {
+    func reply(in row: (DataKey) -> (value: [UInt8], version: UInt64?)?) throws(Problem) -> Reply? {
         guard let (value, version) = row(self.key) else {
             return row(self.legacyKey).map { (String(decoding: $0.value, as: UTF8.self), $0.version) }
         }
@@ -82,10 +82,10 @@ struct RememberedRequest: Sendable {
     }
 
     /// Reads the response to the first execution from the log.
-    func answer(from data: DataAccess) async throws -> (text: String, version: UInt64)? {
+    func reply(from data: DataAccess) async throws -> (text: String, version: UInt64)? {
         let rows = Array(zip(self.keys, try await data.rows(self.keys)))
-        let answer = try self.answer { key in rows.first { $0.0 == key }?.1.map { ($0.value, $0.version) } }
-        return answer.map { ($0.text, $0.version ?? 0) }
+        let reply = try self.reply { key in rows.first { $0.0 == key }?.1.map { ($0.value, $0.version) } }
+        return reply.map { ($0.text, $0.version ?? 0) }
     }
 }
 
@@ -93,8 +93,8 @@ extension DataAccess {
     enum Commit {
         /// The transaction committed.
         ///
-        /// `answer` is the response for the client; for a retry, it is the original response.
-        case done(version: UInt64, items: [QueueItem?], answer: String)
+        /// `reply` is the response for the client; for a retry, it is the original response.
+        case done(version: UInt64, items: [QueueItem?], reply: String)
         /// Another transaction changed a row that was read.
         case conflict
         /// The queue item that this operation refers to does not exist.
@@ -105,14 +105,14 @@ extension DataAccess {
     func commit(
         _ transaction: DataTransaction,
         for request: RememberedRequest?,
-        answer: String = ""
+        reply: String = ""
     ) async throws -> Commit {
-        switch try await self.commit(request?.once(transaction, answer: answer) ?? transaction) {
-        case .done(let version, let items): return .done(version: version, items: items, answer: answer)
+        switch try await self.commit(request?.once(transaction, reply: reply) ?? transaction) {
+        case .done(let version, let items): return .done(version: version, items: items, reply: reply)
         case .conflict:
             // A retry conflicts with the rows of its first execution, so return the stored response.
-            if let known = try await request?.answer(from: self) {
-                return .done(version: known.version, items: [], answer: known.text)
+            if let known = try await request?.reply(from: self) {
+                return .done(version: known.version, items: [], reply: known.text)
             }
             return .conflict
         case .missing(let operation): return .missing(operation: operation)

@@ -52,7 +52,7 @@ struct RequestedTransaction: Sendable {
     }
 
     /// The result of an operation.
-    enum Answer: Hashable, Sendable {
+    enum Reply: Hashable, Sendable {
         case json(String)
         /// A value written by this transaction, whose version is assigned at commit.
         case written(String)
@@ -152,7 +152,7 @@ struct RequestedTransaction: Sendable {
 
     /// Returns whether the transaction gets a row that an earlier one in the batch has written, so that its version is
     /// not yet known.
-    func readsNews(of course: Course) -> Bool {
+    func readsUncommittedRow(of course: Course) -> Bool {
         self.operations.contains { operation in
             operation.action == .get && course.value(operation.key).map { $0.version == nil } ?? false
         }
@@ -161,12 +161,12 @@ struct RequestedTransaction: Sendable {
     /// Executes the operations in order.
     ///
     /// - Throws: An error if an operation or a test fails. `course` must then be discarded.
-    func carryOut(in course: inout Course) throws(Problem) -> [Answer] {
-        var answers: [Answer] = []
+    func carryOut(in course: inout Course) throws(Problem) -> [Reply] {
+        var replies: [Reply] = []
         for (place, operation) in self.operations.enumerated() {
             do throws(Refusal) {
-                let itemCount = answers.count { if case .item = $0 { true } else { false } }
-                answers.append(try Self.perform(operation, &course) ?? .item(itemCount))
+                let itemCount = replies.count { if case .item = $0 { true } else { false } }
+                replies.append(try Self.perform(operation, &course) ?? .item(itemCount))
             } catch {
                 throw Problem(
                     error.isTest ? .preconditionFailed : .unprocessableContent,
@@ -180,7 +180,7 @@ struct RequestedTransaction: Sendable {
                 "the transaction would write \(course.byteCount) bytes, but the limit is \(Self.bytesLimit)"
             )
         }
-        return answers
+        return replies
     }
 
     // MARK: One operation
@@ -211,11 +211,11 @@ struct RequestedTransaction: Sendable {
     /// Executes one operation.
     ///
     /// Returns nil for a queue item, which is known only after the commit.
-    private static func perform(_ operation: Operation, _ course: inout Course) throws(Refusal) -> Answer? {
+    private static func perform(_ operation: Operation, _ course: inout Course) throws(Refusal) -> Reply? {
         let key = operation.key
         let entry = course.entries[key].flatMap(\.self)
         switch operation.action {
-        case .get: return self.answer(entry)
+        case .get: return self.reply(entry)
         case .put(let value, let milliseconds): course.set(key, value, milliseconds: milliseconds)
         case .remove: course.remove(key)
         case .add(let number, let milliseconds):
@@ -238,7 +238,7 @@ struct RequestedTransaction: Sendable {
         return .json("null")
     }
 
-    private static func answer(_ entry: Entry?) -> Answer {
+    private static func reply(_ entry: Entry?) -> Reply {
         guard let entry else { return .json("null") }
         let value = ValueDocument.json(of: entry.value)
         return entry.version.map { .json(self.text(of: value, version: $0)) } ?? .written(value)
@@ -311,9 +311,9 @@ extension RequestedTransaction {
     /// Returns the results as a JSON array.
     ///
     /// `version` is the commit's version, or nil if it is not yet known.
-    static func text(of answers: [Answer], version: UInt64?, items: [QueueItem?]) -> String {
-        let texts = answers.map { answer in
-            switch answer {
+    static func text(of replies: [Reply], version: UInt64?, items: [QueueItem?]) -> String {
+        let texts = replies.map { reply in
+            switch reply {
             case .json(let text): text
             case .written(let value): self.text(of: value, version: version)
             case .item(let place):

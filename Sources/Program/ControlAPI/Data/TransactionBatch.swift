@@ -6,7 +6,7 @@ import DataCore
 ///
 /// ## Order of calls
 /// Call ``add(_:)`` for the transactions in order, until it returns false. After committing ``transaction``, call
-/// ``answer(_:version:items:)`` for each one.
+/// ``reply(_:version:items:)`` for each one.
 struct TransactionBatch: Sendable {
     struct Member: Sendable {
         let requested: RequestedTransaction
@@ -18,7 +18,7 @@ struct TransactionBatch: Sendable {
     }
 
     /// The response for a client.
-    struct Answer: Sendable {
+    struct Reply: Sendable {
         let text: String
 
         /// The commit's version, or nil if nothing was written.
@@ -26,7 +26,7 @@ struct TransactionBatch: Sendable {
     }
 
     private enum Outcome: Sendable {
-        case done([RequestedTransaction.Answer])
+        case done([RequestedTransaction.Reply])
         /// The stored response of an idempotent request.
         ///
         /// The version is nil if this is its first execution.
@@ -58,7 +58,7 @@ struct TransactionBatch: Sendable {
         if !self.outcomes.isEmpty {
             let count = self.course.transaction.operations.count + requested.operations.count + 2
             guard !self.isClosed, !requested.needsItems,
-                member.remembered == nil || !requested.readsNews(of: self.course),
+                member.remembered == nil || !requested.readsUncommittedRow(of: self.course),
                 count <= DataTransaction.portionLimit, self.course.byteCount < Self.bytesLimit
             else { return false }
         }
@@ -71,14 +71,14 @@ struct TransactionBatch: Sendable {
         // Work on a copy, so that a rejected transaction changes nothing.
         var course = self.course
         do {
-            if let known = try member.remembered?.answer(in: course.value) {
+            if let known = try member.remembered?.reply(in: course.value) {
                 return .known(known.text, version: known.version)
             }
-            let answers = try member.requested.carryOut(in: &course)
+            let replies = try member.requested.carryOut(in: &course)
             defer { self.course = course }
-            guard let remembered = member.remembered else { return .done(answers) }
-            let text = RequestedTransaction.text(of: answers, version: nil, items: [])
-            for row in remembered.rows(answer: text) {
+            guard let remembered = member.remembered else { return .done(replies) }
+            let text = RequestedTransaction.text(of: replies, version: nil, items: [])
+            for row in remembered.rows(reply: text) {
                 course.set(row.key, row.value, milliseconds: RememberedRequest.milliseconds)
             }
             return .known(text, version: nil)
@@ -88,11 +88,11 @@ struct TransactionBatch: Sendable {
     }
 
     /// Returns the response for the member at an index, given the version and items of the commit.
-    func answer(_ place: Int, version: UInt64?, items: [QueueItem?]) throws(Problem) -> Answer {
+    func reply(_ place: Int, version: UInt64?, items: [QueueItem?]) throws(Problem) -> Reply {
         switch self.outcomes[place] {
-        case .done(let answers):
-            Answer(text: RequestedTransaction.text(of: answers, version: version, items: items), version: version)
-        case .known(let text, let own): Answer(text: text, version: own ?? version)
+        case .done(let replies):
+            Reply(text: RequestedTransaction.text(of: replies, version: version, items: items), version: version)
+        case .known(let text, let own): Reply(text: text, version: own ?? version)
         case .refused(let problem): throw problem
         }
     }

@@ -13,12 +13,12 @@ import Synchronization
 /// Isolation: any thread.
 final class TransactionLine: Sendable {
     typealias Member = TransactionBatch.Member
-    typealias Answer = TransactionBatch.Answer
+    typealias Reply = TransactionBatch.Reply
 
     private enum Turn: Sendable {
         /// The caller must commit its own transaction together with the waiting ones.
         case first
-        case done(Result<Answer, any Error>)
+        case done(Result<Reply, any Error>)
     }
 
     private struct Waiting: Sendable {
@@ -27,7 +27,7 @@ final class TransactionLine: Sendable {
     }
 
     private enum Round {
-        case told(Result<Answer, any Error>)
+        case told(Result<Reply, any Error>)
         /// The batch conflicted with another transaction.
         case overtaken
         /// The batch was rejected, possibly because of another member's transaction.
@@ -61,13 +61,13 @@ final class TransactionLine: Sendable {
     init(_ data: DataAccess) { self.data = data }
 
     /// Returns whether the transaction reads a key that was recently contended.
-    func isMeant(_ member: Member) -> Bool {
+    func isContended(_ member: Member) -> Bool {
         self.state.withLock { state in
             !state.keys.isEmpty && state.end > .now && member.requested.reads.contains { state.keys.contains($0) }
         }
     }
 
-    func commit(_ own: Member) async throws -> Answer {
+    func commit(_ own: Member) async throws -> Reply {
         let turn = await withCheckedContinuation { continuation in
             let turn = self.state.withLock { state -> Turn? in
                 guard state.isBusy else {
@@ -104,7 +104,7 @@ final class TransactionLine: Sendable {
 
     // MARK: Committing
 
-    private func commitFirst(_ own: Member) async throws -> Answer {
+    private func commitFirst(_ own: Member) async throws -> Reply {
         var random = SystemRandomNumberGenerator()
         var isAlone = false
         let (owner, begin) = (random.next(), ContinuousClock.now)
@@ -166,12 +166,12 @@ final class TransactionLine: Sendable {
             default: return .told(.failure(Problem(outcome)))
             }
         }
-        let answers = (0..<count).map { place in
-            Result<Answer, any Error> { try batch.answer(place, version: version == 0 ? nil : version, items: items) }
+        let replies = (0..<count).map { place in
+            Result<Reply, any Error> { try batch.reply(place, version: version == 0 ? nil : version, items: items) }
         }
-        for (other, answer) in zip(others, answers.dropFirst()) { other.continuation.resume(returning: .done(answer)) }
+        for (other, reply) in zip(others, replies.dropFirst()) { other.continuation.resume(returning: .done(reply)) }
         self.waitAgain(others.dropFirst(count - 1))
-        return .told(answers[0])
+        return .told(replies[0])
     }
 
     private func waitAgain(_ others: ArraySlice<Waiting>) {

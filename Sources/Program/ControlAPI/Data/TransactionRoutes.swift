@@ -41,11 +41,11 @@ struct TransactionRoutes {
             )
         }
         let member = TransactionBatch.Member(requested: requested, remembered: remembered)
-        var answer: TransactionBatch.Answer?
-        if requested.isReading || !self.line.isMeant(member) { answer = try await self.commitAlone(member) }
-        if answer == nil { answer = try await self.line.commit(member) }
+        var reply: TransactionBatch.Reply?
+        if requested.isReading || !self.line.isContended(member) { reply = try await self.commitAlone(member) }
+        if reply == nil { reply = try await self.line.commit(member) }
         let document = JSONValue([
-            "results": .encoded(answer?.text ?? "[]"), "version": answer?.version.map { .count($0) },
+            "results": .encoded(reply?.text ?? "[]"), "version": reply?.version.map { .count($0) },
         ])
         return MapRoutes.response(document.text)
     }
@@ -53,14 +53,14 @@ struct TransactionRoutes {
     /// Commits a transaction without batching.
     ///
     /// Returns nil if it conflicts.
-    private func commitAlone(_ member: TransactionBatch.Member) async throws -> TransactionBatch.Answer? {
+    private func commitAlone(_ member: TransactionBatch.Member) async throws -> TransactionBatch.Reply? {
         let keys = member.reads
         var batch = TransactionBatch(keys, try await self.data.rows(keys))
         _ = batch.add(member)
         // A read-only transaction has already seen a consistent snapshot and needs no commit.
-        guard !batch.transaction.operations.isEmpty else { return try batch.answer(0, version: nil, items: []) }
+        guard !batch.transaction.operations.isEmpty else { return try batch.reply(0, version: nil, items: []) }
         switch try await self.data.commit(batch.transaction) {
-        case .done(let version, let items): return try batch.answer(0, version: version, items: items)
+        case .done(let version, let items): return try batch.reply(0, version: version, items: items)
         case .conflict: return nil
         case .missing: throw Problem.missingItem
         case let outcome: throw Problem(outcome)

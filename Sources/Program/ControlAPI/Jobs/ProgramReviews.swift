@@ -63,12 +63,12 @@ final class ProgramReviews: Sendable {
 
     /// Runs potentially slow work on the thread pool.
     func onThread<Result: Sendable>(_ work: @escaping @Sendable () throws -> Result) async throws -> Result {
-        let hasRoom = self.openCount.withLock { count in
+        let hasCapacity = self.openCount.withLock { count in
             guard count < Self.openLimit else { return false }
             count += 1
             return true
         }
-        guard hasRoom else {
+        guard hasCapacity else {
             throw Problem(
                 .tooManyRequests,
                 "cannot check the program yet: \(Self.openLimit) other programs are being checked; try again"

@@ -63,7 +63,7 @@ struct KeyValueRoutes {
         switch preconditions.verdict(for: item.version) {
         case .failed: throw Problem.otherVersion(item.version)
         case .unchanged: return Response(status: .notModified, headers: [.eTag: "\"\(item.version)\""])
-        case .holds: return KeyAnswer(item).response
+        case .holds: return KeyResponse(item).response
         }
     }
 
@@ -72,7 +72,7 @@ struct KeyValueRoutes {
     /// If `isStale` is true, this node's local value is acceptable.
     private func item(at place: Place, isStale: Bool = false) async throws -> KeyValueStore.Item? {
         let query = KeyValueQuery.value(of: place.key).encoded
-        let known = isStale ? await self.node.knownAnswer(to: query, in: place.group) : nil
+        let known = isStale ? await self.node.localReply(to: query, in: place.group) : nil
         if let known { return KeyValueStore.item(from: known) }
         return KeyValueStore.item(from: try await self.node.call(.query(query), group: place.group))
     }
@@ -219,7 +219,7 @@ struct KeyValueRoutes {
             }
         }
         let result = try await self.node.call(.command(command.encoded), group: place.group)
-        return try KeyAnswer(toChange: result).response
+        return try KeyResponse(toChange: result).response
     }
 
     // MARK: Parts of a request

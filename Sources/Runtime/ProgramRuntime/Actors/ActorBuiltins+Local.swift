@@ -7,16 +7,16 @@ internal import FluentSyntax
 ///
 /// Isolation: the program's thread.
 final class LocalActors {
-    fileprivate var letters: LetterWriter
+    fileprivate var messages: MessageRowWriter
     fileprivate let system: TransientSystem
 
     init(_ system: TransientSystem, _ types: [ActorType], program: String) {
-        self.letters = LetterWriter(types, program: program)
+        self.messages = MessageRowWriter(types, program: program)
         self.system = system
     }
 
     /// Removes and returns the reply to a request, if it has already arrived.
-    func takeAnswer(to question: ActorQuestion) -> ActorAnswer? { self.system.takeAnswer(to: question) }
+    func takeReply(to request: ActorRequest) -> ActorReply? { self.system.takeReply(to: request) }
 }
 
 /// The fast path for calls that programs make millions of times.
@@ -34,19 +34,19 @@ extension ActorBuiltins {
     ) throws(EvaluationError) -> Value? {
         guard let local = self.localActors.last, !self.journal.isOn else { return nil }
         switch builtin {
-        case .actorAddress: return unsafe local.letters.reference(arguments, in: &arena)
+        case .actorAddress: return unsafe local.messages.reference(arguments, in: &arena)
         case .send where !self.tracesMessages:
             let isSent = unsafe self.send(arguments[1], to: arguments[0], asking: nil, local, in: &arena)
             return isSent ? Value.nil : nil
         case .ask where !self.tracesMessages:
-            let question = self.questions.makeNext(self.context.options.entropy)
-            guard let value = question.value(in: &arena),
-                unsafe self.send(arguments[1], to: arguments[0], asking: (question, value), local, in: &arena)
+            let request = self.requests.makeNext(self.context.options.entropy)
+            guard let value = request.value(in: &arena),
+                unsafe self.send(arguments[1], to: arguments[0], asking: (request, value), local, in: &arena)
             else { return nil }
             return value
         case .await:
-            guard let question = unsafe ActorQuestion(arguments[0]) else { return nil }
-            return try self.answer(to: question, at: range, in: &arena)
+            guard let request = unsafe ActorRequest(arguments[0]) else { return nil }
+            return try self.reply(to: request, at: range, in: &arena)
         default: return nil
         }
     }
@@ -54,17 +54,17 @@ extension ActorBuiltins {
     private mutating func send(
         _ message: Value,
         to target: Value,
-        asking asker: (question: ActorQuestion, value: Value)?,
+        asking asker: (request: ActorRequest, value: Value)?,
         _ local: LocalActors,
         in arena: inout Arena
     ) -> Bool {
-        let laneCount = local.system.laneCount
+        let shardCount = local.system.shardCount
         guard
-            let row = local.letters.row(of: message, to: target, asker: asker?.value, laneCount: laneCount, in: &arena)
+            let row = local.messages.row(of: message, to: target, asker: asker?.value, shardCount: shardCount, in: &arena)
         else { return false }
-        guard let question = asker?.question else { return local.system.offer(row.bytes, to: row.lane) }
-        guard local.system.offer(row.bytes, to: row.lane, asking: question) else { return false }
-        self.questions.open(question)
+        guard let request = asker?.request else { return local.system.offer(row.bytes, to: row.shard) }
+        guard local.system.offer(row.bytes, to: row.shard, asking: request) else { return false }
+        self.requests.open(request)
         return true
     }
 }

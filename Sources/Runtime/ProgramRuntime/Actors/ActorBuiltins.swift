@@ -26,7 +26,7 @@ struct ActorBuiltins {
     /// The actors, in order of definition.
     private(set) var definedActors: [DefinedActor] = []
     private(set) var definedInvariants: [DefinedActor] = []
-    var questions = AskedQuestions()
+    var requests = PendingActorRequests()
 
     /// The interfaces to local actors, of which the last one knows all types.
     ///
@@ -132,7 +132,7 @@ struct ActorBuiltins {
         if let node = spawn.node, nodes == nil { try self.check(node, at: range) }
         let actor = try self.value(of: spawn.address, at: range, in: &arena)
         if try !self.hand(.spawn(spawn.state), to: spawn.address, at: range) {
-            try self.post(ActorAddress.operations(of: spawn), answering: actor, at: range)
+            try self.post(ActorAddress.operations(of: spawn), replying: actor, at: range)
         }
         return actor
     }
@@ -199,7 +199,7 @@ struct ActorBuiltins {
     private mutating func send(
         _ message: ActorMessage,
         after delay: Int64 = 0,
-        asking question: (ActorQuestion, Value)? = nil,
+        asking request: (ActorRequest, Value)? = nil,
         at range: SourceRange
     ) throws(EvaluationError) {
         guard case .actor(let address) = message.target else {
@@ -208,28 +208,28 @@ struct ActorBuiltins {
         let parent = self.tracesMessages ? self.context.options.trace?.context : nil
         if parent != nil { self.tracedCount += 1 }
         let envelope = Envelope(isForeign: message.leaves(self.context.actors.program), parent: parent)
-        let letter = Letter.message(message.content, envelope)
-        if delay == 0, try self.hand(letter, to: address, asking: question?.0, at: range) { return }
+        let item = MailboxMessage.message(message.content, envelope)
+        if delay == 0, try self.hand(item, to: address, asking: request?.0, at: range) { return }
         let operations = address.dataKey.map {
-            [DataTransaction.Operation.append($0, letter.encoded, milliseconds: delay)]
+            [DataTransaction.Operation.append($0, item.encoded, milliseconds: delay)]
         }
-        try self.post(operations, answering: question?.1 ?? .nil, at: range)
+        try self.post(operations, replying: request?.1 ?? .nil, at: range)
     }
 
     /// Delivers a message directly to a local transient actor.
     ///
     /// Returns false if it must go through the log.
     private func hand(
-        _ letter: Letter,
+        _ message: MailboxMessage,
         to address: ActorAddress,
-        asking question: ActorQuestion? = nil,
+        asking request: ActorRequest? = nil,
         at range: SourceRange
     ) throws(EvaluationError) -> Bool {
         let context = self.context
         let client = try EvaluationError.locating(at: range) { () throws(EvaluationError.Code) in
             try context.actors.client(in: context)
         }
-        return client.hand(letter, to: address, asking: question) { context.wasCancelled }
+        return client.hand(message, to: address, asking: request) { context.wasCancelled }
     }
 
     /// Writes operations for an actor to the log.
@@ -237,7 +237,7 @@ struct ActorBuiltins {
     /// `operations` is nil if the actor's address is too long for a key in the store.
     private mutating func post(
         _ operations: [DataTransaction.Operation]?,
-        answering value: Value,
+        replying value: Value,
         at range: SourceRange
     ) throws(EvaluationError) {
         guard let operations else {
@@ -258,62 +258,62 @@ struct ActorBuiltins {
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
         let value = try self.journal.performOnce(arguments, at: range, in: &arena) { arena throws(EvaluationError) in
-            let question = self.questions.makeNext(self.context.options.entropy)
+            let request = self.requests.makeNext(self.context.options.entropy)
             let message = try ActorMessage(
                 asking: arguments[0],
                 arguments[1],
-                for: .client(question),
+                for: .client(request),
                 from: self.context.actors.program,
                 at: range,
                 in: &arena
             )
-            guard let value = question.value(in: &arena) else { throw arena.limitError(at: range) }
-            try self.send(message, asking: (question, value), at: range)
+            guard let value = request.value(in: &arena) else { throw arena.limitError(at: range) }
+            try self.send(message, asking: (request, value), at: range)
             return value
         }
-        if let question = ActorQuestion(value) { self.questions.open(question) }
+        if let request = ActorRequest(value) { self.requests.open(request) }
         return value
     }
 
     /// Waits for the reply to a request.
-    mutating func answer(
-        to question: ActorQuestion,
+    mutating func reply(
+        to request: ActorRequest,
         at range: SourceRange,
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
         let outcome =
-            self.questions.isOpen(question)
-            ? try self.takeAnswer(to: question, at: range) : self.questions.answer(to: question)
+            self.requests.isOpen(request)
+            ? try self.takeReply(to: request, at: range) : self.requests.reply(to: request)
         return try EvaluationError.locating(at: range) { () throws(EvaluationError.Code) in
             try outcome.value([], in: &arena)
         }
     }
 
-    private mutating func takeAnswer(
-        to question: ActorQuestion,
+    private mutating func takeReply(
+        to request: ActorRequest,
         at range: SourceRange
     ) throws(EvaluationError) -> CallNote.Outcome {
-        let call = self.journal.isOn ? CallNote.Fingerprint([Value(question.number)], at: range) : nil
+        let call = self.journal.isOn ? CallNote.Fingerprint([Value(request.number)], at: range) : nil
         if let call, let known = try self.journal.recall(call, at: range) {
-            self.questions.close(question, with: known)
+            self.requests.close(request, with: known)
             return known
         }
         // The reply has usually arrived before the program waits for it.
-        if let answer = self.localActors.last?.takeAnswer(to: question) {
-            self.questions.close(question, with: CallNote.Outcome(answer))
-            return CallNote.Outcome(answer)
+        if let reply = self.localActors.last?.takeReply(to: request) {
+            self.requests.close(request, with: CallNote.Outcome(reply))
+            return CallNote.Outcome(reply)
         }
         let context = self.context
         let outcome = try self.withClient(at: range) { client, calls throws(EvaluationError.Code) in
-            let (answer, hasRow) = try client.answer(to: question, by: calls) { context.noteLongWait() }
-            let outcome = CallNote.Outcome(answer)
+            let (reply, hasRow) = try client.reply(to: request, by: calls) { context.noteLongWait() }
+            let outcome = CallNote.Outcome(reply)
             guard hasRow else { return outcome }
             // After a restart, the program finds the reply either in its row or in the journal.
             let notes = call.map { [CallNote($0, outcome).encoded] } ?? []
-            try client.writer.post([.remove(question.answerKey)], noting: notes, isUrgent: false, by: calls)
+            try client.writer.post([.remove(request.replyKey)], noting: notes, isUrgent: false, by: calls)
             return outcome
         }
-        self.questions.close(question, with: outcome)
+        self.requests.close(request, with: outcome)
         return outcome
     }
 
@@ -354,9 +354,9 @@ extension ProgramContext {
 }
 
 extension CallNote.Outcome {
-    fileprivate init(_ answer: ActorAnswer) {
+    fileprivate init(_ reply: ActorReply) {
         self =
-            switch answer {
+            switch reply {
             case .value(let content): .value(content)
             case .failure(let reason): .failure(.host(message: reason))
             }

@@ -15,7 +15,7 @@ final class ActorClient: DataFollower {
     private struct State {
         /// The key of the row in which the awaited reply will be stored.
         var awaited: DataKey?
-        var answer: DataStore.Row?
+        var reply: DataStore.Row?
 
         /// Whether this process is notified of changes to the store.
         ///
@@ -40,7 +40,7 @@ final class ActorClient: DataFollower {
     /// The maximum polling interval.
     ///
     /// The interval doubles until it reaches this value.
-    private static let lookMilliseconds: Int64 = 64
+    private static let pollMilliseconds: Int64 = 64
     static let lateSeconds = 20
 
     init(program: String, writer: JournalWriter, isAlone: Bool, services: ProgramServing) {
@@ -63,16 +63,16 @@ final class ActorClient: DataFollower {
     ///
     /// - Returns: False for any other actor.
     func hand(
-        _ letter: Letter,
+        _ message: MailboxMessage,
         to address: ActorAddress,
-        asking question: ActorQuestion?,
+        asking request: ActorRequest?,
         isCancelled: () -> Bool
     ) -> Bool {
         guard let (system, types) = self.state.withLock({ $0.local }),
             let actor = TransientID(address, of: self.program, types)
         else { return false }
         while system.isCrowded, !isCancelled() { self.progress.wait(milliseconds: 1) }
-        system.send(letter, to: actor, asking: question)
+        system.send(message, to: actor, asking: request)
         return true
     }
 
@@ -110,11 +110,11 @@ final class ActorClient: DataFollower {
         of program: String,
         by calls: DataCalls
     ) throws(EvaluationError.Code) -> [DataKey] {
-        let question = TransientSurvey.Question(program: program, type: type)
+        let request = TransientSurvey.Request(program: program, type: type)
         var survey = TransientSurvey(
-            answers: try calls.asking { () throws(ClusterError) in try calls.log.askNodesAndWait(question.encoded) }
+            replies: try calls.asking { () throws(ClusterError) in try calls.log.askNodesAndWait(request.encoded) }
         )
-        if program == self.program, let local = self.transients { survey.add(local.survey(question)) }
+        if program == self.program, let local = self.transients { survey.add(local.survey(request)) }
         guard survey.isComplete else {
             throw .host(
                 message: "cannot list the actors of type \(type): there are too many; track the ones that you need in "
@@ -135,7 +135,7 @@ final class ActorClient: DataFollower {
         let transients = self.transients
         let rest = transients?.rest
         guard transients == nil || rest != nil, self.services.isIdle else { return false }
-        let isEmpty = calls.log.look { $0.changes.newest >= version && !$0.hasAnyItems(in: space) } ?? false
+        let isEmpty = calls.log.inspect { $0.changes.newest >= version && !$0.hasAnyItems(in: space) } ?? false
         return isEmpty && transients?.rest == rest
     }
 
@@ -143,7 +143,7 @@ final class ActorClient: DataFollower {
         var pause: Int64 = 1
         while !calls.isCancelled(), try !self.isIdle(by: calls) {
             self.progress.wait(milliseconds: pause)
-            pause = min(2 * pause, Self.lookMilliseconds)
+            pause = min(2 * pause, Self.pollMilliseconds)
         }
     }
 
@@ -154,16 +154,16 @@ final class ActorClient: DataFollower {
     /// `whenLate` is called once if the wait is long.
     ///
     /// - Returns: The reply, and whether the log may have a row for it.
-    func answer(
-        to question: ActorQuestion,
+    func reply(
+        to request: ActorRequest,
         by calls: DataCalls,
         whenLate: () -> Void
-    ) throws(EvaluationError.Code) -> (answer: ActorAnswer, hasRow: Bool) {
-        let key = question.answerKey
-        self.state.withLock { ($0.awaited, $0.answer) = (key, nil) }
+    ) throws(EvaluationError.Code) -> (reply: ActorReply, hasRow: Bool) {
+        let key = request.replyKey
+        self.state.withLock { ($0.awaited, $0.reply) = (key, nil) }
         defer {
             self.state.withLock { $0.awaited = nil }
-            self.transients?.forget(question)
+            self.transients?.forget(request)
         }
         calls.log.show(to: self)
         var pause: Int64 = 1
@@ -173,34 +173,34 @@ final class ActorClient: DataFollower {
                 late = nil
                 whenLate()
             }
-            var (row, hasCopy) = self.state.withLock { ($0.answer, $0.hasCopy) }
-            let isOverdue = row == nil && self.isAlone && pause == Self.lookMilliseconds
-            let isLastLook = isOverdue ? try self.isIdle(by: calls) : false
-            if let answer = self.transients?.takeAnswer(to: question) { return (answer, false) }
-            if row == nil, !hasCopy || isLastLook { row = try calls.row(key) }
+            var (row, hasCopy) = self.state.withLock { ($0.reply, $0.hasCopy) }
+            let isOverdue = row == nil && self.isAlone && pause == Self.pollMilliseconds
+            let isLastPoll = isOverdue ? try self.isIdle(by: calls) : false
+            if let reply = self.transients?.takeReply(to: request) { return (reply, false) }
+            if row == nil, !hasCopy || isLastPoll { row = try calls.row(key) }
             if let row {
-                guard let answer = try? ActorAnswer(row.value) else { throw DataCalls.unreadable }
-                return (answer, true)
+                guard let reply = try? ActorReply(row.value) else { throw DataCalls.unreadable }
+                return (reply, true)
             }
-            guard !isLastLook else {
+            guard !isLastPoll else {
                 let reason =
                     "no reply will arrive, because all actors are idle; make the clause send a reply to its last "
                     + "argument"
                 return (.failure(reason), true)
             }
             calls.log.wait(for: self.progress, milliseconds: pause)
-            pause = min(2 * pause, Self.lookMilliseconds)
+            pause = min(2 * pause, Self.pollMilliseconds)
         }
         throw .cancelled
     }
 
     func changed(_ store: DataStore, _ places: DataPlaces) {
-        let hasNews = self.state.withLock { state in
+        let hasReply = self.state.withLock { state in
             state.hasCopy = places.all.contains(places.itself)
             guard let row = state.awaited.flatMap({ store[$0] }) else { return false }
-            (state.awaited, state.answer) = (nil, row)
+            (state.awaited, state.reply) = (nil, row)
             return true
         }
-        if hasNews { self.progress.signal() }
+        if hasReply { self.progress.signal() }
     }
 }

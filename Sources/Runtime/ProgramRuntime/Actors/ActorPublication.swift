@@ -23,7 +23,7 @@ struct ActorPublication {
     /// No program can define this name.
     static let jobName = "(actors)"
 
-    private static let lookMilliseconds: Int64 = 20
+    private static let pollMilliseconds: Int64 = 20
 
     /// Creates the registration for the program with the given name.
     init(_ name: String, by calls: DataCalls) throws(EvaluationError.Code) {
@@ -169,7 +169,7 @@ struct ActorPublication {
                 return JobName.text(of: now.job)
             }
             guard !status.hasEnded else { throw ClusterError.refused(status.result?.failure ?? "\(id) was cancelled") }
-            pause.wait(milliseconds: Self.lookMilliseconds)
+            pause.wait(milliseconds: Self.pollMilliseconds)
         }
     }
 

@@ -169,17 +169,17 @@ final class ProgramActors: Sendable {
     private static let simulatedSteps = 10_000_000
 
     private func startSystem(on log: any DataLog, in context: ProgramContext) throws -> ActorSystem {
-        var surroundings = ActorSurroundings { [observer = context.observer] in observer.tell($0) }
-        surroundings.recorder = context.options.trace?.recorder
-        surroundings.eventual = try context.eventualStoreForActors()
-        surroundings.directory = context.data.directory
-        surroundings.environment = context.services.services(in: context)
+        var actorContext = ActorContext { [observer = context.observer] in observer.notify($0) }
+        actorContext.recorder = context.options.trace?.recorder
+        actorContext.eventual = try context.eventualStoreForActors()
+        actorContext.directory = context.data.directory
+        actorContext.environment = context.services.services(in: context)
         let system = try ActorSystem(
             program: self.program,
             log: log,
             threadCount: context.threadCount,
             limits: Self.limits(in: context),
-            surroundings: surroundings
+            context: actorContext
         )
         self.running.withLock { ($0.system, $0.isHosting) = (system, true) }
         return system
@@ -213,17 +213,17 @@ final class ProgramActors: Sendable {
         case .simulated(let log): log.finish()
         case .cluster(let cluster) where !cluster.endsWhenIdle:
             let pause = Wakeup()
-            while !context.wasCancelled { pause.wait(milliseconds: Self.lookMilliseconds) }
+            while !context.wasCancelled { pause.wait(milliseconds: Self.pollMilliseconds) }
         default: try? client.waitUntilIdle(by: context.calls(client.writer))  // Only cancellation throws.
         }
     }
 
-    private static let lookMilliseconds: Int64 = 100
+    private static let pollMilliseconds: Int64 = 100
 }
 
 extension RunObserver {
     /// Forwards a line that an actor prints or logs.
-    fileprivate func tell(_ line: ActorStep.Line) {
+    fileprivate func notify(_ line: ActorStep.Line) {
         switch line.kind {
         case .printed: self.printLine(line.text)
         case .info: self.log(.info, String(decoding: line.text, as: UTF8.self))

@@ -27,13 +27,13 @@ struct ClusterBuiltins {
         case .clusterJoin: return try self.join(arguments, at: range)
         case .clusterNodes, .clusterNodeCount, .clusterSelf, .clusterLeader:
             return try self.value(
-                ofJSON: Self.json(answering: builtin, from: try self.status(at: range)),
+                ofJSON: Self.json(replying: builtin, from: try self.status(at: range)),
                 in: &arena,
                 at: range
             )
         case .clusterOnNodeJoin, .clusterOnNodeLeave:
             let isArrival = builtin == .clusterOnNodeJoin
-            try self.add(.init(function: Int(arguments[1].integer), hearsOfArrivals: isArrival, range: range))
+            try self.add(.init(function: Int(arguments[1].integer), isForJoins: isArrival, range: range))
             return .nil
         case .raftNode: return try self.defineRaftNode(arguments, at: range)
         case .raftPropose: return Value(try self.propose(arguments, at: range))
@@ -54,7 +54,7 @@ struct ClusterBuiltins {
     }
 
     /// Returns the value of `cluster:nodes`, `cluster:node-count`, `cluster:self` or `cluster:leader`.
-    static func json(answering builtin: Builtin, from status: NodeStatus) -> [UInt8] {
+    static func json(replying builtin: Builtin, from status: NodeStatus) -> [UInt8] {
         switch builtin {
         case .clusterNodes: self.json(status.nodes.filter(\.isUp))
         case .clusterNodeCount: self.json(status.nodes.count(where: \.isUp))
@@ -70,7 +70,7 @@ struct ClusterBuiltins {
     }
 
     /// Checks which nodes have joined or left, if the program has hooks for those events.
-    mutating func lookAtNodes() {
+    mutating func pollNodes() {
         guard !self.forms.hooks.isEmpty, let status = try? self.context.membership.access?.status() else { return }
         // Without a leader, the membership is not reliable.
         if status.hasLeader { self.forms.note(status.nodes) }
@@ -133,14 +133,14 @@ struct ClusterBuiltins {
         guard arguments[0].isText else {
             throw self.invalid(.clusterJoin, "the cluster's name must be a string", at: range)
         }
-        let wish = try self.wish(arguments[0].text.string, arguments.count > 1 ? arguments[1] : .nil, at: range)
+        let joinParameters = try self.joinParameters(arguments[0].text.string, arguments.count > 1 ? arguments[1] : .nil, at: range)
         guard let joining = self.context.options.joining else {
-            try self.checkIsMember(of: wish.clusterName, at: range)
+            try self.checkIsMember(of: joinParameters.clusterName, at: range)
             return .nil
         }
         do throws(ClusterError) {
             try self.context.membership.join { () throws(ClusterError) in
-                try joining.join(wish, log: { [observer = self.context.observer] in observer.log(.info, $0) })
+                try joining.join(joinParameters, log: { [observer = self.context.observer] in observer.log(.info, $0) })
             }
         } catch {
             throw EvaluationError(.host(message: "\(error)"), at: range)
@@ -162,32 +162,32 @@ struct ClusterBuiltins {
         )
     }
 
-    private func wish(_ name: String, _ options: Value, at range: SourceRange) throws(EvaluationError) -> JoinWish {
-        var wish = JoinWish(clusterName: name)
-        guard options.tag == .map else { return wish }
+    private func joinParameters(_ name: String, _ options: Value, at range: SourceRange) throws(EvaluationError) -> JoinParameters {
+        var joinParameters = JoinParameters(clusterName: name)
+        guard options.tag == .map else { return joinParameters }
         if let seeds = options.member("seeds") {
             let texts = seeds.tag == .list ? (0..<seeds.count).map { seeds.elements[$0] } : []
-            wish.seeds = texts.compactMap { $0.isText ? NodeAddress($0.text.string) : nil }
-            guard !texts.isEmpty, wish.seeds.count == texts.count else {
+            joinParameters.seeds = texts.compactMap { $0.isText ? NodeAddress($0.text.string) : nil }
+            guard !texts.isEmpty, joinParameters.seeds.count == texts.count else {
                 throw self.invalid(.clusterJoin, ":seeds must be a list of addresses like \"10.0.0.1:7401\"", at: range)
             }
         }
-        wish.port = try self.port("gossip-port", of: options, at: range)
-        wish.secondPort = try self.port("data-port", of: options, at: range)
-        wish.host = options.member("host").flatMap { $0.isText ? $0.text.string : nil }
-        wish.directory = options.member("data").flatMap { $0.isText ? $0.text.string : nil }
-        wish.isInsecure = options.member("insecure")?.isTruthy ?? false
+        joinParameters.port = try self.port("gossip-port", of: options, at: range)
+        joinParameters.secondPort = try self.port("data-port", of: options, at: range)
+        joinParameters.host = options.member("host").flatMap { $0.isText ? $0.text.string : nil }
+        joinParameters.directory = options.member("data").flatMap { $0.isText ? $0.text.string : nil }
+        joinParameters.isInsecure = options.member("insecure")?.isTruthy ?? false
         if let token = options.member("token") {
             do {
-                wish.token = try JoinToken(token.isText ? token.text.string : "")
+                joinParameters.token = try JoinToken(token.isText ? token.text.string : "")
             } catch {
                 throw EvaluationError(.host(message: "\(error)"), at: range)
             }
         }
         if let roles = options.member("roles") {
-            wish.roles = try self.roles(roles, at: range)
+            joinParameters.roles = try self.roles(roles, at: range)
         }
-        return wish
+        return joinParameters
     }
 
     private func port(_ name: String, of options: Value, at range: SourceRange) throws(EvaluationError) -> Int? {

@@ -20,7 +20,7 @@ struct ClusterForms {
     /// A function that is called when a node joins, or when a node leaves.
     struct Hook {
         let function: Int
-        let hearsOfArrivals: Bool
+        let isForJoins: Bool
         let range: SourceRange
     }
 
@@ -73,7 +73,7 @@ struct ClusterForms {
             (true, now.values.filter { before[$0.id] == nil }), (false, before.values.filter { now[$0.id] == nil }),
         ] {
             for node in moved.sorted(by: { $0.id < $1.id }) {
-                for hook in self.hooks where hook.hearsOfArrivals == isArrival {
+                for hook in self.hooks where hook.isForJoins == isArrival {
                     self.events.append(.moved(hook, node))
                 }
             }

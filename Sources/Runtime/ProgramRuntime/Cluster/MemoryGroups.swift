@@ -41,8 +41,8 @@ final class MemoryGroups: GroupAccess {
     }
 
     func entries(of group: String, after key: [UInt8]?) throws(ClusterError) -> KeyValuePage {
-        let answer = self.state.withLock { $0.groups[group]?.answer(KeyValueQuery.items(after: key).encoded) }
-        guard let page = answer.flatMap({ KeyValuePage($0) }) else { throw .noSuchGroup(group) }
+        let reply = self.state.withLock { $0.groups[group]?.reply(KeyValueQuery.items(after: key).encoded) }
+        guard let page = reply.flatMap({ KeyValuePage($0) }) else { throw .noSuchGroup(group) }
         return page
     }
 }

@@ -33,10 +33,10 @@ extension ProgramContext {
     /// Sends a request to the program's cluster.
     ///
     /// Transient failures are retried, so `body` must be idempotent.
-    func askCluster<Answer>(
+    func askCluster<Reply>(
         _ range: SourceRange,
-        _ body: (any GroupAccess) throws(ClusterError) -> Answer
-    ) throws(EvaluationError) -> Answer {
+        _ body: (any GroupAccess) throws(ClusterError) -> Reply
+    ) throws(EvaluationError) -> Reply {
         let access = try self.groups(at: range)
         let pause = Wakeup()
         var doubt: ClusterError?

@@ -21,7 +21,7 @@ package protocol ClusterJoining: Sendable {
     ///
     /// `log` receives progress messages.
     func join(
-        _ wish: JoinWish,
+        _ joinParameters: JoinParameters,
         log: @escaping @Sendable (String) -> Void
     ) throws(ClusterError) -> any ClusterMembership
 }

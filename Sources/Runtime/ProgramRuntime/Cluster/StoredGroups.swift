@@ -48,8 +48,8 @@ final class StoredGroups: GroupAccess {
     }
 
     func entries(of group: String, after key: [UInt8]?) throws(ClusterError) -> KeyValuePage {
-        let answer = try self.node.callAndWait(.query(KeyValueQuery.items(after: key).encoded), group: group)
-        guard let page = KeyValuePage(answer) else { throw .node("cannot read the entries of the group '\(group)'") }
+        let reply = try self.node.callAndWait(.query(KeyValueQuery.items(after: key).encoded), group: group)
+        guard let page = KeyValuePage(reply) else { throw .node("cannot read the entries of the group '\(group)'") }
         return page
     }
 

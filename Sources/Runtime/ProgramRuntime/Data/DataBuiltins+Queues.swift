@@ -50,10 +50,10 @@ extension DataBuiltins {
             attemptLimit: UInt16(queue.attemptLimit),
             failures: DataPlace.failures(queue: queue.name).dataKey
         )
-        let patience = try Self.patience(arguments.dropFirst(2), for: .leaseItem, at: range)
-        let calls = try self.calls(patience + queue.timeoutMilliseconds, at: range)
+        let timeout = try Self.timeout(arguments.dropFirst(2), for: .leaseItem, at: range)
+        let calls = try self.calls(timeout + queue.timeoutMilliseconds, at: range)
         do throws(EvaluationError.Code) {
-            let found = try self.waitForItem(of: key, calls, patience) { host throws(EvaluationError.Code) in
+            let found = try self.waitForItem(of: key, calls, timeout) { host throws(EvaluationError.Code) in
                 try host.lease(lease, calls)
             }
             guard let found else { return .nil }
@@ -81,7 +81,7 @@ extension DataBuiltins {
     }
 
     /// Returns the `:wait` option of a call, which may follow its arguments.
-    static func patience(
+    static func timeout(
         _ options: ArraySlice<Value>,
         for builtin: Builtin,
         at range: SourceRange
@@ -93,10 +93,10 @@ extension DataBuiltins {
     mutating func waitForItem<Item, Failure: Error>(
         of key: DataKey,
         _ calls: DataCalls,
-        _ patience: Int64,
+        _ timeout: Int64,
         _ take: (inout DataBuiltins) throws(Failure) -> Item?
     ) throws(Failure) -> Item? {
-        let end = calls.log.now + .milliseconds(patience)
+        let end = calls.log.now + .milliseconds(timeout)
         var watch: DataWatch?
         defer { watch?.close() }
         while true {
@@ -125,7 +125,7 @@ extension DataBuiltins {
         let calls = try self.calls(queue.timeoutMilliseconds, at: range)
         do throws(EvaluationError.Code) {
             let operation = DataTransaction.Operation.take(key, number: item.number, attempt: item.attempt)
-            if case .done = try self.send([], [operation], calls, answering: Value(true)) { return true }
+            if case .done = try self.send([], [operation], calls, replying: Value(true)) { return true }
             return false
         } catch {
             throw EvaluationError(error, at: range)
@@ -143,7 +143,7 @@ extension DataBuiltins {
         _ operations: [DataTransaction.Operation],
         _ calls: DataCalls,
         priority: DataTransaction.Priority? = nil,
-        answering value: Value? = nil
+        replying value: Value? = nil
     ) throws(EvaluationError.Code) -> DataOutcome {
         let tokens = self.locks.map { DataTransaction.Read($0.key, version: $0.token) }
         let renewals = self.locks.map {
@@ -151,7 +151,7 @@ extension DataBuiltins {
         }
         var transaction = DataTransaction(reads: tokens + reads, operations: operations + renewals)
         transaction.priority = priority
-        let outcome = try self.commitOnce(transaction, calls, answering: value)
+        let outcome = try self.commitOnce(transaction, calls, replying: value)
         if case .conflict(let read) = outcome, read < tokens.count { throw self.locks[read].lost }
         return outcome
     }
@@ -159,7 +159,7 @@ extension DataBuiltins {
     private mutating func commitOnce(
         _ transaction: DataTransaction,
         _ calls: DataCalls,
-        answering value: Value?
+        replying value: Value?
     ) throws(EvaluationError.Code) -> DataOutcome {
         var notes: [[UInt8]] = []
         if let value { notes = self.journal.notes(for: value) }
@@ -182,7 +182,7 @@ extension DataBuiltins {
         let token = self.journal.isReplaying ? self.journal.left.first?.version : nil
         if token != nil, !isTaking { self.locks.removeAll { $0.name == lock.name } }
         _ = try self.journal.performOnce(arguments, at: range, in: &arena) { _ throws(EvaluationError) in
-            if isTaking { try self.takeLock(lock, at: range) } else { try self.giveBack(lock, at: range) }
+            if isTaking { try self.takeLock(lock, at: range) } else { try self.releaseLock(lock, at: range) }
             return .nil
         }
         if let token, isTaking { self.locks.append(HeldLock(lock, token: token)) }
@@ -215,7 +215,7 @@ extension DataBuiltins {
         defer { watch?.close() }
         while true {
             let take = DataTransaction.Operation.set(key, holder, milliseconds: lock.leaseMilliseconds)
-            if case .done(let token, _) = try self.send([isFree], [take], calls, answering: Value.nil) { return token }
+            if case .done(let token, _) = try self.send([isFree], [take], calls, replying: Value.nil) { return token }
             guard !calls.isOver else {
                 let reason =
                     "timed out after \(lock.timeoutMilliseconds) ms waiting for \(lock.name); try again later, or give "
@@ -231,14 +231,14 @@ extension DataBuiltins {
     /// Releases a lock.
     ///
     /// Throws if it was lost, because another program may then have held it during the critical section.
-    private mutating func giveBack(_ lock: DataReference, at range: SourceRange) throws(EvaluationError) {
+    private mutating func releaseLock(_ lock: DataReference, at range: SourceRange) throws(EvaluationError) {
         guard let place = self.locks.firstIndex(where: { $0.name == lock.name }) else { return }
         let held = self.locks.remove(at: place)
         let calls = try self.calls(lock.timeoutMilliseconds, at: range)
         do throws(EvaluationError.Code) {
             let token = DataTransaction.Read(held.key, version: held.token)
             let release = DataTransaction(reads: [token], operations: [.remove(held.key)])
-            if case .conflict = try self.commitOnce(release, calls, answering: Value.nil) {
+            if case .conflict = try self.commitOnce(release, calls, replying: Value.nil) {
                 throw held.lost
             }
         } catch {

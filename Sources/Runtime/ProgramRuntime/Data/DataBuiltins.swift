@@ -67,7 +67,7 @@ struct DataBuiltins {
         defer { self.transaction = nil }
         while true {
             let value = try self.transaction?.work.perform(builtin, arguments, on: reference, at: range, in: &arena)
-            if try self.commit(for: builtin, answering: value ?? .nil, at: range) {
+            if try self.commit(for: builtin, replying: value ?? .nil, at: range) {
                 return (value ?? .nil, self.transaction?.isSettled == false)
             }
         }
@@ -79,10 +79,10 @@ struct DataBuiltins {
         at range: SourceRange,
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
-        let patience = try Self.patience(arguments.dropFirst(), for: .dequeue, at: range)
-        let calls = try self.calls(patience + queue.timeoutMilliseconds, at: range)
+        let timeout = try Self.timeout(arguments.dropFirst(), for: .dequeue, at: range)
+        let calls = try self.calls(timeout + queue.timeoutMilliseconds, at: range)
         let key = DataPlace(queue: queue).dataKey
-        return try self.waitForItem(of: key, calls, patience) { host throws(EvaluationError) in
+        return try self.waitForItem(of: key, calls, timeout) { host throws(EvaluationError) in
             let (item, isTaken) = try host.performAlone(.dequeue, [arguments[0]], on: queue, at: range, in: &arena)
             return isTaken ? item : nil
         } ?? .nil
@@ -194,7 +194,7 @@ struct DataBuiltins {
         if self.journal.isOn { self.journal.call = .end }
         defer { self.journal.call = nil }
         do throws(EvaluationError) {
-            guard try self.commit(for: .transaction, answering: .nil, at: range) else { return false }
+            guard try self.commit(for: .transaction, replying: .nil, at: range) else { return false }
         } catch {
             if error.code == .cancelled { self.journal.call = nil }
             try self.close(.failure(error.code), at: range)
@@ -235,7 +235,7 @@ struct DataBuiltins {
     private mutating func close(_ outcome: CallNote.Outcome, at range: SourceRange) throws(EvaluationError) {
         guard let open = self.transaction.take() else { return }
         let notes = self.journal.endTransaction()
-        guard open.isReplayed else { return try self.journal.note(outcome, behind: notes, at: range) }
+        guard open.isReplayed else { return try self.journal.note(outcome, after: notes, at: range) }
         guard let call = self.journal.call.take(), case .failure(let code)? = try self.journal.recall(call, at: range)
         else {
             return
@@ -248,7 +248,7 @@ struct DataBuiltins {
     /// - Returns: False if it conflicted and must be retried.
     private mutating func commit(
         for builtin: Builtin,
-        answering value: Value,
+        replying value: Value,
         at range: SourceRange
     ) throws(EvaluationError) -> Bool {
         guard self.transaction?.isSettled == false else {
@@ -262,7 +262,7 @@ struct DataBuiltins {
             let checks = open.work.transactionChecks
             let operations = checks + open.work.transactionOperations
             let reads = open.work.transactionReads
-            switch try self.send(reads, operations, open.calls, priority: open.priority, answering: value) {
+            switch try self.send(reads, operations, open.calls, priority: open.priority, replying: value) {
             case .done: return true
             case .missing(let place) where open.work.finishes(at: place - checks.count): throw LeasedItem.lost
             case .conflict, .missing: try open.pause(for: builtin, self.context.options.entropy)

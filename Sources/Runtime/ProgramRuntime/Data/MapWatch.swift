@@ -79,10 +79,10 @@ struct MapWatch {
     mutating func next() throws(EvaluationError.Code) -> [MapChanges.Change] {
         guard self.eventual == nil else { return try self.nextEventual() }
         let (space, seen) = (DataKey.space(ofMap: self.map), self.seen)
-        let answer = try self.calls.read(.changes(space: space, after: seen)) { try MapChanges(from: $0) }
-        self.seen = answer.through
+        let reply = try self.calls.read(.changes(space: space, after: seen)) { try MapChanges(from: $0) }
+        self.seen = reply.through
         let isResuming = exchange(&self.isResuming, with: false)
-        if let changes = answer.changes {
+        if let changes = reply.changes {
             self.keys.apply(changes)
             return changes
         }
@@ -91,7 +91,7 @@ struct MapWatch {
         let rows = try self.calls.rows(in: space)
         // The removals keep the old version, so that the bookmark does not advance before the values.
         return self.removals(leaving: rows.map(\.key), version: seen)
-            + rows.filter { $0.row.version > seen && $0.row.version <= answer.through }
+            + rows.filter { $0.row.version > seen && $0.row.version <= reply.through }
             .map { MapChanges.Change(key: $0.key, value: $0.row.value, version: $0.row.version) }
             .sorted { $0.version < $1.version }
     }

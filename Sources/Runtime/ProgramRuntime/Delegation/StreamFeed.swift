@@ -15,7 +15,7 @@ final class StreamFeed: Sendable {
     private let wakeup = Wakeup()
 
     /// A function that receives an event when a stream has ended.
-    let send = Mutex<(@Sendable (ProgramNews) -> Void)?>(nil)
+    let send = Mutex<(@Sendable (ProgramEvent) -> Void)?>(nil)
 
     private static let pollMilliseconds: Int64 = 100
 

@@ -104,7 +104,7 @@ final class CallJournal {
     /// Records the current call after the `earlier` entries, unless its transaction has already recorded it.
     func note(
         _ outcome: @autoclosure () -> CallNote.Outcome,
-        behind earlier: [[UInt8]] = [],
+        after earlier: [[UInt8]] = [],
         at range: SourceRange
     ) throws(EvaluationError) {
         guard let call = self.call.take() else { return }

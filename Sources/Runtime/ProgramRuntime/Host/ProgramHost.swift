@@ -66,8 +66,8 @@ struct ProgramHost: ~Copyable, MachineHost {
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
         // `await` waits for a job or for the reply of an actor.
-        if builtin == .await, let question = ActorQuestion(arguments[0]) {
-            return try self.actors.answer(to: question, at: range, in: &arena)
+        if builtin == .await, let request = ActorRequest(arguments[0]) {
+            return try self.actors.reply(to: request, at: range, in: &arena)
         }
         switch builtin.handler {
         case .output, .environment: return try self.console.perform(builtin, arguments, at: range, in: &arena)

@@ -14,7 +14,7 @@ final class ClusterJob: JobDriver {
     private let started = SystemMonotonicClock().now
     private let state = Mutex(JobState.created)
 
-    private static let lookMilliseconds: Int64 = 250
+    private static let pollMilliseconds: Int64 = 250
 
     /// The number of consecutive failed polls after which waiting is abandoned.
     ///
@@ -51,7 +51,7 @@ final class ClusterJob: JobDriver {
                     return self.summary(.failed, nil, failure: failure)
                 }
             }
-            pause.wait(milliseconds: Self.lookMilliseconds)
+            pause.wait(milliseconds: Self.pollMilliseconds)
         }
     }
 

@@ -31,7 +31,7 @@ package final class ProgramSession: Sendable {
         /// The newest committed checkpoint of each stream, and the threads that wait for the next one.
         var stored: [String: Int64] = [:]
         var waiting: [String: Wakeup] = [:]
-        var heardAt: Duration
+        var lastContact: Duration
     }
 
     private let stateDirectory: String
@@ -81,17 +81,17 @@ package final class ProgramSession: Sendable {
         self.runtime = runtime
         self.report = ProgramReport(echo: echo)
         self.onEnd = onEnd
-        self.state = Mutex(State(heardAt: self.clock.now))
+        self.state = Mutex(State(lastContact: self.clock.now))
     }
 
     /// Serves the manager until the program has ended.
     ///
     /// `security` is the TLS configuration of this worker's node.
-    package func run(manager: (host: String, port: Int), token: JobToken, life: Int, security: NodeTLS?) {
+    package func run(manager: (host: String, port: Int), token: JobToken, incarnation: Int, security: NodeTLS?) {
         let link = ProgramLink(
             manager: manager,
             token: token,
-            life: life,
+            incarnation: incarnation,
             security: security,
             receive: { self.take($0) },
             end: self.onEnd
@@ -100,7 +100,7 @@ package final class ProgramSession: Sendable {
         self.requested.send.withLock { $0 = { link.send($0) } }
         self.feed.send.withLock { $0 = { link.send($0) } }
         link.connect()
-        link.every(milliseconds: Self.progressMilliseconds) { self.look() }
+        link.every(milliseconds: Self.progressMilliseconds) { self.reportProgress() }
         let description = self.awaitDescription()
         let (state, failure) = self.run(description, security)
         let detail = self.report.text(failure: failure, limit: JobCatalog.detailBytesLimit)
@@ -187,9 +187,9 @@ package final class ProgramSession: Sendable {
 
     // MARK: The transport's thread
 
-    private func take(_ order: ProgramOrder) {
+    private func take(_ order: ProgramCommand) {
         let program = self.state.withLock { state -> LocalProgram? in
-            state.heardAt = self.clock.now
+            state.lastContact = self.clock.now
             switch order {
             case .trace(let context, let place): state.trace = (context, place)
             case .run(let description): state.description = description
@@ -209,8 +209,8 @@ package final class ProgramSession: Sendable {
         self.wakeup.signal()
     }
 
-    private func look() {
-        guard self.clock.now - self.state.withLock({ $0.heardAt }) < Self.silenceLimit else {
+    private func reportProgress() {
+        guard self.clock.now - self.state.withLock({ $0.lastContact }) < Self.silenceLimit else {
             return self.onEnd("the job's manager has stopped responding")
         }
         // The manager must learn of a failure before the checkpoints that it causes.

@@ -15,7 +15,7 @@ final class RequestedWorkers: WorkerLauncher {
     /// A function that sends an event to the manager.
     ///
     /// It must be set before any worker is launched.
-    let send = Mutex<@Sendable (ProgramNews) -> Void>({ _ in })
+    let send = Mutex<@Sendable (ProgramEvent) -> Void>({ _ in })
     private let state = Mutex(State())
 
     func launch(
@@ -23,15 +23,15 @@ final class RequestedWorkers: WorkerLauncher {
         manager: ManagerAddress,
         onEnd: @escaping @Sendable (ProcessEnd) -> Void
     ) throws(EnvironmentError) -> any LaunchedWorker {
-        self.request(worker, manager: manager, tellsAllEnds: false, onEnd)
+        self.request(worker, manager: manager, reportsAllExits: false, onEnd)
     }
 
-    package var tellingAllEnds: any WorkerLauncher { WaitedWorkers(requested: self) }
+    package var reportingAllExits: any WorkerLauncher { WaitedWorkers(requested: self) }
 
     fileprivate func request(
         _ worker: WorkerID,
         manager: ManagerAddress,
-        tellsAllEnds: Bool,
+        reportsAllExits: Bool,
         _ onEnd: @escaping @Sendable (ProcessEnd) -> Void
     ) -> any LaunchedWorker {
         let number = self.state.withLock { state in
@@ -44,7 +44,7 @@ final class RequestedWorkers: WorkerLauncher {
         send(.request(number, worker, address, manager.token))
         return RequestedWorker {
             // Drop the exit callback, because it may be the last reference that keeps a stream's sinks open.
-            if !tellsAllEnds { self.state.withLock { _ = $0.onEnd.removeValue(forKey: number) } }
+            if !reportsAllExits { self.state.withLock { _ = $0.onEnd.removeValue(forKey: number) } }
             send(.release(number))
         }
     }
@@ -74,6 +74,6 @@ private struct WaitedWorkers: WorkerLauncher {
         manager: ManagerAddress,
         onEnd: @escaping @Sendable (ProcessEnd) -> Void
     ) throws(EnvironmentError) -> any LaunchedWorker {
-        self.requested.request(worker, manager: manager, tellsAllEnds: true, onEnd)
+        self.requested.request(worker, manager: manager, reportsAllExits: true, onEnd)
     }
 }

@@ -13,7 +13,7 @@ final class RestartingStream: JobDriver {
         var isCancelled = false
     }
 
-    private let make: @Sendable (_ life: Int) throws(EvaluationError) -> StreamJob
+    private let make: @Sendable (_ incarnation: Int) throws(EvaluationError) -> StreamJob
     private let note: @Sendable (String) -> Void
     private let state: Mutex<State>
     private let wakeup = Wakeup()
@@ -36,7 +36,7 @@ final class RestartingStream: JobDriver {
     init(
         _ first: StreamJob,
         note: @escaping @Sendable (String) -> Void,
-        make: @escaping @Sendable (_ life: Int) throws(EvaluationError) -> StreamJob
+        make: @escaping @Sendable (_ incarnation: Int) throws(EvaluationError) -> StreamJob
     ) {
         self.id = first.id
         self.note = note
@@ -45,14 +45,14 @@ final class RestartingStream: JobDriver {
     }
 
     func run() -> JobSummary {
-        var life = 1
+        var incarnation = 1
         var fruitlessCount = 0
         while true {
             let job = self.state.withLock { $0.job }
             let summary = job.run()
             fruitlessCount = job.hasProgressed ? 0 : fruitlessCount + 1
             // A stream that is being stopped is restarted too, because only then can it take its final checkpoint.
-            guard let loss = job.lossOfWorker, job.canBeginAgain else { return summary }
+            guard let loss = job.lossOfWorker, job.canRestart else { return summary }
             guard fruitlessCount < Self.fruitlessLimit else {
                 self.note(
                     "\(loss); the stream is not restarted after \(fruitlessCount) consecutive failures without a new "
@@ -66,9 +66,9 @@ final class RestartingStream: JobDriver {
                     + "checkpoint\(job.hasProgressed ? "" : ", or from the beginning if there is none")"
             )
             if fruitlessCount > 0 { self.wakeup.wait(milliseconds: Self.pauseMilliseconds) }
-            life += 1
+            incarnation += 1
             do {
-                let next = try self.make(life)
+                let next = try self.make(incarnation)
                 let isCancelled = self.state.withLock { state in
                     state.job = next
                     return state.isCancelled

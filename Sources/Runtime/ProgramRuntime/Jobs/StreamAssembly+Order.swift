@@ -5,18 +5,18 @@ internal import WorkerService
 extension StreamAssembly {
     /// Returns what may be assumed about the time order of a complete input for which no lateness is specified.
     ///
-    /// The results must then include all records, whatever their order. `mayBeginAgain` specifies whether the stream
+    /// The results must then include all records, whatever their order. `allowsRestart` specifies whether the stream
     /// can be
     /// restarted if a record is out of order, which requires that nothing has been delivered or stored by then.
     ///
     /// - Returns: Nil if records may be late or nothing depends on time.
-    static func order(of plan: StreamPlan, _ sources: StreamSources, mayBeginAgain: Bool) -> TimeOrder? {
+    static func order(of plan: StreamPlan, _ sources: StreamSources, allowsRestart: Bool) -> TimeOrder? {
         let settings = plan.definition.settings
-        let saysLateness = settings.outOfOrdernessBound != nil || settings.allowedLateness > 0 || settings.late != nil
-        guard sources.areComplete, !saysLateness, plan.dependsOnTime else { return nil }
+        let specifiesLateness = settings.outOfOrdernessBound != nil || settings.allowedLateness > 0 || settings.late != nil
+        guard sources.areComplete, !specifiesLateness, plan.dependsOnTime else { return nil }
         // Early results are wanted immediately and may be delivered, because they are not final.
         let firesEarly = settings.trigger.earlyCount != nil || settings.trigger.earlyMilliseconds != nil
-        return mayBeginAgain && !firesEarly ? .assumed : .unknown
+        return allowsRestart && !firesEarly ? .assumed : .unknown
     }
 }
 

@@ -41,7 +41,7 @@ extension ProgramContext {
         let parallelism = try self.parallelism(of: stream)
         // A restart with another order would repeat the increments of eventually consistent data.
         let mayRestart = self.isAlone(parallelism) && !self.mayUseEventual
-        let order = StreamAssembly.order(of: planned, endpoints.sources, mayBeginAgain: mayRestart)
+        let order = StreamAssembly.order(of: planned, endpoints.sources, allowsRestart: mayRestart)
         let compile: @Sendable (TimeOrder?) throws(EvaluationError) -> CompiledStream = {
             [options] order throws(EvaluationError) in
             try StreamAssembly.compile(
@@ -59,17 +59,17 @@ extension ProgramContext {
         let distribution = try self.distribution(of: stream, compiled, limits: limits, at: range)
         // Report warnings about the stream's files only once, however often it restarts.
         let told = endpoints.noting(self.warn(of: stream))
-        let first = try self.makeJob((id, number), stream, compiled, told, distribution, life: 1)
+        let first = try self.makeJob((id, number), stream, compiled, told, distribution, incarnation: 1)
         if let distribution {
-            return RestartingStream(first, note: distribution.note) { life throws(EvaluationError) in
-                try self.makeJob((id, number), stream, compiled, self.endpoints(of: stream), distribution, life: life)
+            return RestartingStream(first, note: distribution.note) { incarnation throws(EvaluationError) in
+                try self.makeJob((id, number), stream, compiled, self.endpoints(of: stream), distribution, incarnation: incarnation)
             }
         }
         guard order == .assumed else { return first }
         return ReorderedStream(first, note: self.warn(of: stream)) { () throws(EvaluationError) in
             let (compiled, endpoints) = (try compile(.unknown), try self.endpoints(of: stream))
             let note = ReorderedStream.summaryNote
-            return try self.makeJob((id, number), stream, compiled, endpoints, nil, life: 1, note: note)
+            return try self.makeJob((id, number), stream, compiled, endpoints, nil, incarnation: 1, note: note)
         }
     }
 
@@ -94,7 +94,7 @@ extension ProgramContext {
         _ compiled: CompiledStream,
         _ endpoints: StreamEndpoints,
         _ distribution: StreamDistribution?,
-        life: Int,
+        incarnation: Int,
         note: String? = nil
     ) throws(EvaluationError) -> StreamJob {
         var endpoints = endpoints
@@ -103,8 +103,8 @@ extension ProgramContext {
             warnings: compiled.warnings
         )
         var distribution = distribution
-        distribution?.settings.life = life
-        var options = try self.streamOptions(stream, resumes: self.options.streaming.resumes || life > 1)
+        distribution?.settings.incarnation = incarnation
+        var options = try self.streamOptions(stream, resumes: self.options.streaming.resumes || incarnation > 1)
         options.note = note
         options.warn = self.warn(of: stream)
         options.hasUpstream = { [weak self] in self?.jobs.hasUpstream(job.number) ?? false }

@@ -123,7 +123,7 @@ package struct WorkerProgram: Sendable {
             parallelism: min(description.parallelism, CompiledStream.keyGroupCount),
             memoryBytes: description.memoryBytes,
             sources: sources,
-            order: StreamAssembly.order(of: plan, sources, mayBeginAgain: false),
+            order: StreamAssembly.order(of: plan, sources, allowsRestart: false),
             options: options,
             limits: MachineLimits(description)
         )

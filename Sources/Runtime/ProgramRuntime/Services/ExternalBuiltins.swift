@@ -37,11 +37,11 @@ package struct ExternalBuiltins: Sendable {
         _ completion: @escaping @Sendable (CallOutcome) -> Void
     ) {
         guard builtin.handler != .http else { return self.send(builtin, arguments, for: call, completion) }
-        let answer: @Sendable (NodeStatus) -> Void = { status in
-            let json = ClusterBuiltins.json(answering: builtin, from: status)
+        let reply: @Sendable (NodeStatus) -> Void = { status in
+            let json = ClusterBuiltins.json(replying: builtin, from: status)
             completion(.built { arena throws(EvaluationError.Code) in try arena.value(ofJSON: json) })
         }
-        if let status = self.status { status(answer) } else { answer(.ofOne) }
+        if let status = self.status { status(reply) } else { reply(.ofOne) }
     }
 
     private func send(

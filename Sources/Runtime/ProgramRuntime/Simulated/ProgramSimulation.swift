@@ -76,7 +76,7 @@ package struct ProgramSimulation: Sendable {
         let calm = try self.run(.calm)
         search.add(calm)
         if let failure = calm.failure {
-            let story = try self.run(.calm, tellsStory: true).story
+            let story = try self.run(.calm, recordsTrace: true).story
             search.finding = Finding(failure: failure, seed: nil, story: story)
             return search
         }
@@ -90,15 +90,15 @@ package struct ProgramSimulation: Sendable {
             let short = schedule.shortened(run.moves, tryLimit: tryLimit) { shorter in
                 (try? self.run(shorter))?.failure?.isLike(failure) ?? false
             }
-            let told = try self.run(short, tellsStory: true)
+            let told = try self.run(short, recordsTrace: true)
             search.finding = Finding(failure: told.failure ?? failure, seed: seed, story: told.story)
             return search
         }
         return search
     }
 
-    private func run(_ schedule: SimulatedSchedule, tellsStory: Bool = false) throws(ProgramProblem) -> Run {
-        let log = SimulatedDataLog(schedule, tellsStory: tellsStory)
+    private func run(_ schedule: SimulatedSchedule, recordsTrace: Bool = false) throws(ProgramProblem) -> Run {
+        let log = SimulatedDataLog(schedule, recordsTrace: recordsTrace)
         var options = self.options
         options.data = log
         options.actors = .simulated(log)

@@ -24,8 +24,8 @@ package final class SimulatedDataLog: DataLog, WallClock {
 
     private let state: Mutex<State>
 
-    init(_ schedule: SimulatedSchedule, tellsStory: Bool) {
-        self.state = Mutex(State(actors: SimulatedActors(schedule, tellsStory: tellsStory)))
+    init(_ schedule: SimulatedSchedule, recordsTrace: Bool) {
+        self.state = Mutex(State(actors: SimulatedActors(schedule, recordsTrace: recordsTrace)))
     }
 
     /// Whether the run was cut short because it might continue forever.
@@ -66,16 +66,16 @@ package final class SimulatedDataLog: DataLog, WallClock {
     }
 
     package func ask(_ query: DataQuery, _ give: @escaping @Sendable (Result<[UInt8], ClusterError>) -> Void) {
-        let answer = self.state.withLock { state in
+        let reply = self.state.withLock { state in
             state.actors.letOthersAct()
-            return state.actors.store.answer(query.encoded)
+            return state.actors.store.reply(query.encoded)
         }
-        give(.success(answer))
+        give(.success(reply))
     }
 
-    package func askNodes(_ question: [UInt8], _ give: @escaping @Sendable (Result<[[UInt8]], ClusterError>) -> Void) {
-        let survey = TransientSurvey.Question(question).map { question in
-            self.state.withLock { $0.actors.survey(question) }
+    package func askNodes(_ request: [UInt8], _ give: @escaping @Sendable (Result<[[UInt8]], ClusterError>) -> Void) {
+        let survey = TransientSurvey.Request(request).map { request in
+            self.state.withLock { $0.actors.survey(request) }
         }
         give(.success(survey.map { [$0.encoded] } ?? []))
     }
@@ -99,7 +99,7 @@ package final class SimulatedDataLog: DataLog, WallClock {
         }
     }
 
-    package func wait(for news: Wakeup, atMost milliseconds: Int64) {
+    package func wait(for wakeup: Wakeup, atMost milliseconds: Int64) {
         self.state.withLock { $0.actors.advance(waitingAtMost: milliseconds) }
         self.showAll()
     }
@@ -109,7 +109,7 @@ package final class SimulatedDataLog: DataLog, WallClock {
     /// Lets the actors take a step.
     ///
     /// If none can, the program is waiting for something that will never happen, and the run fails.
-    package func wait(for news: Wakeup, milliseconds: Int64) {
+    package func wait(for wakeup: Wakeup, milliseconds: Int64) {
         self.state.withLock { state in
             let progress = state.actors.advance(isProgramWaiting: true)
             if progress == .idle, !state.actors.isOver { state.actors.fail(.stuck) }
@@ -122,7 +122,7 @@ extension DataTransaction {
     /// Whether the transaction only removes replies that have been consumed.
     fileprivate var onlyForgets: Bool {
         self.operations.allSatisfy { operation in
-            if case .remove(let key) = operation { key.space == ActorQuestion.space } else { false }
+            if case .remove(let key) = operation { key.space == ActorRequest.space } else { false }
         }
     }
 }

@@ -29,7 +29,7 @@ package final class ActorNodeService: NodeService, DataFollower {
         /// The incarnation from ``DataPlaces``.
         ///
         /// `arrival` is the time at which this node first got a share of the work in it.
-        var life: UInt64?
+        var incarnation: UInt64?
         var arrival: Duration?
     }
 
@@ -40,7 +40,7 @@ package final class ActorNodeService: NodeService, DataFollower {
         ///
         /// In-memory actor state ends with the incarnation, because watchers have been notified of the loss and
         /// replacement actors have started.
-        let life: UInt64?
+        let incarnation: UInt64?
 
         /// The version of the program row that the host runs.
         let version: UInt64
@@ -106,17 +106,17 @@ package final class ActorNodeService: NodeService, DataFollower {
 
     /// Sets the jobs that have not ended.
     package func follow(_ jobs: Set<UInt64>) {
-        let isNews = self.state.withLock { state in
+        let isNew = self.state.withLock { state in
             defer { state.jobs = jobs }
             return state.jobs != jobs
         }
-        if isNews { self.thread.post { [weak self] in self?.look() } }
+        if isNew { self.thread.post { [weak self] in self?.inspect() } }
     }
 
     package func changed(_ store: DataStore, _ places: DataPlaces) {
-        let hasNews = self.state.withLock { state in
-            let isAnotherLife = exchange(&state.life, with: places.life) != places.life
-            if isAnotherLife { state.arrival = nil }
+        let hasChanges = self.state.withLock { state in
+            let isNewIncarnation = exchange(&state.incarnation, with: places.incarnation) != places.incarnation
+            if isNewIncarnation { state.arrival = nil }
             if state.arrival == nil, places.all.contains(places.itself) { state.arrival = self.clock.now }
             let changes = state.seen.flatMap { store.changes.after($0) }
             state.seen = store.changes.newest
@@ -128,43 +128,43 @@ package final class ActorNodeService: NodeService, DataFollower {
                 keys = store.keys(in: ActorProgram.space, prefix: [])
             }
             for key in keys { state.programs[String(decoding: key.key, as: UTF8.self)] = store[key] }
-            return changes == nil || !keys.isEmpty || isAnotherLife
+            return changes == nil || !keys.isEmpty || isNewIncarnation
         }
-        guard hasNews else { return }
+        guard hasChanges else { return }
         // This must happen before the actor systems see the same change.
         let versions = self.state.withLock { $0.programs.mapValues(\.version) }
         for (name, host) in self.hosts.withLock({ $0 }) {
-            host.system?.expect(version: host.life == places.life ? versions[name] ?? 0 : .max)
+            host.system?.expect(version: host.incarnation == places.incarnation ? versions[name] ?? 0 : .max)
         }
-        self.thread.post { [weak self] in self?.look() }
+        self.thread.post { [weak self] in self?.inspect() }
     }
 
     package func received(_ message: [UInt8], from node: ReplicaID) {
         let addressed = JobFrame(message)
         guard let (program, typeCount, frame) = ActorFrame.read(addressed?.frame ?? message),
-            let host = self.hosts.withLock({ $0[program] }), host.life == self.state.withLock({ $0.life }),
+            let host = self.hosts.withLock({ $0[program] }), host.incarnation == self.state.withLock({ $0.incarnation }),
             addressed == nil || addressed?.job == host.job
         else { return }
         host.system?.transients?.receive(frame, typeCount: typeCount, from: node.node)
     }
 
-    package func asked(_ question: [UInt8], by node: ReplicaID, answer: @escaping @Sendable ([UInt8]) -> Void) {
-        if let clock = self.data.clock(for: question) { return answer(clock) }
-        guard let question = TransientSurvey.Question(question) else { return answer([]) }
-        let hosts = self.hosts.withLock { $0 }.filter { question.program == nil || $0.key == question.program }
+    package func asked(_ request: [UInt8], by node: ReplicaID, reply: @escaping @Sendable ([UInt8]) -> Void) {
+        if let clock = self.data.clock(for: request) { return reply(clock) }
+        guard let request = TransientSurvey.Request(request) else { return reply([]) }
+        let hosts = self.hosts.withLock { $0 }.filter { request.program == nil || $0.key == request.program }
         let systems = hosts.values.compactMap { $0.system?.transients }
-        guard !systems.isEmpty else { return answer([]) }
+        guard !systems.isEmpty else { return reply([]) }
         self.thread.post {
             var survey = TransientSurvey()
-            for system in systems { survey.add(system.survey(question)) }
-            answer(survey.encoded)
+            for system in systems { survey.add(system.survey(request)) }
+            reply(survey.encoded)
         }
     }
 
     package func count(into metrics: inout NodeMetrics) {
-        let all = self.hosts.withLock { $0 }.compactMapValues { $0.system?.figures }.sorted { $0.key < $1.key }
-        func add(_ name: String, _ help: String, _ kind: NodeMetrics.Kind, _ figure: (ActorFigures) -> Int) {
-            metrics.add(name, help, kind, all.map { (NodeMetrics.labels([("program", $0.key)]), figure($0.value)) })
+        let all = self.hosts.withLock { $0 }.compactMapValues { $0.system?.metrics }.sorted { $0.key < $1.key }
+        func add(_ name: String, _ help: String, _ kind: NodeMetrics.Kind, _ metric: (ActorMetrics) -> Int) {
+            metrics.add(name, help, kind, all.map { (NodeMetrics.labels([("program", $0.key)]), metric($0.value)) })
         }
         add("actor_messages_total", "Messages delivered to actors on this node.", .counter, \.messageCount)
         add("actor_failures_total", "Messages that failed or matched no receive clause.", .counter, \.refusalCount)
@@ -173,21 +173,21 @@ package final class ActorNodeService: NodeService, DataFollower {
     }
 
     /// Starts and stops actor systems to match the programs that should run on this node.
-    private func look() {
-        let (life, programs, jobs) = self.state.withLock { ($0.life, $0.programs, $0.jobs) }
+    private func inspect() {
+        let (incarnation, programs, jobs) = self.state.withLock { ($0.incarnation, $0.programs, $0.jobs) }
         let wanted = programs.compactMapValues { row in
             (try? ActorProgram(row.value)).flatMap { program in
-                life != nil && jobs.contains(program.job) ? (version: row.version, program: program) : nil
+                incarnation != nil && jobs.contains(program.job) ? (version: row.version, program: program) : nil
             }
         }
         var hosts = self.hosts.withLock { $0 }
-        for (name, host) in hosts where wanted[name]?.program.job != host.job || host.life != life {
+        for (name, host) in hosts where wanted[name]?.program.job != host.job || host.incarnation != incarnation {
             host.system?.close()
             hosts[name] = nil
         }
         for (name, (version, program)) in wanted where hosts[name]?.version != version {
             let system = self.run(program, version, called: name, after: hosts[name]?.system)
-            hosts[name] = Host(job: program.job, life: life, version: version, system: system)
+            hosts[name] = Host(job: program.job, incarnation: incarnation, version: version, system: system)
         }
         self.hosts.withLock { [hosts] in $0 = hosts }
     }
@@ -201,18 +201,18 @@ package final class ActorNodeService: NodeService, DataFollower {
     ) -> ActorSystem? {
         do {
             let (actors, limits) = try self.compile(program)
-            var surroundings = ActorSurroundings { [output = self.output, job = program.job] in output($0, job) }
-            surroundings.recorder = self.recorder
-            surroundings.environment = self.tasks.hosting(ofJob: program.job, log: self.data)
-            surroundings.eventual = self.eventual
-            surroundings.directory = self.node.configuration.directory
-            surroundings.isLate =
+            var context = ActorContext { [output = self.output, job = program.job] in output($0, job) }
+            context.recorder = self.recorder
+            context.environment = self.tasks.hosting(ofJob: program.job, log: self.data)
+            context.eventual = self.eventual
+            context.directory = self.node.configuration.directory
+            context.isLate =
                 self.state.withLock { $0.arrival }.map { self.clock.now - $0 < Self.catchingUp } ?? true
-            surroundings.transmit = { [node = self.node, job = program.job] frame, number in
+            context.transmit = { [node = self.node, job = program.job] frame, number in
                 node.post { node in
                     guard let id = node.directory.nodes[number]?.id else { return }
                     let isKnown = node.version(of: .data) >= DataCommand.clockForm
-                    node.tell(isKnown ? JobFrame(job: job, frame: frame).encoded : frame, to: id, of: .data)
+                    node.notify(isKnown ? JobFrame(job: job, frame: frame).encoded : frame, to: id, of: .data)
                 }
             }
             let system =
@@ -222,7 +222,7 @@ package final class ActorNodeService: NodeService, DataFollower {
                     log: self.data,
                     threadCount: Processors.count,
                     limits: limits,
-                    surroundings: surroundings
+                    context: context
                 )
             do { try system.use(actors, version: version) } catch {
                 system.close()

@@ -22,7 +22,7 @@ package final class ActorSystem: DataFollower {
     private struct State {
         var actors: CompiledActors?
         var scheduler: TurnScheduler
-        var figures = ActorFigures()
+        var metrics = ActorMetrics()
 
         /// The version of the running program.
         ///
@@ -35,7 +35,7 @@ package final class ActorSystem: DataFollower {
 
         /// The membership from which ``homes`` was computed, or nil if it must be recomputed.
         var places: DataPlaces?
-        var homes = TransientHomes.alone
+        var homes = TransientPlacement.alone
         var nodeNames: [String: ReplicaID] = [:]
 
         /// The prepared turns that the threads take next.
@@ -58,7 +58,7 @@ package final class ActorSystem: DataFollower {
     private let timer = SystemMonotonicClock()
     private let entropy: any Entropy
     private let limits: MachineLimits
-    private let surroundings: ActorSurroundings
+    private let context: ActorContext
     private let marks: StepMarks?
     private let state: Mutex<State>
 
@@ -86,7 +86,7 @@ package final class ActorSystem: DataFollower {
 
     /// The delay before reporting blocked actors, because a new version of the program or more definitions may be about
     /// to arrive.
-    private static let patience = Duration.seconds(1)
+    private static let timeout = Duration.seconds(1)
     private static let obstaclesLimit = 100
 
     /// The number of consecutive conflicts of one actor that triggers a warning.
@@ -101,7 +101,7 @@ package final class ActorSystem: DataFollower {
     ///   - limits: The resource limits for one message.
     ///   - clock: The clock that `now` reads.
     ///   - entropy: The source of randomness for identifiers.
-    ///   - surroundings: The services that this process provides to the actors.
+    ///   - context: The services that this process provides to the actors.
     /// - Throws: An error if the threads cannot be started.
     package init(
         program: String,
@@ -110,16 +110,16 @@ package final class ActorSystem: DataFollower {
         limits: MachineLimits,
         clock: any WallClock = SystemWallClock(),
         entropy: any Entropy = SystemEntropy(),
-        surroundings: ActorSurroundings
+        context: ActorContext
     ) throws(EnvironmentError) {
         self.program = program
         self.log = log
         self.limits = limits
         self.clock = clock
         self.entropy = entropy
-        self.surroundings = surroundings
+        self.context = context
         // If the disk is full, actors run without step marks.
-        self.marks = surroundings.directory.flatMap { try? StepMarks(of: program, in: $0, threadCount: threadCount) }
+        self.marks = context.directory.flatMap { try? StepMarks(of: program, in: $0, threadCount: threadCount) }
         self.state = Mutex(State(scheduler: TurnScheduler(program: program)))
         self.wakeups = (0..<threadCount).map { _ in Wakeup() }
         try self.workers.withLock { workers throws(EnvironmentError) in
@@ -141,11 +141,11 @@ package final class ActorSystem: DataFollower {
         if transients == nil, !actors.types.allSatisfy(\.isDurable) {
             transients = try TransientSystem(
                 actors,
-                ActorLane.Setting(program: self.program, laneCount: self.wakeups.count, limits: self.limits),
+                ActorShard.Setting(program: self.program, shardCount: self.wakeups.count, limits: self.limits),
                 log: self.log,
                 clock: self.clock,
                 entropy: self.entropy,
-                surroundings: self.surroundings,
+                context: self.context,
                 warn: { [weak self] in self?.report($0) }
             )
         }
@@ -159,7 +159,7 @@ package final class ActorSystem: DataFollower {
     package func deploy(from source: SourceFile, job: UInt64, revision: Int64) {
         let (actors, transients) = self.state.withLock { ($0.actors, $0.transients) }
         guard let actors else { return }
-        self.surroundings.environment?.deploy(
+        self.context.environment?.deploy(
             Deployment(
                 program: self.program,
                 job: job,
@@ -167,8 +167,8 @@ package final class ActorSystem: DataFollower {
                 actors: actors,
                 source: source,
                 system: transients,
-                recorder: self.surroundings.recorder,
-                output: self.surroundings.tell
+                recorder: self.context.recorder,
+                output: self.context.notify
             )
         )
     }
@@ -180,7 +180,7 @@ package final class ActorSystem: DataFollower {
     package var transients: TransientSystem? { self.state.withLock { $0.transients } }
 
     package func close() {
-        self.surroundings.environment?.withdraw()
+        self.context.environment?.withdraw()
         self.log.remove(self)
         self.state.withLock { $0.isClosed = true }
         for wakeup in self.wakeups { wakeup.signal() }
@@ -190,16 +190,16 @@ package final class ActorSystem: DataFollower {
         self.marks?.remove()
     }
 
-    package var figures: ActorFigures {
-        var figures = self.state.withLock { state in
-            state.figures.activeCount = state.scheduler.activeCount
-            return state.figures
+    package var metrics: ActorMetrics {
+        var metrics = self.state.withLock { state in
+            state.metrics.activeCount = state.scheduler.activeCount
+            return state.metrics
         }
-        if let lanes = self.transients?.board.state.withLock({ ($0.schedule.messageCount, $0.schedule.refusalCount) }) {
-            figures.messageCount += lanes.0
-            figures.refusalCount += lanes.1
+        if let shards = self.transients?.board.state.withLock({ ($0.schedule.messageCount, $0.schedule.refusalCount) }) {
+            metrics.messageCount += shards.0
+            metrics.refusalCount += shards.1
         }
-        return figures
+        return metrics
     }
 
     // MARK: The log
@@ -210,13 +210,13 @@ package final class ActorSystem: DataFollower {
             guard !state.isClosed, let actors = state.actors, state.version >= state.newestVersion else { return [] }
             if let transients = state.transients {
                 if exchange(&state.places, with: places) != places {
-                    state.homes = self.surroundings.transmit == nil ? .alone : TransientHomes(places)
+                    state.homes = self.context.transmit == nil ? .alone : TransientPlacement(places)
                     state.scheduler.use(actors.types, state.homes)
                     transients.use(state.homes)
                 }
-                transients.look(at: store)
+                transients.inspect(at: store)
             }
-            state.scheduler.look(at: store, places)
+            state.scheduler.inspect(at: store, places)
             state.turns += state.scheduler.begin(Self.preparedLimit - state.turns.count, from: store)
             let count = min(state.turns.count, state.idle.count)
             defer { state.idle.removeLast(count) }
@@ -300,15 +300,15 @@ package final class ActorSystem: DataFollower {
         if !requests.isEmpty { self.log.commit(requests) }
     }
 
-    private func give(_ letter: QueueItem, to actor: inout ActorTurn, by worker: inout Worker) {
-        guard self.marks?.history.isFatal(letter.number) != true else {
-            return actor.refuse(letter, because: DeathHistory.reason)
+    private func give(_ message: QueueItem, to actor: inout ActorTurn, by worker: inout Worker) {
+        guard self.marks?.history.isFatal(message.number) != true else {
+            return actor.refuse(message, because: CrashHistory.reason)
         }
         let seed = UInt128(worker.random.next()) << 64 | UInt128(worker.random.next())
         let moment = ActorMoment(millisecondsSince1970: self.clock.millisecondsSince1970, seed: seed)
-        self.marks?.mark(letter.number, on: worker.thread)
+        self.marks?.mark(message.number, on: worker.thread)
         Failpoint.stepBegun.reach()
-        actor.take(letter, by: &worker.machine, at: moment)
+        actor.take(message, by: &worker.machine, at: moment)
         self.marks?.mark(0, on: worker.thread)
     }
 
@@ -318,21 +318,21 @@ package final class ActorSystem: DataFollower {
     private func run(_ turn: TurnScheduler.Turn, by worker: inout Worker) -> DataRequest? {
         let types = worker.actors.types
         let record = turn.row.flatMap { try? ActorRecord($0.value) }
-        let source = LogCopy(log: self.log, eventual: self.surroundings.eventual)
+        let source = LogCopy(log: self.log, eventual: self.context.eventual)
         guard var actor = ActorTurn(turn.mailbox, record, types: types, reading: source) else {
             // The messages wait for a version of the program that defines the actor.
-            self.note(ActorTurn.obstacle(turn.mailbox, record, types: types), after: Self.patience)
+            self.note(ActorTurn.obstacle(turn.mailbox, record, types: types), after: Self.timeout)
             self.pause { self.release(turn, nil) }
             return nil
         }
         let transients = actor.isPassing ? self.transients : nil
-        guard transients?.hasRoom != false else {
+        guard transients?.hasCapacity != false else {
             self.pause { self.release(turn, nil) }
             return nil
         }
         let (begin, maker) = (self.timer.now, transients?.makeMaker())
-        for letter in turn.letters where actor.hasRoom {
-            if maker.map({ actor.pass(letter, by: $0) }) != true { self.give(letter, to: &actor, by: &worker) }
+        for message in turn.messages where actor.hasCapacity {
+            if maker.map({ actor.pass(message, by: $0) }) != true { self.give(message, to: &actor, by: &worker) }
             // The longer a retried turn takes, the more likely it is to conflict again.
             if self.timer.now - begin > (turn.isRepeated ? Self.batchTime : Self.turnTime) { break }
         }
@@ -342,7 +342,7 @@ package final class ActorSystem: DataFollower {
         Failpoint.turnEnded.reach()
         return DataRequest(transaction) { [actor] result in
             if case .failure(.refused(let reason)) = result {
-                self.note("actors are blocked: \(reason)", after: Self.patience)
+                self.note("actors are blocked: \(reason)", after: Self.timeout)
             }
             if case .success(.done) = result { transients?.add(actor.passed) }
             if case .failure = result, let maker { transients?.doubt(maker) }
@@ -367,8 +367,8 @@ package final class ActorSystem: DataFollower {
         case .done:
             Failpoint.turnCommitted.reach()
             // Apply these writes before the result of the turn becomes visible.
-            self.surroundings.eventual?.apply(actor.eventualWrites)
-            for line in actor.lines { self.surroundings.tell(line) }
+            self.context.eventual?.apply(actor.eventualWrites)
+            for line in actor.lines { self.context.notify(line) }
             for node in actor.chosenNodes where self.state.withLock({ $0.nodeNames[node] == nil }) {
                 let advice = "use a node that 'weir nodes' lists, or start one with --label name=\(node)"
                 self.note(
@@ -376,10 +376,10 @@ package final class ActorSystem: DataFollower {
                     after: .zero
                 )
             }
-            for span in actor.spans { self.surroundings.record(span, took: self.timer.now - begin) }
+            for span in actor.spans { self.context.record(span, took: self.timer.now - begin) }
             self.state.withLock { state in
-                state.figures.messageCount += actor.letterCount
-                state.figures.refusalCount += actor.refusalCount
+                state.metrics.messageCount += actor.messageCount
+                state.metrics.refusalCount += actor.refusalCount
                 state.scheduler.ended(turn, outcome)
             }
         case .conflict, .missing:
@@ -387,7 +387,7 @@ package final class ActorSystem: DataFollower {
                 self.note(obstacle, after: .zero)
             }
             self.state.withLock { state in
-                state.figures.conflictCount += 1
+                state.metrics.conflictCount += 1
                 state.scheduler.ended(turn, outcome, beganAt: begin)
             }
         case .full:
@@ -415,7 +415,7 @@ package final class ActorSystem: DataFollower {
         guard case .discarded(let count, let reason) = warning else { return self.noteFull() }
         let text =
             "the store refused \(count) writes of the transient actors of \(self.program), so they are lost: \(reason)"
-        self.surroundings.tell(ActorStep.Line(kind: .error, text: Array(text.utf8)))
+        self.context.notify(ActorStep.Line(kind: .error, text: Array(text.utf8)))
     }
 
     private func noteFull() {
@@ -427,15 +427,15 @@ package final class ActorSystem: DataFollower {
     }
 
     /// Logs the reason why actors are blocked, once, after it has persisted for the given time.
-    private func note(_ text: String, after patience: Duration) {
+    private func note(_ text: String, after timeout: Duration) {
         let now = self.timer.now
-        let isNews = self.state.withLock { state in
+        let isNew = self.state.withLock { state in
             guard let since = state.obstacles[text, default: now] else { return false }
-            let isNews = now - since >= patience
+            let isNew = now - since >= timeout
             guard state.obstacles.count < Self.obstaclesLimit || state.obstacles[text] != nil else { return false }
-            state.obstacles[text] = .some(isNews ? nil : since)
-            return isNews
+            state.obstacles[text] = .some(isNew ? nil : since)
+            return isNew
         }
-        if isNews { self.surroundings.tell(ActorStep.Line(kind: .warning, text: Array(text.utf8))) }
+        if isNew { self.context.notify(ActorStep.Line(kind: .warning, text: Array(text.utf8))) }
     }
 }

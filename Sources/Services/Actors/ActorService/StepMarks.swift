@@ -6,7 +6,7 @@ internal import Platform
 /// A file in which each thread records the message that it is handling, so that the next process knows which were in
 /// progress at a crash.
 struct StepMarks: Sendable {
-    let history: DeathHistory
+    let history: CrashHistory
     private let path: String
     private let words: MappedWords
 
@@ -18,16 +18,16 @@ struct StepMarks: Sendable {
         self.path = "\(directory)/steps-\(name)"
         let count = Self.place(of: threadCount)
         let words = try MappedWords(self.path, count: count)
-        let history = DeathHistory((0..<count).map { words[$0] })
-        for place in 0..<count { words[place] = place < history.letters.count ? history.letters[place] : 0 }
+        let history = CrashHistory((0..<count).map { words[$0] })
+        for place in 0..<count { words[place] = place < history.messages.count ? history.messages[place] : 0 }
         (self.words, self.history) = (words, history)
     }
 
     /// Returns the index of a thread's word, which comes after the history.
-    private static func place(of thread: Int) -> Int { DeathHistory.lettersLimit + thread * self.wordsPerThread }
+    private static func place(of thread: Int) -> Int { CrashHistory.messagesLimit + thread * self.wordsPerThread }
 
     /// Records the number of the message that a thread is handling, or 0 when the thread has finished it.
-    func mark(_ letter: UInt64, on thread: Int) { self.words[Self.place(of: thread)] = letter }
+    func mark(_ message: UInt64, on thread: Int) { self.words[Self.place(of: thread)] = message }
 
     /// Removes the file after a clean shutdown.
     func remove() {

@@ -13,10 +13,10 @@ extension TransientSystem {
 
     // MARK: The log
 
-    func use(_ homes: TransientHomes) {
+    func use(_ homes: TransientPlacement) {
         self.board.change { state in
             state.homes = homes
-            state.wills.use(homes)
+            state.failureNotices.use(homes)
             state.schedule.add(.homes(homes))
             self.link(.peers(homes.nodes?.up.filter { $0 != homes.itself } ?? []), &state)
         }
@@ -26,22 +26,22 @@ extension TransientSystem {
     /// Applies new restart commands from the store.
     ///
     /// The log calls this.
-    func look(at store: DataStore) {
+    func inspect(at store: DataStore) {
         let version = self.board.state.withLock { exchange(&$0.version, with: store.changes.newest) }
         guard let version else { return }
-        for order in RestartOrder.all(of: self.program, after: version, in: store) {
+        for order in RestartCommand.all(of: self.program, after: version, in: store) {
             self.board.change { $0.schedule.add(.restart(order)) }
         }
     }
 
-    func makeMaker() -> Will.Maker { self.board.state.withLock { $0.wills.makeMaker() } }
+    func makeMaker() -> FailureNotice.Maker { self.board.state.withLock { $0.failureNotices.makeMaker() } }
 
     /// Adds messages that were removed from the log.
     func add(_ batch: [UInt8]) { self.board.change { $0.add(batch) } }
 
     /// Records that it is unknown whether the messages of a turn were removed from the log.
-    func doubt(_ maker: Will.Maker) {
-        self.board.state.withLock { $0.wills.doubt(maker) }
+    func doubt(_ maker: FailureNotice.Maker) {
+        self.board.state.withLock { $0.failureNotices.doubt(maker) }
         self.board.timer.signal()
     }
 
@@ -51,18 +51,18 @@ extension TransientSystem {
     ///
     /// `typeCount` is the number of actor types that the sender knows.
     package func receive(_ frame: ActorFrame, typeCount: Int, from node: UInt32) {
-        let receive = { (state: inout LaneBoard.State) in
-            let hasRoom = state.schedule.hasRoom && typeCount <= state.types.count
-            self.link(.received(frame, from: node, hasRoom: hasRoom), &state)
+        let receive = { (state: inout ShardBoard.State) in
+            let hasCapacity = state.schedule.hasCapacity && typeCount <= state.types.count
+            self.link(.received(frame, from: node, hasCapacity: hasCapacity), &state)
         }
         if frame.batch.count < Self.briefBytes { self.runBriefly(receive) } else { self.board.change(receive) }
     }
 
-    func link(_ input: ActorLinks.Input, _ state: inout LaneBoard.State) {
+    func link(_ input: ActorLinks.Input, _ state: inout ShardBoard.State) {
         for effect in state.links.step(input) {
             switch effect {
             case .transmit(let frame, let node):
-                self.surroundings.transmit?(frame.encoded(for: self.program, typeCount: state.types.count), node)
+                self.context.transmit?(frame.encoded(for: self.program, typeCount: state.types.count), node)
             case .deliver(let batch): state.add(batch)
             case .lost(let node): state.schedule.add(.lost(node: node))
             }
@@ -72,16 +72,16 @@ extension TransientSystem {
     // MARK: Time
 
     func keepTime() {
-        var nextTick = self.surroundings.transmit == nil ? Int64.max : self.now
+        var nextTick = self.context.transmit == nil ? Int64.max : self.now
         while true {
             let now = self.now
-            if self.board.state.withLock({ $0.wills.nextLook.map { $0 <= now } ?? false }) { self.executeWills(now) }
+            if self.board.state.withLock({ $0.failureNotices.nextScan.map { $0 <= now } ?? false }) { self.deliverFailureNotices(now) }
             let isTick = nextTick <= now
             if isTick { nextTick = now + ActorLinks.tickMilliseconds }
             let alarm = self.board.change { state -> Int64? in
                 if isTick { self.link(.tick, &state) }
                 state.schedule.pass(to: now)
-                state.alarm = min(nextTick, state.schedule.deadline ?? .max, state.wills.nextLook ?? .max)
+                state.alarm = min(nextTick, state.schedule.deadline ?? .max, state.failureNotices.nextScan ?? .max)
                 return state.isClosed ? nil : state.alarm
             }
             guard let alarm else { return }
@@ -91,9 +91,9 @@ extension TransientSystem {
 
     private static var longestPause: Int64 { 3_600_000 }
 
-    private func executeWills(_ now: Int64) {
-        let transactions = self.log.look { [board = self.board] store in
-            board.state.withLock { $0.wills.look(at: store, now: now) }
+    private func deliverFailureNotices(_ now: Int64) {
+        let transactions = self.log.inspect { [board = self.board] store in
+            board.state.withLock { $0.failureNotices.inspect(at: store, now: now) }
         }
         guard let transactions, !transactions.isEmpty else { return }
         // Transactions that fail are found again by the next scan.

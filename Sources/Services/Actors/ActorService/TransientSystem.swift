@@ -18,10 +18,10 @@ internal import Telemetry
 ///
 /// Isolation: any thread.
 package final class TransientSystem: Sendable {
-    private final class Lane: Sendable {
+    private final class Shard: Sendable {
         let actors: Mutex<TransientActors>
 
-        init(_ actors: CompiledActors, _ setting: ActorLane.Setting, seed: UInt64, source: LogCopy, board: LaneBoard) {
+        init(_ actors: CompiledActors, _ setting: ActorShard.Setting, seed: UInt64, source: LogCopy, board: ShardBoard) {
             // Other shards must not wait for a long-running clause.
             self.actors = Mutex(TransientActors(actors, setting, seed: seed) { board.summon() })
             self.actors.withLock { $0.read(from: source) }
@@ -30,9 +30,9 @@ package final class TransientSystem: Sendable {
 
     let program: String
     let log: any DataLog
-    let surroundings: ActorSurroundings
-    let board: LaneBoard
-    private let lanes: [Lane]
+    let context: ActorContext
+    let board: ShardBoard
+    private let shards: [Shard]
     private let writer: JournalWriter
     private let clock: any WallClock
     private let timer = SystemMonotonicClock()
@@ -50,30 +50,30 @@ package final class TransientSystem: Sendable {
     /// `warn` is called if the store is full or refuses what the actors send.
     init(
         _ actors: CompiledActors,
-        _ setting: ActorLane.Setting,
+        _ setting: ActorShard.Setting,
         log: any DataLog,
         clock: any WallClock,
         entropy: any Entropy,
-        surroundings: ActorSurroundings,
+        context: ActorContext,
         warn: @escaping @Sendable (JournalWriter.Warning) -> Void
     ) throws(EnvironmentError) {
-        let (program, count) = (setting.program, setting.laneCount)
-        let board = LaneBoard(
-            LaneBoard.State(
-                schedule: LaneSchedule(laneCount: count),
+        let (program, count) = (setting.program, setting.shardCount)
+        let board = ShardBoard(
+            ShardBoard.State(
+                schedule: ShardSchedule(shardCount: count),
                 links: ActorLinks(seed: entropy.next()),
-                wills: WillExecutor(program: program, life: entropy.next()),
+                failureNotices: FailureNoticeExecutor(program: program, incarnation: entropy.next()),
                 types: actors.types
             )
         )
-        (self.program, self.log, self.clock, self.surroundings, self.board) = (program, log, clock, surroundings, board)
-        let source = LogCopy(log: log, eventual: surroundings.eventual)
-        self.lanes = (0..<count).map { number in
-            let own = ActorLane.Setting(program: program, number: number, laneCount: count, limits: setting.limits)
-            return Lane(actors, own, seed: entropy.next(), source: source, board: board)
+        (self.program, self.log, self.clock, self.context, self.board) = (program, log, clock, context, board)
+        let source = LogCopy(log: log, eventual: context.eventual)
+        self.shards = (0..<count).map { number in
+            let own = ActorShard.Setting(program: program, number: number, shardCount: count, limits: setting.limits)
+            return Shard(actors, own, seed: entropy.next(), source: source, board: board)
         }
-        for lane in self.lanes { lane.actors.withLock { $0.use(surroundings.environment) } }
-        if surroundings.isLate { board.state.withLock { $0.schedule.add(.homes(.unknown)) } }
+        for shard in self.shards { shard.actors.withLock { $0.use(context.environment) } }
+        if context.isLate { board.state.withLock { $0.schedule.add(.homes(.unknown)) } }
         self.writer = try JournalWriter(
             log,
             journal: ProgramJournal(client: entropy.next()),
@@ -101,8 +101,8 @@ package final class TransientSystem: Sendable {
         for wakeup in self.board.wakeups + [self.board.timer] { wakeup.signal() }
         // Releasing the threads waits for them to exit.
         self.threads.withLock { $0 = nil }
-        for (number, lane) in self.lanes.enumerated() {
-            for effect in lane.actors.withLock({ $0.interruptTasks() }) { self.perform(effect, of: number) }
+        for (number, shard) in self.shards.enumerated() {
+            for effect in shard.actors.withLock({ $0.interruptTasks() }) { self.perform(effect, of: number) }
         }
         for task in self.board.state.withLock({ $0.schedule.takeNewTasks() }) {
             task.origin.finish(TaskResult(.notStarted))
@@ -117,7 +117,7 @@ package final class TransientSystem: Sendable {
     }
 
     /// Whether there is capacity for more messages from the log.
-    var hasRoom: Bool { self.board.state.withLock { $0.schedule.hasRoom } }
+    var hasCapacity: Bool { self.board.state.withLock { $0.schedule.hasCapacity } }
 
     /// Whether the in-process client must wait before it sends more.
     package var isCrowded: Bool { self.board.state.withLock { $0.schedule.isCrowded } }
@@ -131,13 +131,13 @@ package final class TransientSystem: Sendable {
     }
 
     /// Collects information about the actors, waiting for each shard's current round to end.
-    package func survey(_ question: TransientSurvey.Question) -> TransientSurvey {
+    package func survey(_ request: TransientSurvey.Request) -> TransientSurvey {
         var survey = TransientSurvey()
-        for (number, lane) in self.lanes.enumerated() {
-            let part = lane.actors.withLock { actors in
+        for (number, shard) in self.shards.enumerated() {
+            let part = shard.actors.withLock { actors in
                 let roundCount = actors.roundCount
                 let coming = self.board.state.withLock { $0.schedule.batches(of: number, after: roundCount) }
-                return actors.survey(question, coming: coming)
+                return actors.survey(request, coming: coming)
             }
             survey.add(part)
         }
@@ -151,40 +151,40 @@ package final class TransientSystem: Sendable {
 
     /// Sends a message to an actor in this process.
     ///
-    /// The reply to `question` is kept for ``takeAnswer(to:)``.
-    package func send(_ letter: Letter, to actor: TransientID, asking question: ActorQuestion?) {
-        let (row, lane) = (Signal.letter(letter).letter(to: actor).row, actor.lane(of: self.lanes.count))
-        guard let question else { return self.board.change { $0.schedule.add(row, to: lane) } }
+    /// The reply to `request` is kept for ``takeReply(to:)``.
+    package func send(_ message: MailboxMessage, to actor: TransientID, asking request: ActorRequest?) {
+        let (row, shard) = (Signal.message(message).message(to: actor).row, actor.shard(of: self.shards.count))
+        guard let request else { return self.board.change { $0.schedule.add(row, to: shard) } }
         // A caller that sends a request usually waits next, so its thread has time to run the clause.
         self.runBriefly { state in
-            state.answers.expect(question)
-            state.schedule.add(row, to: lane)
+            state.replies.expect(request)
+            state.schedule.add(row, to: shard)
         }
     }
 
-    package var laneCount: Int { self.lanes.count }
+    package var shardCount: Int { self.shards.count }
 
     /// Sends the encoded row of a plain message to a shard.
     ///
     /// - Returns: False, without sending anything, if the client must wait.
-    package func offer(_ row: Bytes, to lane: Int) -> Bool { self.board.change { $0.schedule.offer(row, to: lane) } }
+    package func offer(_ row: Bytes, to shard: Int) -> Bool { self.board.change { $0.schedule.offer(row, to: shard) } }
 
-    package func offer(_ row: Bytes, to lane: Int, asking question: ActorQuestion) -> Bool {
+    package func offer(_ row: Bytes, to shard: Int, asking request: ActorRequest) -> Bool {
         var isTaken = false
         self.runBriefly { state in
-            isTaken = state.schedule.offer(row, to: lane)
-            if isTaken { state.answers.expect(question) }
+            isTaken = state.schedule.offer(row, to: shard)
+            if isTaken { state.replies.expect(request) }
         }
         return isTaken
     }
 
     /// Removes and returns the reply to a request, or returns nil if it has not arrived or arrives through the log.
-    package func takeAnswer(to question: ActorQuestion) -> ActorAnswer? {
-        self.board.state.withLock { $0.answers.take(question) }
+    package func takeReply(to request: ActorRequest) -> ActorReply? {
+        self.board.state.withLock { $0.replies.take(request) }
     }
 
     /// Stops waiting for a reply that has arrived through the log.
-    package func forget(_ question: ActorQuestion) { self.board.state.withLock { $0.answers.forget(question) } }
+    package func forget(_ request: ActorRequest) { self.board.state.withLock { $0.replies.forget(request) } }
 
     // MARK: Tasks
 
@@ -196,7 +196,7 @@ package final class TransientSystem: Sendable {
     /// Their origins receive the results.
     package func start(_ tasks: [TaskRequest]) {
         var isClosed = false
-        let add = { (state: inout LaneBoard.State) in
+        let add = { (state: inout ShardBoard.State) in
             isClosed = state.isClosed
             if !isClosed { state.schedule.add(tasks) }
         }
@@ -208,7 +208,7 @@ package final class TransientSystem: Sendable {
     package func start(_ task: TaskRequest) { self.start([task]) }
 
     /// Adds work and wakes a thread even if another one is running, because that one may be in a long clause.
-    private func summoning(_ add: (inout LaneBoard.State) -> Void) {
+    private func summoning(_ add: (inout ShardBoard.State) -> Void) {
         self.board.state.withLock { add(&$0) }
         self.board.summon()
     }
@@ -225,7 +225,7 @@ package final class TransientSystem: Sendable {
             }
             guard !isClosed else { return }
             if var round {
-                while let next = self.run(round, mayGoOn: true) { round = next }
+                while let next = self.run(round, mayContinue: true) { round = next }
             } else {
                 self.board.wakeups[thread].wait()
             }
@@ -234,7 +234,7 @@ package final class TransientSystem: Sendable {
 
     /// Runs the work that `add` adds on the caller's thread for as long as it is quick, because waking another thread
     /// takes longer.
-    func runBriefly(_ add: (inout LaneBoard.State) -> Void) {
+    func runBriefly(_ add: (inout ShardBoard.State) -> Void) {
         var round = self.board.state.withLock { state in
             add(&state)
             return self.take(isBrief: true, &state)
@@ -242,19 +242,19 @@ package final class TransientSystem: Sendable {
         guard round != nil else { return self.board.change { _ in } }
         for left in (0..<Self.briefRounds).reversed() {
             guard let next = round else { return }
-            round = self.run(next, mayGoOn: left > 0)
+            round = self.run(next, mayContinue: left > 0)
         }
     }
 
     /// A round that a thread has taken, with the conditions under which it runs.
     private struct Taken: Sendable {
-        let round: LaneSchedule.Round
+        let round: ShardSchedule.Round
         let version: UInt64
         let isOverloaded: Bool
         let isBrief: Bool
     }
 
-    private func take(isBrief: Bool, _ state: inout LaneBoard.State) -> Taken? {
+    private func take(isBrief: Bool, _ state: inout ShardBoard.State) -> Taken? {
         guard !state.isClosed, let round = state.schedule.take(isBrief: isBrief) else { return nil }
         let bytes = state.schedule.waitingBytes + state.links.waitingBytes + self.writer.pendingBytes
         return Taken(
@@ -266,13 +266,13 @@ package final class TransientSystem: Sendable {
     }
 
     /// Runs a round and returns this thread's next round, if any.
-    private func run(_ taken: Taken, mayGoOn: Bool) -> Taken? {
-        var world = ClauseWorld()
+    private func run(_ taken: Taken, mayContinue: Bool) -> Taken? {
+        var world = ClauseContext()
         (world.isOverloaded, world.isBrief) = (taken.isOverloaded, taken.isBrief)
         world.millisecondsSince1970 = self.clock.millisecondsSince1970
         let moment = TransientActors.Moment(now: self.now, version: taken.version, world)
-        let lane = taken.round.lane
-        let (effects, status) = self.lanes[lane].actors.withLock { actors in
+        let shard = taken.round.shard
+        let (effects, status) = self.shards[shard].actors.withLock { actors in
             (
                 actors.step(taken.round.inputs, taken.round.batches, events: taken.round.events, at: moment),
                 actors.status
@@ -280,12 +280,12 @@ package final class TransientSystem: Sendable {
         }
         // The result of a task must not overtake the messages that the task has sent.
         let sendsFirst = effects.contains(where: \.isForTasks) && !effects.allSatisfy(\.isForTasks)
-        var hasAnswers = sendsFirst && self.board.state.withLock { self.handOn(effects, &$0) }
-        for effect in effects { self.perform(effect, of: lane) }
+        var hasReplies = sendsFirst && self.board.state.withLock { self.dispatch(effects, &$0) }
+        for effect in effects { self.perform(effect, of: shard) }
         let (next, sleeper, isSooner) = self.board.state.withLock { state in
-            if !sendsFirst { hasAnswers = self.handOn(effects, &state) }
-            state.schedule.end(lane, status)
-            let next = mayGoOn ? self.take(isBrief: taken.isBrief, &state) : nil
+            if !sendsFirst { hasReplies = self.dispatch(effects, &state) }
+            state.schedule.end(shard, status)
+            let next = mayContinue ? self.take(isBrief: taken.isBrief, &state) : nil
             let isSooner = status.deadline.map { $0 < state.alarm } ?? false
             if isSooner { state.alarm = .min }
             // One thread is enough for all shards as long as their rounds are short.
@@ -295,15 +295,15 @@ package final class TransientSystem: Sendable {
         if let sleeper { self.board.wakeups[sleeper].signal() }
         if isSooner { self.board.timer.signal() }
         // No signal is needed after a brief round, which is run by the client itself or by a node without a client.
-        if hasAnswers, !taken.isBrief { self.client.withLock { $0 }?.signal() }
+        if hasReplies, !taken.isBrief { self.client.withLock { $0 }?.signal() }
         return next
     }
 
     /// Performs the effects that need no lock.
-    private func perform(_ effect: TransientActors.Effect, of lane: Int) {
+    private func perform(_ effect: TransientActors.Effect, of shard: Int) {
         switch effect {
-        case .line(let line): self.surroundings.tell(line)
-        case .span(let span, let milliseconds): self.surroundings.record(span, took: .milliseconds(milliseconds))
+        case .line(let line): self.context.notify(line)
+        case .span(let span, let milliseconds): self.context.record(span, took: .milliseconds(milliseconds))
         case .commit(let ticket, let transaction):
             let request = DataRequest(transaction) { [board = self.board] result in
                 var reason = "cannot decode the cluster's response: run the same version of weir on all nodes"
@@ -314,39 +314,39 @@ package final class TransientSystem: Sendable {
                         "the write may or may not have committed, because the leader was lost; read before you retry"
                 }
                 board.change {
-                    $0.schedule.add(.committed(ticket: ticket, try? result.get(), reason: reason), to: lane)
+                    $0.schedule.add(.committed(ticket: ticket, try? result.get(), reason: reason), to: shard)
                 }
             }
             self.log.commit([request])
         case .finish(let origin, let result): origin.finish(result)
         case .call(let ticket, let call):
-            self.surroundings.environment?.start(call) { [weak self] outcome in
-                self?.runBriefly { $0.schedule.add(outcome, ticket: ticket, to: lane) }
+            self.context.environment?.start(call) { [weak self] outcome in
+                self?.runBriefly { $0.schedule.add(outcome, ticket: ticket, to: shard) }
             }
-        case .dueWill(let key):
-            self.board.state.withLock { $0.wills.execute(key) }
+        case .dueFailureNotice(let key):
+            self.board.state.withLock { $0.failureNotices.execute(key) }
             self.board.timer.signal()
-        case .lane, .node, .write, .answer: break
+        case .shard, .node, .write, .reply: break
         }
     }
 
     /// Dispatches effects under the lock and returns whether any of them is a reply to the in-process client.
-    private func handOn(_ effects: [TransientActors.Effect], _ state: inout LaneBoard.State) -> Bool {
-        effects.reduce(false) { self.handOn($1, &state) || $0 }
+    private func dispatch(_ effects: [TransientActors.Effect], _ state: inout ShardBoard.State) -> Bool {
+        effects.reduce(false) { self.dispatch($1, &state) || $0 }
     }
 
     /// Dispatches an effect whose order the lock must preserve.
     ///
     /// - Returns: Whether the effect is a reply to the in-process client.
-    private func handOn(_ effect: TransientActors.Effect, _ state: inout LaneBoard.State) -> Bool {
+    private func dispatch(_ effect: TransientActors.Effect, _ state: inout ShardBoard.State) -> Bool {
         switch effect {
-        case .lane(let lane, let batch): state.schedule.add(batch, to: lane)
+        case .shard(let shard, let batch): state.schedule.add(batch, to: shard)
         case .node(let node, let batch): self.link(.send(batch, to: node), &state)
         case .write(let operations): self.writer.enqueue(operations)
-        case .answer(let question, let answer):
-            if state.answers.add(answer, to: question) { return true }
-            self.writer.enqueue(question.operations(giving: answer, in: self.program))
-        case .line, .span, .commit, .dueWill, .call, .finish: break
+        case .reply(let request, let reply):
+            if state.replies.add(reply, to: request) { return true }
+            self.writer.enqueue(request.operations(giving: reply, in: self.program))
+        case .line, .span, .commit, .dueFailureNotice, .call, .finish: break
         }
         return false
     }

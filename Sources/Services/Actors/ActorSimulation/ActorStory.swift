@@ -14,7 +14,7 @@ package struct ActorStory: Sendable {
     /// A turn in which an actor consumed a message.
     struct Turn {
         let mailbox: DataKey
-        let letter: QueueItem
+        let message: QueueItem
 
         /// The actor's state before the turn, or nil if the actor did not exist and its initial state is unknown.
         let state: [UInt8]?
@@ -39,9 +39,9 @@ package struct ActorStory: Sendable {
     /// Records a transaction of the program's top level, committed as log entry `version`.
     mutating func add(_ transaction: DataTransaction, as version: UInt64, before: DataStore) {
         self.authors[version] = StoryText.program
-        let deeds = transaction.operations.compactMap { self.text($0, of: nil, before) }
-        guard let first = deeds.first else { return }
-        if deeds.count == 1 { self.add("the program \(first)") } else { self.add("the program, atomically:", deeds) }
+        let actions = transaction.operations.compactMap { self.text($0, of: nil, before) }
+        guard let first = actions.first else { return }
+        if actions.count == 1 { self.add("the program \(first)") } else { self.add("the program, atomically:", actions) }
     }
 
     mutating func add(_ turn: Turn, _ transaction: DataTransaction, as version: UInt64, before: DataStore) {
@@ -53,12 +53,12 @@ package struct ActorStory: Sendable {
         for line in turn.lines where line.kind != .error || !details.contains(where: { $0.hasPrefix(Self.refusal) }) {
             details.append(Self.text(of: line))
         }
-        let text = self.text(taking: try? Letter(turn.letter.content), from: self.author(of: turn.letter))
+        let text = self.text(taking: try? MailboxMessage(turn.message.content), from: self.author(of: turn.message))
         self.add("\(name) \(text)\(place)", details)
     }
 
     /// Describes the writes of a transient actor, committed as log entry `version`.
-    mutating func deeds(
+    mutating func actions(
         in transaction: DataTransaction,
         of author: String?,
         as version: UInt64,
@@ -82,31 +82,31 @@ package struct ActorStory: Sendable {
     }
 
     /// Returns the sender of a message, or nil for a delayed message, which the clock delivers.
-    func author(of letter: QueueItem) -> String? { self.authors[letter.version] }
+    func author(of message: QueueItem) -> String? { self.authors[message.version] }
 
     /// Describes the receipt of a signal, or returns nil for signals that actors do not see.
     func text(taking signal: Signal?, from author: String?, by types: [ActorType]) -> String? {
         switch signal {
-        case .letter(let letter, _): self.text(taking: letter, from: author)
+        case .message(let message, _): self.text(taking: message, from: author)
         case .down(let actor, let reason):
             "is notified that \(StoryText.name(actor.address(of: "", types))) has ended: \(reason)"
         case .probe, .withdrawal, .passedOn, .arrival, .timer, nil: nil
         }
     }
 
-    private func text(taking letter: Letter?, from author: String?) -> String {
-        switch letter {
+    private func text(taking item: MailboxMessage?, from author: String?) -> String {
+        switch item {
         case .message(let content, _):
             let message = StoryMessage(content)
             guard let author else { return "gets the scheduled message \(message.text)" }
             switch message.kind {
-            case .answer(let request): return "gets the reply to \(request) from \(author): \(message.text)"
+            case .reply(let request): return "gets the reply to \(request) from \(author): \(message.text)"
             case .failure(let request): return "is notified by \(author) that \(request) failed: \(message.text)"
-            case .question, .statement: return "gets \(message.text) from \(author)"
+            case .request, .statement: return "gets \(message.text) from \(author)"
             }
         case .spawn: return "starts"
         case .watch(let watcher): return "is now watched by \(StoryText.name(watcher))"
-        case .answer: return "sends a scheduled reply"
+        case .reply: return "sends a scheduled reply"
         case .restart: return "is restarted"
         case .restartOthers: return "restarts other actors"
         case nil: return "gets an unreadable message"
@@ -150,8 +150,8 @@ package struct ActorStory: Sendable {
             return turn?.state.map { "state: \(StoryText.text($0)) → \(StoryText.text(state))" }
                 ?? "state: \(StoryText.text(state))"
         }
-        if key.space == ActorQuestion.space {
-            guard case .value(let content) = try? ActorAnswer(value) else { return nil }
+        if key.space == ActorRequest.space {
+            guard case .value(let content) = try? ActorReply(value) else { return nil }
             return "replies to \(StoryText.program): \(StoryText.text(content))"
         }
         let name = StoryText.name(key)
@@ -178,17 +178,17 @@ package struct ActorStory: Sendable {
         guard let address = ActorAddress(key) else {
             return "puts \(StoryText.text(content)) into \(StoryText.name(key))"
         }
-        return self.text(sending: try? Letter(content), to: address)
+        return self.text(sending: try? MailboxMessage(content), to: address)
     }
 
-    func text(sending letter: Letter?, to address: ActorAddress) -> String {
+    func text(sending item: MailboxMessage?, to address: ActorAddress) -> String {
         let name = StoryText.name(address)
-        switch letter {
+        switch item {
         case .message(let content, _):
             let message = StoryMessage(content)
             switch message.kind {
-            case .question: return "asks \(name): \(message.text)"
-            case .answer: return "replies to \(name): \(message.text)"
+            case .request: return "asks \(name): \(message.text)"
+            case .reply: return "replies to \(name): \(message.text)"
             case .failure: return "reports a failure to \(name)"
             case .statement: return "sends \(message.text) to \(name)"
             }
@@ -196,7 +196,7 @@ package struct ActorStory: Sendable {
         case .watch: return "watches \(name)"
         case .restart: return "restarts \(name)"
         case .restartOthers(let types, _): return "requests a restart of all \(types.joined(separator: ", "))"
-        case .answer, nil: return "schedules a reply"
+        case .reply, nil: return "schedules a reply"
         }
     }
 }

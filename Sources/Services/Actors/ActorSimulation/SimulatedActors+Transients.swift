@@ -4,9 +4,9 @@ internal import Engine
 
 /// The simulation moves for transient actors.
 extension SimulatedActors {
-    package func survey(_ question: TransientSurvey.Question) -> TransientSurvey {
-        let coming = self.transients?.letters.map(\.letter.row) ?? []
-        return self.transients?.actors.survey(question, coming: coming) ?? TransientSurvey()
+    package func survey(_ request: TransientSurvey.Request) -> TransientSurvey {
+        let coming = self.transients?.messages.map(\.message.row) ?? []
+        return self.transients?.actors.survey(request, coming: coming) ?? TransientSurvey()
     }
 
     /// Adds messages that were removed from the log.
@@ -21,11 +21,11 @@ extension SimulatedActors {
         let place = choice % transients.choiceCount
         guard place >= transients.commits.count else { return self.conclude(transients.commits.remove(at: place)) }
         let sent = transients.remove(at: transients.choices[place - transients.commits.count])
-        let timer = sent.signal.flatMap { transients.actors.timerMessage($0, of: sent.letter.receiver) }
-        let signal = timer.map { Signal.letter(.message($0)) } ?? sent.signal
-        let details = self.round(of: sent.letter.receiver) { $0.deliver(sent.letter) }
+        let timer = sent.signal.flatMap { transients.actors.timerMessage($0, of: sent.message.receiver) }
+        let signal = timer.map { Signal.message(.message($0)) } ?? sent.signal
+        let details = self.round(of: sent.message.receiver) { $0.deliver(sent.message) }
         if let text = self.story?.text(taking: signal, from: sent.author, by: transients.types) {
-            self.story?.add("\(StoryText.name(transients.address(of: sent.letter.receiver))) \(text)", details)
+            self.story?.add("\(StoryText.name(transients.address(of: sent.message.receiver))) \(text)", details)
         }
         self.changed()
     }
@@ -63,7 +63,7 @@ extension SimulatedActors {
         guard let lost = self.transients else { return }
         self.transients = lost.makeSuccessor()
         var details: [String] = []
-        for transaction in Will.executions(of: self.program, in: self.log.store, isDue: { _, _ in true }) {
+        for transaction in FailureNotice.executions(of: self.program, in: self.log.store, isDue: { _, _ in true }) {
             details += self.commit(transaction, of: "a lost node").details
         }
         self.story?.add("the node that hosts the transient actors is lost", details)
@@ -73,7 +73,7 @@ extension SimulatedActors {
     /// The milliseconds until the next timer of a transient actor, or until the next timeout if nothing else can happen
     /// first.
     var transientPause: Int64? {
-        let times = [self.transients?.actors.nextTimer, self.isQuiet ? self.transients?.actors.nextLook : nil]
+        let times = [self.transients?.actors.nextTimer, self.isQuiet ? self.transients?.actors.nextScan : nil]
         return times.compactMap(\.self).min().map { max(0, $0 - self.log.store.time) }
     }
 
@@ -89,15 +89,15 @@ extension SimulatedActors {
         self.transients?.actors.fireTimers()
         var details = self.endRound(of: nil, called: nil)
         if self.isQuiet {
-            self.transients?.lineUpQuestions()
-            self.transients?.actors.lookAtPatients()
+            self.transients?.enqueueRequests()
+            self.transients?.actors.checkWaitingActors()
             details += self.endRound(of: nil, called: "a waiting actor")
         }
         if !details.isEmpty { self.story?.add("timers of transient actors expire:", details) }
     }
 
     private mutating func beginRound() {
-        var world = ClauseWorld()
+        var world = ClauseContext()
         world.millisecondsSince1970 = self.now
         let moment = TransientActors.Moment(now: self.log.store.time, version: self.log.store.changes.newest, world)
         self.transients?.actors.read(from: StoreCopy(self.log.store))
@@ -116,9 +116,9 @@ extension SimulatedActors {
             for effect in effects { details += self.perform(effect, of: sender, called: author) }
         }
         for sent in self.transients?.collect(from: sender, called: author) ?? [] {
-            guard case .letter(let letter, _)? = sent.signal,
-                let address = self.transients?.address(of: sent.letter.receiver),
-                let text = self.story?.text(sending: letter, to: address)
+            guard case .message(let message, _)? = sent.signal,
+                let address = self.transients?.address(of: sent.message.receiver),
+                let text = self.story?.text(sending: message, to: address)
             else { continue }
             details.append(text)
         }
@@ -133,8 +133,8 @@ extension SimulatedActors {
     ) -> [String] {
         switch effect {
         case .write(let operations): return self.commit(DataTransaction(operations: operations), of: author).details
-        case .answer(let question, let answer):
-            let operations = question.operations(giving: answer, in: self.program)
+        case .reply(let request, let reply):
+            let operations = request.operations(giving: reply, in: self.program)
             return self.commit(DataTransaction(operations: operations), of: author).details
         case .commit(let ticket, let transaction):
             self.transients?.commits.append(
@@ -144,7 +144,7 @@ extension SimulatedActors {
         case .line(let line):
             if self.transients?.actors.refusalCount != 0 { self.noteRefusal(among: [line]) }
             return self.story == nil ? [] : [ActorStory.text(of: line)]
-        case .lane, .node, .span, .dueWill, .call, .finish: return []
+        case .shard, .node, .span, .dueFailureNotice, .call, .finish: return []
         }
     }
 
@@ -155,12 +155,12 @@ extension SimulatedActors {
         let before = self.story.map { _ in self.log.store }
         let outcome = self.log.commit(.transact(transaction))
         guard let before, case .done(let version, _) = outcome else { return (outcome, []) }
-        return (outcome, self.story?.deeds(in: transaction, of: author, as: version, before: before) ?? [])
+        return (outcome, self.story?.actions(in: transaction, of: author, as: version, before: before) ?? [])
     }
 
     /// Applies the supervisors' restart commands that were logged after `version`.
     mutating func followRestarts(after version: UInt64) {
-        for order in RestartOrder.all(of: self.program, after: version, in: self.log.store) {
+        for order in RestartCommand.all(of: self.program, after: version, in: self.log.store) {
             self.transients?.actors.take(.restart(order))
             _ = self.transients?.collect(called: "its supervisor")
         }

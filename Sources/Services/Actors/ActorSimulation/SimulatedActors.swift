@@ -45,7 +45,7 @@ package struct SimulatedActors: ~Copyable {
         /// Whether a real host would scan the log again even without new entries.
         ///
         /// That happens when a host starts or stops, a turn ends, or the actor definitions change.
-        var mustLook = true
+        var needsScan = true
     }
 
     /// A limit high enough to prepare all turns, because a real host may start them in any order.
@@ -67,12 +67,12 @@ package struct SimulatedActors: ~Copyable {
     /// The program name under which the actors are stored, or an empty string before any are defined.
     private(set) var program = ""
     private let schedule: SimulatedSchedule
-    private var mischief: Mischief
+    private var faults: FaultGenerator
     var log: SimulatedLog
     private var hosts: [Host]
     private var actors: CompiledActors?
     private var machine: ActorMachine?
-    private var looker: InvariantLooker?
+    private var invariantChecker: InvariantChecker?
 
     /// The transient actors, or nil if all actors are durable.
     var transients: SimulatedTransients?
@@ -83,7 +83,7 @@ package struct SimulatedActors: ~Copyable {
     private var drawCount = 0
 
     /// The timeout of the program's current wait, or nil if it waits indefinitely.
-    private var patience: Int64?
+    private var timeout: Int64?
 
     /// The moves so far, which can be replayed.
     package private(set) var moves: [SimulatedMove] = []
@@ -95,12 +95,12 @@ package struct SimulatedActors: ~Copyable {
     /// The trace of the run, if one was requested.
     package internal(set) var story: ActorStory?
 
-    package init(_ schedule: SimulatedSchedule, tellsStory: Bool) {
+    package init(_ schedule: SimulatedSchedule, recordsTrace: Bool) {
         self.schedule = schedule
-        self.mischief = Mischief(schedule)
+        self.faults = FaultGenerator(schedule)
         self.log = SimulatedLog(readerCount: schedule.hostCount)
         self.hosts = Array(repeating: Host(scheduler: TurnScheduler(program: "")), count: schedule.hostCount)
-        self.story = tellsStory ? ActorStory(hostCount: schedule.hostCount) : nil
+        self.story = recordsTrace ? ActorStory(hostCount: schedule.hostCount) : nil
     }
 
     /// Switches to these actor definitions.
@@ -115,8 +115,8 @@ package struct SimulatedActors: ~Copyable {
         if self.transients == nil, !actors.types.allSatisfy(\.isDurable) {
             self.transients = SimulatedTransients(actors, of: program, limits: limits, seed: self.schedule.seed)
         }
-        self.haveAllLook()
-        self.looker = InvariantLooker(actors, program: program, limits: limits)
+        self.requestScans()
+        self.invariantChecker = InvariantChecker(actors, program: program, limits: limits)
         self.checkInvariants()
     }
 
@@ -168,9 +168,9 @@ package struct SimulatedActors: ~Copyable {
 
     /// Performs one move while the program waits with a timeout of `milliseconds`.
     package mutating func advance(waitingAtMost milliseconds: Int64) {
-        self.patience = milliseconds
+        self.timeout = milliseconds
         _ = self.advance(isProgramWaiting: true)
-        self.patience = nil
+        self.timeout = nil
     }
 
     /// Performs one move.
@@ -195,8 +195,8 @@ package struct SimulatedActors: ~Copyable {
         guard let calm = self.calmMove(isProgramWaiting) else { return nil }
         let isForced = isProgramWaiting ? calm == .pass : calm == .program && !self.log.store.hasDeadlines
         let turnCounts = self.hosts.map { $0.isUp ? $0.turns.count : nil }
-        let letterCount = self.transients?.choiceCount ?? 0
-        let move = isForced ? calm : self.mischief.next(turnCounts, letterCount, isProgramWaiting: isProgramWaiting)
+        let messageCount = self.transients?.choiceCount ?? 0
+        let move = isForced ? calm : self.faults.next(turnCounts, messageCount, isProgramWaiting: isProgramWaiting)
         self.moves.append(move)
         return move
     }
@@ -206,20 +206,20 @@ package struct SimulatedActors: ~Copyable {
         if self.actors != nil {
             if let host = self.hosts.firstIndex(where: { !$0.isUp }) { return .start(host: host) }
             let late = self.hosts.indices.first { host in
-                self.log.delay(of: host) > 0 || self.hosts[host].mustLook
+                self.log.delay(of: host) > 0 || self.hosts[host].needsScan
                     || self.hosts[host].turns.isEmpty && self.hosts[host].scheduler.hasWaiting
             }
             if let late { return .hear(host: late, count: .max) }
             // Alternate with durable actors, because transient actors may exchange messages forever.
-            let hasLetters = (self.transients?.choiceCount ?? 0) > 0
-            if hasLetters, self.changeCount.isMultiple(of: 2) { return .deliver(choice: 0) }
+            let hasMessages = (self.transients?.choiceCount ?? 0) > 0
+            if hasMessages, self.changeCount.isMultiple(of: 2) { return .deliver(choice: 0) }
             let turns = self.hosts.enumerated().flatMap { host, state in
-                state.turns.enumerated().map { (number: $1.letters[0].number, host: host, choice: $0) }
+                state.turns.enumerated().map { (number: $1.messages[0].number, host: host, choice: $0) }
             }
             if let first = turns.min(by: { $0.number < $1.number }) {
-                return .work(host: first.host, choice: first.choice, isUnheard: false)
+                return .work(host: first.host, choice: first.choice, isOutcomeLost: false)
             }
-            if hasLetters { return .deliver(choice: 0) }
+            if hasMessages { return .deliver(choice: 0) }
         }
         if !isProgramWaiting { return .program }
         return self.pause == nil ? nil : .pass
@@ -229,20 +229,20 @@ package struct SimulatedActors: ~Copyable {
         switch move {
         case .program: break
         case .hear(let host, let count): self.hear(host % self.hosts.count, count)
-        case .work(let host, let choice, let isUnheard): self.work(host % self.hosts.count, choice, isUnheard)
+        case .work(let host, let choice, let isOutcomeLost): self.work(host % self.hosts.count, choice, isOutcomeLost)
         case .deliver(let choice): self.deliver(choice)
         case .loseMemory: self.loseMemory()
         case .stop(let host):
             let host = host % self.hosts.count
             guard self.hosts[host].isUp else { return }
             self.hosts[host] = Host(scheduler: TurnScheduler(program: self.program), isUp: false)
-            self.haveAllLook()
+            self.requestScans()
             self.story?.add("host \(host + 1) stops")
         case .start(let host):
             let host = host % self.hosts.count
             guard !self.hosts[host].isUp else { return }
             self.hosts[host].isUp = true
-            self.haveAllLook()
+            self.requestScans()
             self.story?.add("host \(host + 1) restarts")
         case .pass:
             guard let pause = self.pause else { return }
@@ -259,50 +259,50 @@ package struct SimulatedActors: ~Copyable {
     private var pause: Int64? { [self.logPause, self.transientPause].compactMap(\.self).min() }
 
     private var logPause: Int64? {
-        if let patience { return self.log.pause(atMost: patience) ?? patience }
+        if let timeout { return self.log.pause(atMost: timeout) ?? timeout }
         let hasTimers = self.log.store.hasDelayedItems(in: ActorAddress.space(of: self.program))
         return self.log.pause(atMost: hasTimers ? Self.century : Self.halfDay)
     }
 
-    private mutating func haveAllLook() { for host in self.hosts.indices { self.hosts[host].mustLook = true } }
+    private mutating func requestScans() { for host in self.hosts.indices { self.hosts[host].needsScan = true } }
 
     private mutating func hear(_ host: Int, _ count: Int) {
         guard self.hosts[host].isUp, self.actors != nil else { return }
-        self.hosts[host].mustLook = false
+        self.hosts[host].needsScan = false
         self.log.advance(host, by: count)
         let up = self.hosts.indices.filter { self.hosts[$0].isUp }.map { ReplicaID(node: UInt32($0)) }
         let store = self.log.store(of: host)
-        self.hosts[host].scheduler.look(at: store, DataPlaces(itself: ReplicaID(node: UInt32(host)), all: up))
-        let room = Self.turnsLimit - self.hosts[host].turns.count
-        self.hosts[host].turns += self.hosts[host].scheduler.begin(room, from: store)
-        self.hosts[host].turns.sort { $0.letters[0].number < $1.letters[0].number }
+        self.hosts[host].scheduler.inspect(at: store, DataPlaces(itself: ReplicaID(node: UInt32(host)), all: up))
+        let space = Self.turnsLimit - self.hosts[host].turns.count
+        self.hosts[host].turns += self.hosts[host].scheduler.begin(space, from: store)
+        self.hosts[host].turns.sort { $0.messages[0].number < $1.messages[0].number }
     }
 
     /// Delivers an actor's next message.
-    private mutating func work(_ host: Int, _ choice: Int, _ isUnheard: Bool) {
+    private mutating func work(_ host: Int, _ choice: Int, _ isOutcomeLost: Bool) {
         guard let actors = self.actors, !self.hosts[host].turns.isEmpty else { return }
         let turn = self.hosts[host].turns.remove(at: choice % self.hosts[host].turns.count)
         let record = turn.row.flatMap { try? ActorRecord($0.value) }
-        let letter = turn.letters[0]
+        let message = turn.messages[0]
         // Messages for a type that the program does not define stay in their mailbox.
         let copy = StoreCopy(self.log.store(of: host))
         guard var actor = ActorTurn(turn.mailbox, record, types: actors.types, reading: copy) else {
             return self.hosts[host].scheduler.ended(turn, nil)
         }
-        let moment = self.moment(letter.number)
-        if !actor.pass(letter, by: Will.Maker(node: 0, life: 0, turn: 0)) {
-            self.machine?.take(letter, in: &actor, at: moment)
+        let moment = self.moment(message.number)
+        if !actor.pass(message, by: FailureNotice.Maker(node: 0, incarnation: 0, turn: 0)) {
+            self.machine?.take(message, in: &actor, at: moment)
         }
         let read = DataTransaction.Read(turn.mailbox, version: turn.row?.version ?? 0)
         let transaction = actor.transaction(reading: [read])
         let before = self.story.map { _ in self.log.store }
         let outcome = self.log.commit(.transact(transaction))
-        self.hosts[host].scheduler.ended(turn, isUnheard ? nil : outcome)
-        self.hosts[host].mustLook = true
+        self.hosts[host].scheduler.ended(turn, isOutcomeLost ? nil : outcome)
+        self.hosts[host].needsScan = true
         guard case .done(let version, _) = outcome else { return }
         guard actor.passed.isEmpty else {
             // The trace shows the message when the actor receives it. Messages forwarded from the log keep their order.
-            return self.pass(actor.passed, from: self.story?.author(of: letter))
+            return self.pass(actor.passed, from: self.story?.author(of: message))
         }
         if actor.refusalCount > 0 { self.noteRefusal(among: actor.lines) }
         var endless: Int64?
@@ -310,14 +310,14 @@ package struct SimulatedActors: ~Copyable {
         if let before {
             let told = ActorStory.Turn(
                 mailbox: turn.mailbox,
-                letter: letter,
+                message: message,
                 state: self.state(of: turn.mailbox, in: before, at: moment),
                 host: host,
                 lines: endless == nil ? actor.lines : []
             )
             // The trace omits how a real host would handle the endless step.
-            let deeds = endless == nil ? transaction : DataTransaction(operations: [])
-            self.story?.add(told, deeds, as: version, before: before)
+            let actions = endless == nil ? transaction : DataTransaction(operations: [])
+            self.story?.add(told, actions, as: version, before: before)
         }
         if let endless { self.fail(.endless(actor: ActorAddress(turn.mailbox)?.type ?? "", steps: endless)) }
         self.changed()
@@ -329,13 +329,13 @@ package struct SimulatedActors: ~Copyable {
     }
 
     private func state(of mailbox: DataKey, in store: DataStore, at moment: ActorMoment) -> [UInt8]? {
-        ActorAddress(mailbox).flatMap { try? self.looker?.state(of: $0, in: store, at: moment) }
+        ActorAddress(mailbox).flatMap { try? self.invariantChecker?.state(of: $0, in: store, at: moment) }
     }
 
     /// Returns the state that the actor's next message would see.
     func state(of address: ActorAddress) -> [UInt8]? {
         self.transients?.state(of: address)
-            ?? (try? self.looker?.state(of: address, in: self.log.store, at: self.moment(0)))
+            ?? (try? self.invariantChecker?.state(of: address, in: self.log.store, at: self.moment(0)))
     }
 
     /// Returns the time and random seed of a step.
@@ -356,15 +356,15 @@ package struct SimulatedActors: ~Copyable {
     }
 
     private mutating func checkInvariants() {
-        guard self.failure == nil, let looker = self.looker else { return }
+        guard self.failure == nil, let invariantChecker = self.invariantChecker else { return }
         guard self.actors?.invariants.isEmpty == false else { return }
         let transients = self.transients?.actors.states ?? [:]
-        self.failure = looker.brokenInvariant(in: self.log.store, transients, at: self.moment(0))
+        self.failure = invariantChecker.brokenInvariant(in: self.log.store, transients, at: self.moment(0))
     }
 }
 
 extension ActorMachine {
-    fileprivate mutating func take(_ letter: QueueItem, in turn: inout ActorTurn, at moment: ActorMoment) {
-        turn.take(letter, by: &self, at: moment)
+    fileprivate mutating func take(_ message: QueueItem, in turn: inout ActorTurn, at moment: ActorMoment) {
+        turn.take(message, by: &self, at: moment)
     }
 }

@@ -14,8 +14,8 @@ package enum SimulatedMove: Hashable, Sendable {
     case hear(host: Int, count: Int)
     /// A host delivers a message to one of its ready actors.
     ///
-    /// If `isUnheard` is true, the host never learns the outcome.
-    case work(host: Int, choice: Int, isUnheard: Bool)
+    /// If `isOutcomeLost` is true, the host never learns the outcome.
+    case work(host: Int, choice: Int, isOutcomeLost: Bool)
     /// A transient actor receives one of its deliverable messages or the outcome of its commit.
     case deliver(choice: Int)
     /// The node that hosts all transient actors is lost and restarts.
@@ -89,7 +89,7 @@ package struct SimulatedSchedule: Hashable, Sendable {
 /// A generator of random moves and faults for one seed.
 ///
 /// The fault rates are also drawn from the seed, because a fixed mix would test only one kind of environment.
-struct Mischief {
+struct FaultGenerator {
     /// The percentage of moves that go to the program.
     ///
     /// The next two are for passing time and for stopping a host.
@@ -99,9 +99,9 @@ struct Mischief {
 
     /// The percentage of log scans that see only some new entries.
     ///
-    /// `unheardPercent` is the percentage of lost outcomes.
+    /// `lostOutcomePercent` is the percentage of lost outcomes.
     private let delayPercent: Int
-    private let unheardPercent: Int
+    private let lostOutcomePercent: Int
     private var random: SplitMix64
 
     /// The number of draws until the memory is lost, or nil if no loss is planned or it has already happened.
@@ -114,7 +114,7 @@ struct Mischief {
         self.passPercent = pick([0, 2, 10])
         self.stopPercent = schedule.hostCount > 1 ? pick([0, 0, 2, 8]) : 0
         self.delayPercent = pick([0, 30, 80])
-        self.unheardPercent = pick([0, 0, 10])
+        self.lostOutcomePercent = pick([0, 0, 10])
         if schedule.losesMemory {
             let longest = pick([10, 40, 200, 1_000])
             self.lossCountdown = random.next(in: 0..<longest)
@@ -124,9 +124,9 @@ struct Mischief {
 
     /// Draws the next move.
     ///
-    /// `turnCounts` has the number of ready actors for each host, or nil for a host that is down. `letterCount` is the
+    /// `turnCounts` has the number of ready actors for each host, or nil for a host that is down. `messageCount` is the
     /// number of deliverable messages and commits of transient actors.
-    mutating func next(_ turnCounts: [Int?], _ letterCount: Int, isProgramWaiting: Bool) -> SimulatedMove {
+    mutating func next(_ turnCounts: [Int?], _ messageCount: Int, isProgramWaiting: Bool) -> SimulatedMove {
         self.lossCountdown? -= 1
         if self.lossCountdown == -1 {
             self.lossCountdown = nil
@@ -135,8 +135,8 @@ struct Mischief {
         let number = self.random.next(in: (isProgramWaiting ? self.programPercent : 0)..<100)
         var limit = self.programPercent
         if number < limit { return .program }
-        if letterCount > 0, self.random.chance(percent: 50) {
-            return .deliver(choice: self.random.next(in: 0..<letterCount))
+        if messageCount > 0, self.random.chance(percent: 50) {
+            return .deliver(choice: self.random.next(in: 0..<messageCount))
         }
         let host = self.random.next(in: 0..<turnCounts.count)
         guard let turnCount = turnCounts[host] else { return .start(host: host) }
@@ -149,6 +149,6 @@ struct Mischief {
             return .hear(host: host, count: isLate ? self.random.next(in: 1..<5) : .max)
         }
         let choice = self.random.next(in: 0..<turnCount)
-        return .work(host: host, choice: choice, isUnheard: self.random.chance(percent: self.unheardPercent))
+        return .work(host: host, choice: choice, isOutcomeLost: self.random.chance(percent: self.lostOutcomePercent))
     }
 }

@@ -9,7 +9,7 @@ internal import Engine
 final class SimulatedTransients {
     /// A message in flight.
     struct Sent {
-        let letter: TransientLetter
+        let message: TransientMessage
         let signal: Signal?
 
         /// The transient actor that sent the message, or nil for the log, timers and supervisors, whose messages keep
@@ -30,14 +30,14 @@ final class SimulatedTransients {
     var actors: TransientActors
     var commits: [Commit] = []
     private(set) var types: [ActorType]
-    private(set) var letters: [Sent] = []
+    private(set) var messages: [Sent] = []
     let program: String
     private var compiled: CompiledActors
     private let limits: MachineLimits
     private let seed: UInt64
 
     init(_ actors: CompiledActors, of program: String, limits: MachineLimits, seed: UInt64) {
-        self.actors = TransientActors(actors, ActorLane.Setting(program: program, limits: limits), seed: seed) { false }
+        self.actors = TransientActors(actors, ActorShard.Setting(program: program, limits: limits), seed: seed) { false }
         self.types = actors.types
         (self.program, self.compiled, self.limits, self.seed) = (program, actors, limits, seed)
     }
@@ -62,14 +62,14 @@ final class SimulatedTransients {
         var blocked: Set<Pair> = []
         // In a real system, messages wait for an actor that is being spawned.
         var unborn: Set<TransientID> = []
-        return self.letters.indices.filter { place in
-            let (sent, receiver) = (self.letters[place], self.letters[place].letter.receiver)
+        return self.messages.indices.filter { place in
+            let (sent, receiver) = (self.messages[place], self.messages[place].message.receiver)
             let isFirst = blocked.insert(Pair(sender: sent.sender, receiver: receiver)).inserted
-            if case .letter(.spawn, _)? = sent.signal { return unborn.insert(receiver).inserted && isFirst }
+            if case .message(.spawn, _)? = sent.signal { return unborn.insert(receiver).inserted && isFirst }
             guard self.actors.isHeld(receiver) else { return isFirst && !unborn.contains(receiver) }
             if case .probe? = sent.signal { return true }
             if case .withdrawal? = sent.signal { return true }
-            return sent.signal?.question.map { self.actors.isWaiting(receiver, for: $0) } ?? false
+            return sent.signal?.request.map { self.actors.isWaiting(receiver, for: $0) } ?? false
         }
     }
 
@@ -79,27 +79,27 @@ final class SimulatedTransients {
     }
 
     /// Moves requests into the backlogs of their blocked receivers, where deadlock probes look for them.
-    func lineUpQuestions() {
+    func enqueueRequests() {
         var blocked: Set<Pair> = []
-        self.letters = self.letters.filter { sent in
-            let pair = Pair(sender: sent.sender, receiver: sent.letter.receiver)
-            guard sent.signal?.ownQuestion != nil, self.actors.isHeld(pair.receiver), !blocked.contains(pair) else {
+        self.messages = self.messages.filter { sent in
+            let pair = Pair(sender: sent.sender, receiver: sent.message.receiver)
+            guard sent.signal?.ownRequest != nil, self.actors.isHeld(pair.receiver), !blocked.contains(pair) else {
                 blocked.insert(pair)
                 return true
             }
-            self.actors.deliver(sent.letter)
+            self.actors.deliver(sent.message)
             return false
         }
     }
 
-    func remove(at place: Int) -> Sent { self.letters.remove(at: place) }
+    func remove(at place: Int) -> Sent { self.messages.remove(at: place) }
 
     /// Moves the shard's outgoing messages into flight and returns them.
     func collect(from sender: TransientID? = nil, called author: String?) -> [Sent] {
-        let new = self.actors.takeLetters().map {
-            Sent(letter: $0, signal: Signal($0, typeCount: self.types.count), sender: sender, author: author)
+        let new = self.actors.takeMessages().map {
+            Sent(message: $0, signal: Signal($0, typeCount: self.types.count), sender: sender, author: author)
         }
-        self.letters += new
+        self.messages += new
         return new
     }
 

@@ -76,9 +76,9 @@ struct StoryMessage {
     enum Kind {
         case statement
         /// The sender waits for a reply.
-        case question
+        case request
         /// A reply to the given request.
-        case answer(String)
+        case reply(String)
         case failure(String)
     }
 
@@ -102,13 +102,13 @@ struct StoryMessage {
             let request = StoryText.call((0..<elements[1].count).map { elements[1].elements[$0] })
             let name = elements[0].text.string
             if name == "answer" || name == "failed" {
-                self.kind = name == "answer" ? .answer(request) : .failure(request)
+                self.kind = name == "answer" ? .reply(request) : .failure(request)
                 self.text = StoryText.text(elements[2])
                 return
             }
         }
-        let isQuestion = StoryText.member("reply", of: elements[elements.count - 1]) != nil
-        self.kind = isQuestion ? .question : .statement
-        self.text = StoryText.call(isQuestion ? elements.dropLast() : elements)
+        let isRequest = StoryText.member("reply", of: elements[elements.count - 1]) != nil
+        self.kind = isRequest ? .request : .statement
+        self.text = StoryText.call(isRequest ? elements.dropLast() : elements)
     }
 }

@@ -25,13 +25,13 @@ extension ActorAddress {
     /// Returns the operations that create an actor and, if a node is named, place it on that node.
     package static func operations(of spawn: ActorSpawn) -> [DataTransaction.Operation]? {
         guard let key = spawn.address.dataKey else { return nil }
-        let letter = DataTransaction.Operation.append(key, Letter.spawn(spawn.state).encoded, milliseconds: 0)
+        let message = DataTransaction.Operation.append(key, MailboxMessage.spawn(spawn.state).encoded, milliseconds: 0)
         guard spawn.isDurable, let node = spawn.node,
             let place = DataKey(Self.placeSpace(of: spawn.address.program), key.key)
         else {
-            return [letter]
+            return [message]
         }
-        return [.set(place, Array(node.utf8), milliseconds: nil), letter]
+        return [.set(place, Array(node.utf8), milliseconds: nil), message]
     }
 
     /// Returns the program that owns an actor key space, or nil for any other space.
@@ -52,14 +52,14 @@ extension ActorAddress {
     }
 }
 
-extension ActorQuestion {
+extension ActorRequest {
     package static let space = KeySpace.replies.rawValue
 
     /// The retention time of an uncollected reply, which is one day.
-    static let answerMilliseconds: Int64 = 86_400_000
+    static let replyMilliseconds: Int64 = 86_400_000
 
     /// The key of the row from which the caller reads the reply.
-    package var answerKey: DataKey {
+    package var replyKey: DataKey {
         let bytes = [self.client, self.number].flatMap { number in
             (0..<8).map { UInt8(truncatingIfNeeded: number >> Int64(8 * $0)) }
         }

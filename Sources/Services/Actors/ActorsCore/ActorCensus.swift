@@ -11,7 +11,7 @@ package struct ActorCensus: Hashable, Sendable {
         package var actorCount = 0
 
         /// The number of messages waiting in their mailboxes.
-        package var letterCount = 0
+        package var messageCount = 0
 
         /// The number of durable timer messages that have not fired.
         package var delayedCount = 0
@@ -39,19 +39,19 @@ package struct ActorCensus: Hashable, Sendable {
         }
         for part in transients where part.program == program {
             count(part.type) { $0.actorCount += part.actorCount }
-            count(part.type) { $0.letterCount += part.letterCount }
+            count(part.type) { $0.messageCount += part.messageCount }
         }
         for key in store.keys(in: space, prefix: []) {
             if let type = ActorAddress(key)?.type { count(type) { $0.actorCount += 1 } }
         }
         for (mailbox, extent) in store.extents(in: space) {
             guard let type = ActorAddress(mailbox)?.type else { continue }
-            count(type) { $0.letterCount += extent.waitingCount }
+            count(type) { $0.messageCount += extent.waitingCount }
             count(type) { $0.delayedCount += extent.delayedCount }
         }
         for key in store.keys(in: DeadLetter.space(of: program), prefix: []) {
-            let letter = store[key].flatMap { DeadLetter($0.value) }
-            if let letter { count(letter.actor.type) { $0.deadLetterCount += 1 } }
+            let message = store[key].flatMap { DeadLetter($0.value) }
+            if let message { count(message.actor.type) { $0.deadLetterCount += 1 } }
         }
         return counts.values.sorted { $0.type < $1.type }
     }

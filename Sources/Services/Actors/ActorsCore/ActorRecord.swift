@@ -47,7 +47,7 @@ package struct ActorRecord: Hashable, Sendable {
 }
 
 /// An item in an actor's mailbox.
-package enum Letter: Hashable, Sendable {
+package enum MailboxMessage: Hashable, Sendable {
     /// The content of an ``ActorMessage``.
     case message([UInt8], Envelope = Envelope())
 
@@ -58,7 +58,7 @@ package enum Letter: Hashable, Sendable {
     case watch(ActorAddress)
 
     /// A delayed reply from this actor to a caller that is not an actor.
-    case answer(ActorQuestion, [UInt8])
+    case reply(ActorRequest, [UInt8])
 
     /// A supervisor's command to reset the actor to its initial state.
     case restart
@@ -70,7 +70,7 @@ package enum Letter: Hashable, Sendable {
         static let message: UInt8 = 0
         static let spawn: UInt8 = 1
         static let watch: UInt8 = 2
-        static let answer: UInt8 = 3
+        static let reply: UInt8 = 3
         static let restart: UInt8 = 4
         static let restartOthers: UInt8 = 5
     }
@@ -89,10 +89,10 @@ package enum Letter: Hashable, Sendable {
         case .watch(let watcher):
             writer.write(Tag.watch)
             writer.write(watcher.encoding)
-        case .answer(let question, let content):
-            writer.write(Tag.answer)
-            writer.write(question.client)
-            writer.write(question.number)
+        case .reply(let request, let content):
+            writer.write(Tag.reply)
+            writer.write(request.client)
+            writer.write(request.number)
             writer.write(content)
         case .restart: writer.write(Tag.restart)
         case .restartOthers(let types, let last):
@@ -111,9 +111,9 @@ package enum Letter: Hashable, Sendable {
         case Tag.spawn:
             self = .spawn(try reader.readOptional { reader throws(MessageError) in try reader.readBytes() })
         case Tag.watch: self = .watch(try reader.readActor())
-        case Tag.answer:
-            let question = ActorQuestion(client: try reader.read(), number: try reader.read())
-            self = .answer(question, try reader.readBytes())
+        case Tag.reply:
+            let request = ActorRequest(client: try reader.read(), number: try reader.read())
+            self = .reply(request, try reader.readBytes())
         case Tag.restart: self = .restart
         case Tag.restartOthers:
             let types = try reader.readArray { reader throws(MessageError) in try reader.readText() }
@@ -126,7 +126,7 @@ package enum Letter: Hashable, Sendable {
 }
 
 /// A reply to a caller that is not an actor.
-package enum ActorAnswer: Hashable, Sendable {
+package enum ActorReply: Hashable, Sendable {
     /// An encoded value.
     case value([UInt8])
     /// The reason why there is no value.

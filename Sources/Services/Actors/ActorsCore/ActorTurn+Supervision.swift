@@ -82,7 +82,7 @@ extension ActorTurn {
             return false
         }
         do throws(EvaluationError) {
-            try self.beginAgain(by: &machine, at: moment)
+            try self.resetState(by: &machine, at: moment)
         } catch {
             guard error.code != .cancelled else { throw error }
             self.note("\(supervisor.name) cannot restart \(self.address.type): \(error.code.message)")
@@ -101,7 +101,7 @@ extension ActorTurn {
     }
 
     /// Resets the actor to its initial state.
-    mutating func beginAgain(by machine: inout ActorMachine, at moment: ActorMoment) throws(EvaluationError) {
+    mutating func resetState(by machine: inout ActorMachine, at moment: ActorMoment) throws(EvaluationError) {
         guard var record = self.record else { return }
         if let first = record.first {
             record.state = first
@@ -117,7 +117,7 @@ extension ActorTurn {
     mutating func restartOthers(_ types: [String], after last: DataKey?) throws(EvaluationError) {
         let transient = self.types.filter { !$0.isDurable }.map(\.name)
         self.operations += types.filter { transient.contains($0) }.compactMap {
-            RestartOrder.operation(for: $0, after: self.address)
+            RestartCommand.operation(for: $0, after: self.address)
         }
         var types = types.filter { !transient.contains($0) }[...]
         var last = last

@@ -16,7 +16,7 @@ extension ActorTurn {
         self.byteCount += self.key.bytes.count + change.name.count
         self.operations.append(.removeNamed(self.key, name: change.name))
         guard case .set(let name, let content, let milliseconds) = change else { return }
-        let item = NamedItem.content(name: name, payload: Letter.message(content).encoded)
+        let item = NamedItem.content(name: name, payload: MailboxMessage.message(content).encoded)
         self.byteCount += self.key.bytes.count + item.count
         self.operations.append(.append(self.key, item, milliseconds: milliseconds))
     }

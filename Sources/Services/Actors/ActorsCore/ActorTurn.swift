@@ -7,11 +7,11 @@ internal import WireFormat
 /// A batch of one actor's messages, processed in one atomic transaction.
 ///
 /// ## Order of calls
-/// Call ``take(_:by:at:)`` for each message in order while ``hasRoom`` is true, and then call
+/// Call ``take(_:by:at:)`` for each message in order while ``hasCapacity`` is true, and then call
 /// ``transaction(reading:)``.
 package struct ActorTurn: Sendable {
     /// The maximum number of messages in a turn, and therefore for one actor in one round of the log.
-    package static let letterLimit = 512
+    package static let messageLimit = 512
 
     let address: ActorAddress
     let key: DataKey
@@ -36,8 +36,8 @@ package struct ActorTurn: Sendable {
     /// The most recently answered requests.
     ///
     /// A few suffice, because a clause that replies twice does so in the same step.
-    private var answered: [ActorQuestion] = []
-    private static let answeredLimit = 4
+    private var answered: [ActorRequest] = []
+    private static let replyLimit = 4
 
     /// The nodes that the actor has chosen for the actors it spawned.
     package private(set) var chosenNodes: Set<String> = []
@@ -62,7 +62,7 @@ package struct ActorTurn: Sendable {
     /// The number of consumed messages.
     ///
     /// `refusalCount` is the number of those that the actor rejected.
-    package private(set) var letterCount = 0
+    package private(set) var messageCount = 0
     package private(set) var refusalCount = 0
 
     /// The transaction size after which no further message is processed.
@@ -119,8 +119,8 @@ package struct ActorTurn: Sendable {
             + "to another clause, or let one actor make all those changes"
     }
 
-    package var hasRoom: Bool {
-        !self.isInterrupted && self.work?.hasRoom != false && self.byteCount < Self.bytesLimit
+    package var hasCapacity: Bool {
+        !self.isInterrupted && self.work?.hasCapacity != false && self.byteCount < Self.bytesLimit
             && self.operations.count < DataTransaction.portionLimit / 2
     }
 
@@ -160,13 +160,13 @@ package struct ActorTurn: Sendable {
     package mutating func take(_ item: QueueItem, by machine: inout ActorMachine, at moment: ActorMoment) {
         // The operation that revokes a timer also removes its message.
         guard !self.isRevoked(item) else { return }
-        self.useUp(item)
+        self.consume(item)
         do {
-            switch try Letter(item.content) {
+            switch try MailboxMessage(item.content) {
             case .spawn(let state): try self.begin(state, by: &machine, at: moment)
             case .watch(let watcher): self.add(watcher)
-            case .answer(let question, let content): self.answer(question, .value(content))
-            case .restart: try self.beginAgain(by: &machine, at: moment)
+            case .reply(let request, let content): self.reply(request, .value(content))
+            case .restart: try self.resetState(by: &machine, at: moment)
             case .restartOthers(let types, let last): try self.restartOthers(types, after: last)
             case .message(let content, let envelope):
                 self.trace(content, envelope, at: moment)
@@ -176,7 +176,7 @@ package struct ActorTurn: Sendable {
             guard error.code != .cancelled else {
                 self.isInterrupted = true
                 self.operations.removeLast()
-                self.letterCount -= 1
+                self.messageCount -= 1
                 if self.traced != nil { self.spans.removeLast() }
                 return
             }
@@ -189,13 +189,13 @@ package struct ActorTurn: Sendable {
 
     /// Consumes a message as failed without delivering it to the actor.
     package mutating func refuse(_ item: QueueItem, because reason: String) {
-        self.useUp(item)
+        self.consume(item)
         self.fail(item, reason)
     }
 
-    private mutating func useUp(_ item: QueueItem) {
+    private mutating func consume(_ item: QueueItem) {
         self.operations.append(.take(self.key, number: item.number, attempt: item.attempt))
-        self.letterCount += 1
+        self.messageCount += 1
         self.traced = nil
     }
 
@@ -333,7 +333,7 @@ package struct ActorTurn: Sendable {
 
     private mutating func add(_ watcher: ActorAddress) {
         guard let record, record.watchers.count < ActorRecord.watchersLimit else {
-            return self.tell(watcher, "gone")
+            return self.notify(watcher, "gone")
         }
         guard !record.watchers.contains(watcher) else { return }
         self.record?.watchers.append(watcher)
@@ -341,13 +341,13 @@ package struct ActorTurn: Sendable {
     }
 
     mutating func end(_ reason: String) {
-        for watcher in self.record?.watchers ?? [] { self.tell(watcher, reason) }
+        for watcher in self.record?.watchers ?? [] { self.notify(watcher, reason) }
         self.cancelTimers()
         self.record = nil
         (self.isChanged, self.isRemoved) = (false, true)
     }
 
-    private mutating func tell(_ watcher: ActorAddress, _ reason: String) {
+    private mutating func notify(_ watcher: ActorAddress, _ reason: String) {
         self.post(.message(ActorMessage.down(self.address, reason: reason)), to: watcher)
     }
 
@@ -359,28 +359,28 @@ package struct ActorTurn: Sendable {
             var envelope = envelope
             envelope.isForeign = message.leaves(self.address.program)
             self.post(.message(message.content, envelope), to: address, after: milliseconds)
-        case .client(let question) where milliseconds > 0:
-            self.post(.answer(question, message.content), to: self.address, after: milliseconds)
-        case .client(let question): self.answer(question, .value(message.content))
+        case .client(let request) where milliseconds > 0:
+            self.post(.reply(request, message.content), to: self.address, after: milliseconds)
+        case .client(let request): self.reply(request, .value(message.content))
         }
     }
 
-    private mutating func answer(_ question: ActorQuestion, _ answer: ActorAnswer) {
+    private mutating func reply(_ request: ActorRequest, _ reply: ActorReply) {
         // Only the first reply takes effect.
-        guard !self.answered.contains(question) else { return }
-        self.answered = self.answered.suffix(Self.answeredLimit - 1) + [question]
-        let content = answer.encoded
+        guard !self.answered.contains(request) else { return }
+        self.answered = self.answered.suffix(Self.replyLimit - 1) + [request]
+        let content = reply.encoded
         self.byteCount += content.count
         self.operations.append(
-            .set(question.answerKey, content, milliseconds: ActorQuestion.answerMilliseconds)
+            .set(request.replyKey, content, milliseconds: ActorRequest.replyMilliseconds)
         )
     }
 
-    mutating func post(_ letter: Letter, to address: ActorAddress, after milliseconds: Int64 = 0) {
+    mutating func post(_ message: MailboxMessage, to address: ActorAddress, after milliseconds: Int64 = 0) {
         guard let key = address.dataKey else {
             return self.note("cannot send to \(address.type): its key is too long")
         }
-        let content = letter.encoded
+        let content = message.encoded
         self.byteCount += key.bytes.count + content.count
         self.operations.append(.append(key, content, milliseconds: milliseconds))
     }
@@ -394,14 +394,14 @@ package struct ActorTurn: Sendable {
     /// Reports a consumed message's failure to the caller, or keeps the message as a dead letter if no caller waits for
     /// a reply.
     private mutating func fail(_ item: QueueItem, _ reason: String) {
-        guard case .message(let content, _)? = try? Letter(item.content),
+        guard case .message(let content, _)? = try? MailboxMessage(item.content),
             let asker = ActorMessage.failure(of: content, reason: "\(self.address.type): \(reason)")
         else { return self.reject(item, reason) }
         self.noteRefusal(of: content, reason)
         switch asker.target {
         case .actor(let address): self.post(.message(asker.content), to: address)
-        case .client(let question):
-            self.answer(question, .failure(String(decoding: asker.content, as: UTF8.self)))
+        case .client(let request):
+            self.reply(request, .failure(String(decoding: asker.content, as: UTF8.self)))
         }
     }
 
@@ -421,8 +421,8 @@ package struct ActorTurn: Sendable {
     }
 
     private mutating func reject(_ item: QueueItem, _ reason: String) {
-        let letter = try? Letter(item.content)
-        if case .message(let content, _)? = letter {
+        let message = try? MailboxMessage(item.content)
+        if case .message(let content, _)? = message {
             self.noteRefusal(of: content, reason)
         } else {
             self.noteRefusal(of: nil, reason)

@@ -9,16 +9,16 @@ package struct DeadLetter: Hashable, Sendable {
     package let actor: ActorAddress
 
     /// The message as it was encoded in the mailbox.
-    package let letter: [UInt8]
+    package let message: [UInt8]
     package let reason: String
 
     private static let milliseconds: Int64 = 14 * 86_400_000
     private static let spacePrefix = KeySpace.deadLetters.rawValue
     private static let reasonBytesLimit = 2_000
 
-    init(of actor: ActorAddress, _ letter: [UInt8], _ reason: String) {
+    init(of actor: ActorAddress, _ message: [UInt8], _ reason: String) {
         self.actor = actor
-        self.letter = letter
+        self.message = message
         self.reason = String(reason.prefix(Self.reasonBytesLimit))
     }
 
@@ -40,15 +40,15 @@ package struct DeadLetter: Hashable, Sendable {
         var writer = MessageWriter()
         writer.write(self.actor.encoding)
         writer.write(self.reason)
-        writer.write(self.letter)
+        writer.write(self.message)
         return writer.bytes
     }
 
     package init?(_ bytes: [UInt8]) {
         var reader = MessageReader(bytes)
         guard let encoding = try? reader.readBytes(), let actor = ActorAddress(encoding: encoding),
-            let reason = try? reader.readText(), let letter = try? reader.readBytes(), reader.count == 0
+            let reason = try? reader.readText(), let message = try? reader.readBytes(), reader.count == 0
         else { return nil }
-        (self.actor, self.reason, self.letter) = (actor, reason, letter)
+        (self.actor, self.reason, self.message) = (actor, reason, message)
     }
 }

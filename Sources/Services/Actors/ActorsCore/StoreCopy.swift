@@ -29,14 +29,14 @@ package struct StoreCopy: ActorSource {
     ) -> (keys: [DataKey], isLast: Bool) {
         let (space, prefix) = (ActorAddress.space(of: program), Array(type.utf8) + [0])
         let query = DataQuery.rows(space: space, prefix: prefix, after: last)
-        guard let page = try? DataStore.rows(from: self.store.answer(query.encoded)) else { return ([], true) }
+        guard let page = try? DataStore.rows(from: self.store.reply(query.encoded)) else { return ([], true) }
         let end = page.isLast ? nil : page.elements.last?.key
         // These actors have no state yet because their first message is still waiting.
-        let unbegun = self.store.filledQueues(in: space).filter { mailbox in
+        let unstarted = self.store.filledQueues(in: space).filter { mailbox in
             mailbox.key.starts(with: prefix) && self.store[mailbox] == nil
                 && last.map { Self.precedes($0, mailbox) } ?? true && end.map { Self.precedes(mailbox, $0) } ?? true
         }
-        let keys = (page.elements.map(\.key) + unbegun).sorted(by: Self.precedes)
+        let keys = (page.elements.map(\.key) + unstarted).sorted(by: Self.precedes)
         return (Array(keys.prefix(limit)), page.isLast && keys.count <= limit)
     }
 

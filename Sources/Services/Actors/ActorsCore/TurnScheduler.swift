@@ -11,7 +11,7 @@ package struct TurnScheduler: Sendable {
     /// An actor and the messages that are reserved for it until ``ended(_:_:)``.
     package struct Turn: Sendable {
         package let mailbox: DataKey
-        package let letters: [QueueItem]
+        package let messages: [QueueItem]
 
         /// The actor's stored record, or nil if the actor does not exist yet.
         package let row: DataStore.Row?
@@ -40,7 +40,7 @@ package struct TurnScheduler: Sendable {
     private var ownBuckets: [Bool] = []
 
     /// The placement of transient actors, or nil if any process may forward their messages.
-    private var transients: (types: [ActorType], homes: TransientHomes)?
+    private var transients: (types: [ActorType], homes: TransientPlacement)?
 
     /// The newest log entry whose changes have been processed.
     private var seen: UInt64 = 0
@@ -56,7 +56,7 @@ package struct TurnScheduler: Sendable {
     private var settling: [(mailbox: DataKey, index: UInt64)] = []
 
     /// The mailboxes whose last turn conflicted, with their ``Turn/lostCount`` and ``Turn/lostSince``.
-    private var beaten: [DataKey: (count: Int, since: Duration?)] = [:]
+    private var conflicted: [DataKey: (count: Int, since: Duration?)] = [:]
 
     package init(program: String) {
         self.space = ActorAddress.space(of: program)
@@ -73,13 +73,13 @@ package struct TurnScheduler: Sendable {
     package var hasWaiting: Bool { !self.waiting.isEmpty }
 
     /// Sets the placement of transient actors, whose messages are taken from the log by the nodes that host them.
-    package mutating func use(_ types: [ActorType], _ homes: TransientHomes) {
+    package mutating func use(_ types: [ActorType], _ homes: TransientPlacement) {
         self.transients = types.allSatisfy(\.isDurable) ? nil : (types, homes)
         self.places = nil
     }
 
     /// Processes the store's changes since the last call.
-    package mutating func look(at store: DataStore, _ places: DataPlaces) {
+    package mutating func inspect(at store: DataStore, _ places: DataPlaces) {
         let changes = places == self.places ? store.changes.after(self.seen) : nil
         if self.places != places {
             self.places = places
@@ -146,19 +146,19 @@ package struct TurnScheduler: Sendable {
 
     /// Starts up to `count` turns.
     ///
-    /// Call this immediately after ``look(at:_:)``.
+    /// Call this immediately after ``inspect(at:_:)``.
     package mutating func begin(_ count: Int, from store: DataStore) -> [Turn] {
         var turns: [Turn] = []
         while turns.count < count, self.busy.count < Self.openLimit, let mailbox = self.waiting.popFirst() {
             self.isWaiting.remove(mailbox)
-            let letters = store.items(of: mailbox, limit: ActorTurn.letterLimit)
-            guard !letters.isEmpty else { continue }
+            let messages = store.items(of: mailbox, limit: ActorTurn.messageLimit)
+            guard !messages.isEmpty else { continue }
             self.busy.insert(mailbox)
-            let losses = self.beaten.removeValue(forKey: mailbox)
+            let losses = self.conflicted.removeValue(forKey: mailbox)
             turns.append(
                 Turn(
                     mailbox: mailbox,
-                    letters: letters,
+                    messages: messages,
                     row: store[mailbox],
                     lostCount: losses?.count ?? 0,
                     lostSince: losses?.since,
@@ -181,7 +181,7 @@ package struct TurnScheduler: Sendable {
             default: turn.seen
             }
         switch outcome {
-        case .conflict, .missing: self.beaten[turn.mailbox] = (turn.lostCount + 1, turn.lostSince ?? beganAt)
+        case .conflict, .missing: self.conflicted[turn.mailbox] = (turn.lostCount + 1, turn.lostSince ?? beganAt)
         default: break
         }
         self.settling.append((turn.mailbox, index))

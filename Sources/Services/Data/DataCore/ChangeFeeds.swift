@@ -234,8 +234,8 @@ package struct FeedPage: Sendable {
     }
 
     /// Returns nil if the store has no such feed.
-    package static func read(_ answer: [UInt8]) throws(MessageError) -> FeedPage? {
-        var reader = MessageReader(answer)
+    package static func read(_ reply: [UInt8]) throws(MessageError) -> FeedPage? {
+        var reader = MessageReader(reply)
         return try reader.readOptional(FeedPage.init(from:))
     }
 }

@@ -35,8 +35,8 @@ package struct DataBatch: Sendable {
     }
 
     /// Decodes the outcome of each command from the response to the entry.
-    package func outcomes(in answer: [UInt8]) -> [DataOutcome] {
-        guard let parts = Self.parts(of: answer), parts.count == self.commands.count else {
+    package func outcomes(in reply: [UInt8]) -> [DataOutcome] {
+        guard let parts = Self.parts(of: reply), parts.count == self.commands.count else {
             return self.commands.map { _ in .unreadable }
         }
         return parts.map { DataOutcome($0) ?? .unreadable }

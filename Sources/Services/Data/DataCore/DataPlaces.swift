@@ -14,7 +14,7 @@ package struct DataPlaces: Hashable, Sendable {
     /// The incarnation of this process, which changes whenever the other nodes have declared it lost.
     ///
     /// It is nil until the process rejoins.
-    package var life: UInt64? = 0
+    package var incarnation: UInt64? = 0
 
     package init(itself: ReplicaID, all: [ReplicaID], names: [String: ReplicaID] = [:]) {
         self.itself = itself

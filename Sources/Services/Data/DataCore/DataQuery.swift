@@ -118,7 +118,7 @@ extension DataStore {
     ///
     /// Decode it with ``row(from:)``, ``theseRows(from:)``, ``rows(from:)``, ``items(from:)``, ``queues(from:)`` or
     /// ``extent(from:)``.
-    package func answer(_ query: [UInt8]) -> [UInt8] {
+    package func reply(_ query: [UInt8]) -> [UInt8] {
         var writer = MessageWriter()
         guard let query = try? DataQuery(query) else { return [] }
         switch query {
@@ -196,33 +196,33 @@ extension DataStore {
 
     // MARK: Responses
 
-    package static func row(from answer: [UInt8]) throws(MessageError) -> Row? {
-        var reader = MessageReader(answer)
+    package static func row(from reply: [UInt8]) throws(MessageError) -> Row? {
+        var reader = MessageReader(reply)
         return try reader.readOptional { reader throws(MessageError) in try Row(from: &reader) }
     }
 
-    package static func theseRows(from answer: [UInt8]) throws(MessageError) -> [Row?] {
-        var reader = MessageReader(answer)
+    package static func theseRows(from reply: [UInt8]) throws(MessageError) -> [Row?] {
+        var reader = MessageReader(reply)
         return try reader.readArray { reader throws(MessageError) in
             try reader.readOptional { reader throws(MessageError) in try Row(from: &reader) }
         }
     }
 
-    package static func extent(from answer: [UInt8]) throws(MessageError) -> QueueExtent {
-        var reader = MessageReader(answer)
+    package static func extent(from reply: [UInt8]) throws(MessageError) -> QueueExtent {
+        var reader = MessageReader(reply)
         return try QueueExtent(from: &reader)
     }
 
-    package static func rows(from answer: [UInt8]) throws(MessageError) -> DataPage<(key: DataKey, row: Row)> {
-        try DataPage(from: answer) { reader throws(MessageError) in (try reader.readKey(), try Row(from: &reader)) }
+    package static func rows(from reply: [UInt8]) throws(MessageError) -> DataPage<(key: DataKey, row: Row)> {
+        try DataPage(from: reply) { reader throws(MessageError) in (try reader.readKey(), try Row(from: &reader)) }
     }
 
-    package static func items(from answer: [UInt8]) throws(MessageError) -> DataPage<QueueItem> {
-        try DataPage(from: answer) { reader throws(MessageError) in try QueueItem(from: &reader) }
+    package static func items(from reply: [UInt8]) throws(MessageError) -> DataPage<QueueItem> {
+        try DataPage(from: reply) { reader throws(MessageError) in try QueueItem(from: &reader) }
     }
 
-    package static func queues(from answer: [UInt8]) throws(MessageError) -> DataPage<DataKey> {
-        try DataPage(from: answer) { reader throws(MessageError) in try reader.readKey() }
+    package static func queues(from reply: [UInt8]) throws(MessageError) -> DataPage<DataKey> {
+        try DataPage(from: reply) { reader throws(MessageError) in try reader.readKey() }
     }
 }
 
@@ -233,10 +233,10 @@ extension DataPage {
     }
 
     fileprivate init(
-        from answer: [UInt8],
+        from reply: [UInt8],
         _ read: (inout MessageReader) throws(MessageError) -> Element
     ) throws(MessageError) {
-        var reader = MessageReader(answer)
+        var reader = MessageReader(reply)
         self.isLast = try reader.readFlag()
         self.elements = try reader.readArray(read)
         try reader.end()

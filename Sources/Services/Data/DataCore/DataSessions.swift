@@ -61,9 +61,9 @@ struct DataSessions: Sendable {
         self.forget(before: request.firstOpen, of: request.session)
         guard let session = self.sessions[request.session], request.number >= session.firstOpen else { return .stale }
         if let known = session.outcomes[request.number] { return known }
-        let hasRoom =
+        let hasCapacity =
             request.number - session.firstOpen < Self.openLimit && session.outcomeBytes < Self.outcomeBytesLimit
-        return hasRoom ? nil : .tooManyOpen
+        return hasCapacity ? nil : .tooManyOpen
     }
 
     private mutating func forget(before number: UInt64, of id: SessionID) {

@@ -40,8 +40,8 @@ extension MapChanges {
     }
 
     /// Decodes the response to ``DataQuery/changes(space:after:)``.
-    package init(from answer: [UInt8]) throws(MessageError) {
-        var reader = MessageReader(answer)
+    package init(from reply: [UInt8]) throws(MessageError) {
+        var reader = MessageReader(reply)
         let isKnown = try reader.readFlag()
         let changes = try reader.readArray { reader throws(MessageError) in
             try Change(

@@ -13,7 +13,7 @@ extension DataTransaction {
 
         /// The time for which a transaction must have been trying before it requests priority in its second or a later
         /// attempt.
-        private static let patienceMilliseconds: (second: Int64, later: Int64) = (1_000, 100)
+        private static let delayMilliseconds: (second: Int64, later: Int64) = (1_000, 100)
         private static let marginMilliseconds: Int64 = 250
         static let millisecondsLimit: Int64 = 30_000
 
@@ -21,8 +21,8 @@ extension DataTransaction {
         ///
         /// `attempt` starts at 1. `elapsedMilliseconds` covers the earlier attempts, so the next one fits into the reservation.
         package init?(owner: UInt64, attempt: Int, elapsedMilliseconds: Int64) {
-            let patience = attempt == 2 ? Self.patienceMilliseconds.second : Self.patienceMilliseconds.later
-            guard attempt >= 2, elapsedMilliseconds >= patience else { return nil }
+            let timeout = attempt == 2 ? Self.delayMilliseconds.second : Self.delayMilliseconds.later
+            guard attempt >= 2, elapsedMilliseconds >= timeout else { return nil }
             // A single earlier attempt predicts the next one less well than several do.
             let estimate = min(elapsedMilliseconds, Self.millisecondsLimit) * (attempt == 2 ? 2 : 1)
             self.owner = owner

@@ -12,7 +12,7 @@ internal import WireFormat
 package final class ClusterDataLog: DataLog, NodeService {
     private struct State {
         var followers: [any DataFollower] = []
-        var time = LedTime()
+        var time = TickPolicy()
         var deferred = DeferredWrites<Proposed>()
         var isStopped = false
 
@@ -24,11 +24,11 @@ package final class ClusterDataLog: DataLog, NodeService {
 
         /// Whether a notification of the followers is already scheduled.
         var isShowing = false
-        var figures: Figures?
+        var metrics: Metrics?
     }
 
     /// The metrics of this node's replica.
-    private struct Figures {
+    private struct Metrics {
         let byteCount: Int
         let spaceCount: Int
         let milliseconds: Int64
@@ -194,7 +194,7 @@ package final class ClusterDataLog: DataLog, NodeService {
             Task {
                 do throws(ClusterError) {
                     guard try await node.hasGroup(Self.group) else {
-                        return give(.success(DataStore().answer(query.encoded)))
+                        return give(.success(DataStore().reply(query.encoded)))
                     }
                     node.post { $0.call(.query(query.encoded), group: Self.group, give) }
                 } catch {
@@ -222,16 +222,16 @@ package final class ClusterDataLog: DataLog, NodeService {
     // MARK: Requests to all nodes
 
     /// The timeout for a node's response, which may require scanning a million actors.
-    private static let answerMilliseconds: Int64 = 5_000
+    private static let replyMilliseconds: Int64 = 5_000
 
-    package func askNodes(_ question: [UInt8], _ give: @escaping @Sendable (Result<[[UInt8]], ClusterError>) -> Void) {
+    package func askNodes(_ request: [UInt8], _ give: @escaping @Sendable (Result<[[UInt8]], ClusterError>) -> Void) {
         // tidy:allow bridges to the event loop
         Task { [node] in
             // An older node would misread this as a request about jobs.
             guard await node.version(of: .data) > 0 else { return give(.success([])) }
             let present = await node.members.filter(\.isPresent).map(\.id)
-            let answers = await node.ask(question, of: present, .data, milliseconds: Self.answerMilliseconds)
-            give(.success(present.compactMap { answers[$0] }))
+            let replies = await node.ask(request, of: present, .data, milliseconds: Self.replyMilliseconds)
+            give(.success(present.compactMap { replies[$0] }))
         }
     }
 
@@ -270,7 +270,7 @@ package final class ClusterDataLog: DataLog, NodeService {
         guard let store = group.state as? DataStore else { return }
         let (isCutOff, names) = self.state.withLock { ($0.isCutOff, $0.names) }
         var places = DataPlaces(itself: group.itself, all: isCutOff ? [] : group.voters, names: names)
-        places.life = group.life
+        places.incarnation = group.incarnation
         for follower in followers { follower.changed(store, places) }
     }
 
@@ -279,7 +279,7 @@ package final class ClusterDataLog: DataLog, NodeService {
     /// The request for a node's clock.
     ///
     /// It cannot be mistaken for an actor survey, which is never a single byte.
-    private static let clockQuestion: [UInt8] = [0xFE]
+    private static let clockRequest: [UInt8] = [0xFE]
     private static let clockTimeoutMilliseconds: Int64 = 2_000
 
     private static func clock(of node: isolated ClusterNode) -> ClockReading {
@@ -287,8 +287,8 @@ package final class ClusterDataLog: DataLog, NodeService {
     }
 
     /// Returns the response to the leader's request for this node's clock, or nil for any other request.
-    package func clock(for question: [UInt8]) -> [UInt8]? {
-        guard question == Self.clockQuestion else { return nil }
+    package func clock(for request: [UInt8]) -> [UInt8]? {
+        guard request == Self.clockRequest else { return nil }
         var writer = MessageWriter()
         writer.write(self.node.configuration.clock.millisecondsSince1970)
         return writer.bytes
@@ -310,14 +310,14 @@ package final class ClusterDataLog: DataLog, NodeService {
         }
         self.retryDeferred(in: store)
         let (now, usesClocks) = (node.now, Self.form(on: node) >= DataCommand.clockForm)
-        let voters = LedTime.Voters(view.allVoters.map(\.node), own: Self.clock(of: node), usesClocks: usesClocks)
+        let voters = TickPolicy.Voters(view.allVoters.map(\.node), own: Self.clock(of: node), usesClocks: usesClocks)
         let (tick, polls) = self.state.withLock { state in
-            state.figures = Figures(
+            state.metrics = Metrics(
                 byteCount: store.byteCount,
                 spaceCount: store.bytes.count,
                 milliseconds: store.time
             )
-            let tick = state.time.look(at: store, isLeader: view.isLeader, now: now, among: voters)
+            let tick = state.time.inspect(at: store, isLeader: view.isLeader, now: now, among: voters)
             return (tick, (usesClocks || store.usesClocks) && state.time.beginPoll(at: now))
         }
         for voter in view.allVoters where polls && voter != view.itself { self.askClock(of: voter, node) }
@@ -330,25 +330,25 @@ package final class ClusterDataLog: DataLog, NodeService {
 
     private func askClock(of voter: ReplicaID, _ node: isolated ClusterNode) {
         let askedAt = node.now
-        node.ask(Self.clockQuestion, of: voter, .data, milliseconds: Self.clockTimeoutMilliseconds) { result in
+        node.ask(Self.clockRequest, of: voter, .data, milliseconds: Self.clockTimeoutMilliseconds) { result in
             var reader = MessageReader((try? result.get()) ?? [])
             guard let clock = try? reader.read(Int64.self) else { return }
             self.node.post { node in
                 let now = node.now
-                self.state.withLock { $0.time.record(clock: clock, of: voter.node, askedAt: askedAt, answeredAt: now) }
+                self.state.withLock { $0.time.record(clock: clock, of: voter.node, askedAt: askedAt, respondedAt: now) }
             }
         }
     }
 
     package func count(into metrics: inout NodeMetrics) {
-        guard let figures = self.state.withLock({ $0.figures }) else { return }
-        metrics.add("data_bytes", "Size of the transactional store on this node.", .gauge, [("", figures.byteCount)])
-        metrics.add("data_spaces", "Maps, queues, locks and programs with actors.", .gauge, [("", figures.spaceCount)])
+        guard let measured = self.state.withLock({ $0.metrics }) else { return }
+        metrics.add("data_bytes", "Size of the transactional store on this node.", .gauge, [("", measured.byteCount)])
+        metrics.add("data_spaces", "Maps, queues, locks and programs with actors.", .gauge, [("", measured.spaceCount)])
         metrics.add(
             "data_led_seconds_total",
             "The time of the store, by which entries expire and timers fire.",
             .counter,
-            [("", Double(figures.milliseconds) / 1_000)]
+            [("", Double(measured.milliseconds) / 1_000)]
         )
     }
 }

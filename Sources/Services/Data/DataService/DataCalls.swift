@@ -87,12 +87,12 @@ package struct DataCalls {
     }
 
     /// Runs a query and decodes its response.
-    package func read<Answer>(
+    package func read<Reply>(
         _ query: DataQuery,
-        _ read: ([UInt8]) throws -> Answer
-    ) throws(EvaluationError.Code) -> Answer {
-        let answer = try self.asking { () throws(ClusterError) in try self.log.askAndWait(query) }
-        do { return try read(answer) } catch { throw Self.unreadable }
+        _ read: ([UInt8]) throws -> Reply
+    ) throws(EvaluationError.Code) -> Reply {
+        let reply = try self.asking { () throws(ClusterError) in try self.log.askAndWait(query) }
+        do { return try read(reply) } catch { throw Self.unreadable }
     }
 
     /// Commits a transaction, resending it if the response is lost.
@@ -106,7 +106,7 @@ package struct DataCalls {
     package func retries(_ error: ClusterError) -> Bool { (error.isTransient || self.retriesAllErrors) && !self.isOver }
 
     /// Calls `body`, which must be idempotent because it is retried after a transient error.
-    package func asking<Answer>(_ body: () throws(ClusterError) -> Answer) throws(EvaluationError.Code) -> Answer {
+    package func asking<Reply>(_ body: () throws(ClusterError) -> Reply) throws(EvaluationError.Code) -> Reply {
         var isInDoubt = false
         while true {
             if self.isCancelled() { throw .cancelled }

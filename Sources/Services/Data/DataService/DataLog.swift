@@ -20,7 +20,7 @@ package protocol DataLog: Sendable {
     /// Sends a request about in-memory state to every node that is up.
     ///
     /// `give` receives the responses that arrive in time.
-    func askNodes(_ question: [UInt8], _ give: @escaping @Sendable (Result<[[UInt8]], ClusterError>) -> Void)
+    func askNodes(_ request: [UInt8], _ give: @escaping @Sendable (Result<[[UInt8]], ClusterError>) -> Void)
 
     /// Adds a follower, which is notified of every later change as soon as this process applies it.
     func add(_ follower: any DataFollower)
@@ -34,11 +34,11 @@ package protocol DataLog: Sendable {
     /// Blocks until the wakeup is signalled or `milliseconds` have passed.
     ///
     /// The caller then checks its condition and waits again if necessary.
-    func wait(for news: Wakeup, milliseconds: Int64)
+    func wait(for wakeup: Wakeup, milliseconds: Int64)
 
     /// Blocks for at most `milliseconds`, but may return earlier so that the caller polls, because this process may
     /// have no replica.
-    func wait(for news: Wakeup, atMost milliseconds: Int64)
+    func wait(for wakeup: Wakeup, atMost milliseconds: Int64)
 
     /// The current time of the clock that callers use for timeouts.
     var now: Duration { get }
@@ -73,37 +73,37 @@ package protocol DataFollower: AnyObject, Sendable {
 /// Blocking calls, for threads that may wait.
 extension DataLog {
     /// The polling interval in the absence of notifications.
-    private static var lookMilliseconds: Int64 { 100 }
+    private static var pollMilliseconds: Int64 { 100 }
 
-    package func wait(for news: Wakeup, milliseconds: Int64) { news.wait(milliseconds: milliseconds) }
+    package func wait(for wakeup: Wakeup, milliseconds: Int64) { wakeup.wait(milliseconds: milliseconds) }
 
-    package func wait(for news: Wakeup, atMost milliseconds: Int64) {
-        news.wait(milliseconds: min(milliseconds, Self.lookMilliseconds))
+    package func wait(for wakeup: Wakeup, atMost milliseconds: Int64) {
+        wakeup.wait(milliseconds: min(milliseconds, Self.pollMilliseconds))
     }
 
     package var now: Duration { SystemMonotonicClock().now }
 
     /// Returns no responses, because most logs have no nodes.
-    package func askNodes(_ question: [UInt8], _ give: @escaping @Sendable (Result<[[UInt8]], ClusterError>) -> Void) {
+    package func askNodes(_ request: [UInt8], _ give: @escaping @Sendable (Result<[[UInt8]], ClusterError>) -> Void) {
         give(.success([]))
     }
 
-    package func askNodesAndWait(_ question: [UInt8]) throws(ClusterError) -> [[UInt8]] {
-        let answers = Awaited<[[UInt8]]>()
-        self.askNodes(question, answers.give)
-        return try answers.take().get()
+    package func askNodesAndWait(_ request: [UInt8]) throws(ClusterError) -> [[UInt8]] {
+        let replies = Awaited<[[UInt8]]>()
+        self.askNodes(request, replies.give)
+        return try replies.take().get()
     }
 
     package func commitAndWait(_ transaction: DataTransaction) throws(ClusterError) -> DataOutcome {
-        let answer = Awaited<DataOutcome>()
-        self.commit([DataRequest(transaction, answer.give)])
-        return try answer.take().get()
+        let reply = Awaited<DataOutcome>()
+        self.commit([DataRequest(transaction, reply.give)])
+        return try reply.take().get()
     }
 
     package func askAndWait(_ query: DataQuery) throws(ClusterError) -> [UInt8] {
-        let answer = Awaited<[UInt8]>()
-        self.ask(query, answer.give)
-        return try answer.take().get()
+        let reply = Awaited<[UInt8]>()
+        self.ask(query, reply.give)
+        return try reply.take().get()
     }
 }
 

@@ -191,9 +191,9 @@ package final class JournalWriter: Sendable {
 
     private func wait(_ calls: DataCalls, until isReady: (State) -> Bool) throws(EvaluationError.Code) {
         while true {
-            let (failure, mayGoOn) = self.state.withLock { ($0.failure, isReady($0)) }
+            let (failure, mayContinue) = self.state.withLock { ($0.failure, isReady($0)) }
             if let failure { throw failure }
-            if mayGoOn { return }
+            if mayContinue { return }
             if calls.isCancelled() { throw .cancelled }
             guard !calls.isOver else {
                 throw .host(

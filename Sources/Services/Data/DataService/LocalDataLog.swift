@@ -12,7 +12,7 @@ package final class LocalDataLog: DataLog {
     private struct State {
         var store = DataStore()
         var index: UInt64 = 0
-        var time = LedTime()
+        var time = TickPolicy()
         var deferred = DeferredWrites<DataRequest>()
         var followers: [any DataFollower] = []
 
@@ -54,7 +54,7 @@ package final class LocalDataLog: DataLog {
         let startsTimer = self.state.withLock { state in
             Self.perform(requests, &state)
             Self.retryDeferred(&state)
-            Self.tellFollowers(&state)
+            Self.notifyFollowers(&state)
             defer { state.isTiming = state.isTiming || state.store.hasDeadlines }
             return !state.isTiming && state.store.hasDeadlines
         }
@@ -62,7 +62,7 @@ package final class LocalDataLog: DataLog {
     }
 
     package func ask(_ query: DataQuery, _ give: @escaping @Sendable (Result<[UInt8], ClusterError>) -> Void) {
-        give(.success(self.state.withLock { $0.store.answer(query.encoded) }))
+        give(.success(self.state.withLock { $0.store.reply(query.encoded) }))
     }
 
     package func add(_ follower: any DataFollower) {
@@ -108,7 +108,7 @@ package final class LocalDataLog: DataLog {
         }
     }
 
-    private static func tellFollowers(_ state: inout State) {
+    private static func notifyFollowers(_ state: inout State) {
         for follower in state.followers { follower.changed(state.store, self.places) }
     }
 
@@ -118,10 +118,10 @@ package final class LocalDataLog: DataLog {
         while !self.state.withLock({ $0.isClosed }) {
             let now = Int64(self.clock.now / .milliseconds(1))
             let isTiming = self.state.withLock { state in
-                if let tick = state.time.look(at: state.store, isLeader: true, now: now) {
+                if let tick = state.time.inspect(at: state.store, isLeader: true, now: now) {
                     state.time.ended(Self.perform(tick, &state))
                     Self.retryDeferred(&state)
-                    Self.tellFollowers(&state)
+                    Self.notifyFollowers(&state)
                 }
                 state.isTiming = state.store.hasDeadlines
                 return state.isTiming

@@ -46,7 +46,7 @@ package struct StoreClient: Sendable {
         }
     }
 
-    package func read<Answer>(_ query: DataQuery, _ read: ([UInt8]) throws -> Answer) throws(StoreFailure) -> Answer {
+    package func read<Reply>(_ query: DataQuery, _ read: ([UInt8]) throws -> Reply) throws(StoreFailure) -> Reply {
         try self.calling { calls throws(EvaluationError.Code) in try calls.read(query, read) }
     }
 

@@ -15,8 +15,8 @@ package final class StoredDataLog: DataLog {
     ///
     /// `note` receives the node's log messages after startup.
     package init(directory: String, note: @escaping @Sendable (String) -> Void) throws(ClusterError) {
-        let tell = Teller(note)
-        self.node = ClusterNode(configuration: .alone(in: directory), services: [.data], log: { tell($0) })
+        let logFilter = StartupLogFilter(note)
+        self.node = ClusterNode(configuration: .alone(in: directory), services: [.data], log: { logFilter($0) })
         self.log = ClusterDataLog(self.node)
         do throws(ClusterError) {
             let started = Awaited<Void>()
@@ -35,7 +35,7 @@ package final class StoredDataLog: DataLog {
             self.close()
             throw error
         }
-        tell.begin()
+        logFilter.begin()
     }
 
     /// Closes the store.
@@ -65,7 +65,7 @@ package final class StoredDataLog: DataLog {
 }
 
 /// A filter that forwards a node's log messages but suppresses those from its startup.
-private final class Teller: Sendable {
+private final class StartupLogFilter: Sendable {
     private let isOpen = Atomic(false)
     private let note: @Sendable (String) -> Void
 

@@ -3,7 +3,7 @@ internal import Engine
 
 /// This node's replication state for another node.
 struct Peer: Sendable {
-    var heardAt: Int64
+    var lastSeenAt: Int64
 
     /// The identifier of the current pull, which keeps a late page of an earlier pull from acknowledging anything.
     var ticket: UInt64
@@ -21,7 +21,7 @@ struct Peer: Sendable {
     var pushedBytes = 0
     var pagedBytes = 0
 
-    init(heardAt: Int64, ticket: UInt64) { (self.heardAt, self.ticket) = (heardAt, ticket) }
+    init(lastSeenAt: Int64, ticket: UInt64) { (self.lastSeenAt, self.ticket) = (lastSeenAt, ticket) }
 
     mutating func want(_ id: EventualReplica.ShardID) {
         if !self.pulling.contains(id), self.isWanted.insert(id).inserted { self.wanted.append(id) }
@@ -63,9 +63,9 @@ extension EventualReplica {
     mutating func receive(_ message: EventualMessage, from node: UInt32) {
         // A node that joined while this one was cut off from the leader gets replies, but owns nothing yet.
         if self.peers[node] == nil, node != self.node {
-            self.peers[node] = Peer(heardAt: self.moment.now, ticket: self.random.next() >> 3)
+            self.peers[node] = Peer(lastSeenAt: self.moment.now, ticket: self.random.next() >> 3)
         }
-        self.peers[node]?.heardAt = self.moment.now
+        self.peers[node]?.lastSeenAt = self.moment.now
         self.stamp = max(self.stamp, message.stamp)
         var last: (declaration: EventualCollection, index: Int?)?
         for section in message.sections {

@@ -62,7 +62,7 @@ extension EventualReplica {
     }
 
     func isReachable(_ node: UInt32) -> Bool {
-        self.peers[node].map { self.moment.now - $0.heardAt < Self.silenceMilliseconds } ?? false
+        self.peers[node].map { self.moment.now - $0.lastSeenAt < Self.silenceMilliseconds } ?? false
     }
 
     // MARK: Local writes
@@ -106,7 +106,7 @@ extension EventualReplica {
         self.placement = Placement(members)
         var peers: [UInt32: Peer] = [:]
         for node in members.replicas + members.clients where node != self.node {
-            peers[node] = self.peers[node] ?? Peer(heardAt: self.moment.now, ticket: self.random.next() >> 3)
+            peers[node] = self.peers[node] ?? Peer(lastSeenAt: self.moment.now, ticket: self.random.next() >> 3)
         }
         self.peers = peers
         for collection in self.collections.indices {
@@ -141,7 +141,7 @@ extension EventualReplica {
         // Deltas from other nodes are synced here and not one by one, because their writers have synced them.
         self.output.needsSync = true
         // Nodes exchange no messages until a program uses a collection, so silence means nothing before then.
-        if self.collections.isEmpty { for node in self.peers.keys { self.peers[node]?.heardAt = now } }
+        if self.collections.isEmpty { for node in self.peers.keys { self.peers[node]?.lastSeenAt = now } }
         var canExpire = false
         for collection in self.collections.indices {
             if let polledAt = self.collections[collection].feed?.polledAt, now - polledAt > Self.watchMilliseconds {

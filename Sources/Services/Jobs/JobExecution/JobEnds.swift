@@ -101,7 +101,7 @@ struct JobEnds: Sendable {
         state: JobState,
         failure: JobFailure?,
         outputs: [SubtaskAttempt: SubtaskOutput],
-        figures: WorkFigures,
+        metrics: WorkMetrics,
         elapsed: Duration
     ) -> JobSummary {
         let ordered = outputs.sorted { $0.key.subtask.index < $1.key.subtask.index }
@@ -116,17 +116,17 @@ struct JobEnds: Sendable {
             isReaderGone: failure?.cause == .readerGone,
             input: self.endpoints.source.summary,
             output: self.endpoints.sink.summary,
-            inputBytes: figures.inputBytes,
-            inputRecords: figures.inputRecords,
-            mappedPairs: figures.mappedPairs,
-            shuffledRows: figures.shuffledRows,
-            shuffledBytes: figures.shuffledBytes,
-            reducedKeys: figures.reducedKeys,
-            outputRecords: figures.outputRecords,
+            inputBytes: metrics.inputBytes,
+            inputRecords: metrics.inputRecords,
+            mappedPairs: metrics.mappedPairs,
+            shuffledRows: metrics.shuffledRows,
+            shuffledBytes: metrics.shuffledBytes,
+            reducedKeys: metrics.reducedKeys,
+            outputRecords: metrics.outputRecords,
             outputBytes: ordered.flatMap(\.value.parts).reduce(0) { $0 + $1.bytes },
-            spilledBytes: figures.spilledBytes,
-            spilledRuns: figures.spilledRuns,
-            rejectedRecords: figures.rejectedRecords,
+            spilledBytes: metrics.spilledBytes,
+            spilledRuns: metrics.spilledRuns,
+            rejectedRecords: metrics.rejectedRecords,
             rejectedExamples: examples.records.map { FailureText.text(of: $0, self.sight) },
             elapsed: elapsed
         )

@@ -43,7 +43,7 @@ package struct JobSummary: Sendable {
     package let spilledBytes: Int64
     package let spilledRuns: Int64
 
-    /// The number of records skipped under the policies `skip` and `dead-letter`.
+    /// The number of records skipped under the policies `skip` and `dead-message`.
     ///
     /// `rejectedExamples` has the position and reason of the first five.
     package let rejectedRecords: Int64
@@ -51,7 +51,7 @@ package struct JobSummary: Sendable {
     package let elapsed: Duration
 
     /// The additional metrics of a stream.
-    package var stream: StreamFigures?
+    package var stream: StreamMetrics?
 
     package init(
         id: JobID,
@@ -74,7 +74,7 @@ package struct JobSummary: Sendable {
         rejectedRecords: Int64 = 0,
         rejectedExamples: [String] = [],
         elapsed: Duration,
-        stream: StreamFigures? = nil
+        stream: StreamMetrics? = nil
     ) {
         self.id = id
         self.name = name
@@ -123,7 +123,7 @@ package struct JobSnapshot: Sendable {
     package var batch: BatchStatus?
 
     /// The additional metrics of a stream.
-    package var stream: StreamFigures?
+    package var stream: StreamMetrics?
 }
 
 extension JobSnapshot {
@@ -134,7 +134,7 @@ extension JobSnapshot {
             name: name,
             state: state,
             totalBytes: 0,
-            figures: WorkFigures.sum(of: []),
+            metrics: WorkMetrics.sum(of: []),
             progress: .none,
             elapsed: elapsed
         )
@@ -145,7 +145,7 @@ extension JobSnapshot {
         name: String,
         state: JobState,
         totalBytes: Int64,
-        figures: WorkFigures,
+        metrics: WorkMetrics,
         progress: JobProgress,
         elapsed: Duration
     ) {
@@ -154,12 +154,12 @@ extension JobSnapshot {
             name: name,
             state: state,
             totalBytes: totalBytes,
-            inputBytes: figures.inputBytes,
-            inputRecords: figures.inputRecords,
-            mappedPairs: figures.mappedPairs,
-            reducedKeys: figures.reducedKeys,
-            outputRecords: figures.outputRecords,
-            spilledBytes: figures.spilledBytes,
+            inputBytes: metrics.inputBytes,
+            inputRecords: metrics.inputRecords,
+            mappedPairs: metrics.mappedPairs,
+            reducedKeys: metrics.reducedKeys,
+            outputRecords: metrics.outputRecords,
+            spilledBytes: metrics.spilledBytes,
             progress: progress,
             elapsed: elapsed
         )

@@ -149,7 +149,7 @@ package final class LocalJob: Sendable {
             state: state,
             failure: failures.last,
             outputs: outputs,
-            figures: self.counters.figures,
+            metrics: self.counters.metrics,
             elapsed: SystemMonotonicClock().now - self.started
         )
     }
@@ -163,7 +163,7 @@ package final class LocalJob: Sendable {
             name: self.job.graph.name,
             state: state,
             totalBytes: total,
-            figures: self.counters.figures,
+            metrics: self.counters.metrics,
             progress: progress,
             elapsed: SystemMonotonicClock().now - self.started
         )

@@ -11,8 +11,8 @@ extension BatchCoordinator {
             !self.subtasks[$0].readsSplits && self.subtasks[$0].state != .finished
         }
         // Sending input to a copy now would divert the senders from subtasks that are still waiting for their input.
-        let haveInput = (open.map { self.subtasks[$0] } + self.speculative.values).allSatisfy { life in
-            life.state == .running && life.hasInput
+        let haveInput = (open.map { self.subtasks[$0] } + self.speculative.values).allSatisfy { execution in
+            execution.state == .running && execution.hasInput
         }
         guard haveInput, self.reduced.count >= open.count, self.splits.isStored, !self.outputs.hasLost else { return }
         let taken = Set(
@@ -21,7 +21,7 @@ extension BatchCoordinator {
         let usual = Double(self.reduced.milliseconds) / Double(max(self.reduced.count, 1))
         for position in open
         where self.speculative[position] == nil && self.isSlow(self.subtasks[position], usual: usual) {
-            var copy = SubtaskLife(id: self.subtasks[position].id, readsSplits: false)
+            var copy = SubtaskExecution(id: self.subtasks[position].id, readsSplits: false)
             copy.attempt = self.subtasks[position].newest.next()
             copy.newest = copy.attempt
             copy.state = .scheduled
@@ -47,7 +47,7 @@ extension BatchCoordinator {
         case .subtaskStarted(let attempt):
             guard let position = self.copy(attempt) else { return false }
             self.speculative[position]?.state = .running
-            self.speculative[position]?.beganAt = self.now
+            self.speculative[position]?.startedAt = self.now
         case .inputEnded(let attempt):
             guard let position = self.copy(attempt) else { return false }
             self.speculative[position]?.hasInput = true
@@ -107,7 +107,7 @@ extension BatchCoordinator {
         return true
     }
 
-    mutating func retireSpeculative(_ effects: inout [Effect], where isMeant: (SubtaskLife) -> Bool = { _ in true }) {
+    mutating func retireSpeculative(_ effects: inout [Effect], where isMeant: (SubtaskExecution) -> Bool = { _ in true }) {
         for (position, copy) in self.speculative.sorted(by: { $0.key < $1.key }) where isMeant(copy) {
             self.retireCopy(at: position, &effects)
         }
@@ -118,9 +118,9 @@ extension BatchCoordinator {
     }
 
     /// Cancels an attempt that another attempt has made redundant.
-    private mutating func retire(_ life: SubtaskLife, _ effects: inout [Effect]) {
-        guard !life.hasEnded else { return }
-        self.retired.insert(life.current)
-        if life.state != .cancelling { effects.append(.cancel(life.current)) }
+    private mutating func retire(_ execution: SubtaskExecution, _ effects: inout [Effect]) {
+        guard !execution.hasEnded else { return }
+        self.retired.insert(execution.current)
+        if execution.state != .cancelling { effects.append(.cancel(execution.current)) }
     }
 }

@@ -28,17 +28,17 @@ extension BatchCoordinator {
     // MARK: Reading
 
     /// Responds to a reader that has nothing left to read, or marks it idle if the response has to wait.
-    mutating func answer(_ position: Int, _ effects: inout [Effect]) {
-        let life = self.subtasks[position]
-        if !life.readSplits.isEmpty, self.isOutputDue(life) { return effects.append(.store(life.current)) }
-        let group = self.takeSplits(for: life.current)
+    mutating func reply(_ position: Int, _ effects: inout [Effect]) {
+        let execution = self.subtasks[position]
+        if !execution.readSplits.isEmpty, self.isOutputDue(execution) { return effects.append(.store(execution.current)) }
+        let group = self.takeSplits(for: execution.current)
         if !group.isEmpty {
-            if life.readSplits.isEmpty { self.subtasks[position].beganAt = self.now }
+            if execution.readSplits.isEmpty { self.subtasks[position].startedAt = self.now }
             self.subtasks[position].openSplits += group
-            effects.append(.assign(group, to: life.current))
+            effects.append(.assign(group, to: execution.current))
         } else if self.splits.isStored {
             self.subtasks[position].hasSplitsEnd = true
-            effects.append(.noMoreSplits(life.current))
+            effects.append(.noMoreSplits(execution.current))
         } else {
             self.subtasks[position].isIdle = true
         }
@@ -49,11 +49,11 @@ extension BatchCoordinator {
         self.splits.waitingCount(at: self.placement.place(of: self.subtasks[position].current)) > 0
     }
 
-    private func isOutputDue(_ life: SubtaskLife) -> Bool {
-        self.splits.waitingCount(at: self.placement.place(of: life.current)) == 0 || life.original != nil
-            || self.copy(of: life.id) != nil
-            || self.now - life.beganAt >= self.configuration.outputMilliseconds
-            || life.readWeightBytes >= self.configuration.outputWeightBytes
+    private func isOutputDue(_ execution: SubtaskExecution) -> Bool {
+        self.splits.waitingCount(at: self.placement.place(of: execution.current)) == 0 || execution.original != nil
+            || self.copy(of: execution.id) != nil
+            || self.now - execution.startedAt >= self.configuration.outputMilliseconds
+            || execution.readWeightBytes >= self.configuration.outputWeightBytes
     }
 
     /// Returns the position of the reader that speculatively reads the same splits as `subtask`.
@@ -68,20 +68,20 @@ extension BatchCoordinator {
         _ effects: inout [Effect]
     ) {
         guard let position = self.position(of: attempt), self.subtasks[position].state != .cancelling else { return }
-        let life = self.subtasks[position]
+        let execution = self.subtasks[position]
         precondition(
-            Set(life.readSplits) == Set(output.splits),
+            Set(execution.readSplits) == Set(output.splits),
             "an output holds the splits that were read since the previous output"
         )
         self.splits.store(output.splits)
         self.outputs.add(output, on: worker)
         self.stored.weightBytes += output.splits.reduce(0) { $0 + self.splits.weight(of: $1) }
-        self.stored.milliseconds += self.now - life.beganAt
+        self.stored.milliseconds += self.now - execution.startedAt
         self.subtasks[position].forgetRead()
         self.subtasks[position].original = nil
         // If two readers read the same splits, the slower one is no longer needed.
-        let original = life.original.map { self.position(of: $0) }
-        for rival in [original, self.copy(of: life.id)].compactMap(\.self) where !self.subtasks[rival].hasEnded {
+        let original = execution.original.map { self.position(of: $0) }
+        for rival in [original, self.copy(of: execution.id)].compactMap(\.self) where !self.subtasks[rival].hasEnded {
             self.subtasks[rival].openSplits = []
             self.subtasks[rival].forgetRead()
             self.cancelSubtask(at: rival, &effects)
@@ -92,18 +92,18 @@ extension BatchCoordinator {
     /// Passes the splits of an ended attempt to its copy, or returns them to the pool.
     mutating func releaseSplits(of position: Int) {
         guard self.storesShuffle, self.subtasks[position].readsSplits else { return }
-        let life = self.subtasks[position]
+        let execution = self.subtasks[position]
         self.subtasks[position].openSplits = []
         self.subtasks[position].forgetRead()
         self.subtasks[position].original = nil
         self.subtasks[position].isIdle = false
-        guard life.original == nil, !(life.openSplits + life.readSplits).isEmpty else { return }
-        if let copy = self.copy(of: life.id) {
+        guard execution.original == nil, !(execution.openSplits + execution.readSplits).isEmpty else { return }
+        if let copy = self.copy(of: execution.id) {
             let other = self.subtasks[copy]
             self.splits.give(read: other.readSplits, open: other.openSplits, to: other.current)
             self.subtasks[copy].original = nil
         } else {
-            self.splits.takeBack(from: [life.id])
+            self.splits.takeBack(from: [execution.id])
         }
     }
 
@@ -117,7 +117,7 @@ extension BatchCoordinator {
         for position in self.readers where self.subtasks[position].isIdle {
             guard self.hasSplits(for: position) || self.splits.isStored else { continue }
             self.subtasks[position].isIdle = false
-            self.answer(position, &effects)
+            self.reply(position, &effects)
         }
         guard self.splits.isStored else {
             let ended = self.readers.filter { self.subtasks[$0].hasEnded && self.hasSplits(for: $0) }
@@ -132,8 +132,8 @@ extension BatchCoordinator {
             self.subtasks[position].hasEnded || self.subtasks[position].state == .cancelling
         }
         let waiting = self.subtasks.indices.filter { position in
-            let life = self.subtasks[position]
-            return !life.readsSplits && life.hasEnded && life.state != .finished
+            let execution = self.subtasks[position]
+            return !execution.readsSplits && execution.hasEnded && execution.state != .finished
         }
         if areReadersDone, !waiting.isEmpty { self.schedule(waiting, &effects) }
     }
@@ -161,9 +161,9 @@ extension BatchCoordinator {
     /// Schedules the splits of lost outputs to be read again if a subtask still needs them, and returns whether there
     /// were any.
     mutating func removeLostOutputs() -> Bool {
-        let isWanted = self.subtasks.contains { life in
-            !life.readsSplits && life.state != .finished
-                && (life.hasEnded || life.state == .cancelling || !life.hasInput)
+        let isWanted = self.subtasks.contains { execution in
+            !execution.readsSplits && execution.state != .finished
+                && (execution.hasEnded || execution.state == .cancelling || !execution.hasInput)
         }
         guard isWanted else { return false }
         let splits = self.outputs.removeLost()
@@ -201,42 +201,42 @@ extension BatchCoordinator {
     private mutating func speculateOnSlowReaders(_ effects: inout [Effect]) {
         let copied = Set(self.subtasks.compactMap(\.original))
         var slow = self.readers.filter { position in
-            let life = self.subtasks[position]
-            return life.state == .running && life.original == nil && !copied.contains(life.id) && self.isSlow(life)
+            let execution = self.subtasks[position]
+            return execution.state == .running && execution.original == nil && !copied.contains(execution.id) && self.isSlow(execution)
         }
         guard !slow.isEmpty else { return }
-        slow.sort { (self.subtasks[$0].beganAt, $0) < (self.subtasks[$1].beganAt, $1) }
+        slow.sort { (self.subtasks[$0].startedAt, $0) < (self.subtasks[$1].startedAt, $1) }
         for position in self.readers where self.subtasks[position].isIdle {
             // What slows one subtask down may slow down its whole worker.
             let place = self.placement.place(of: self.subtasks[position].current)
             let other = slow.firstIndex { position in
-                let life = self.subtasks[position]
-                return self.placement.place(of: life.current) != place
-                    && self.splits.areReadable(life.readSplits + life.openSplits, at: place)
+                let execution = self.subtasks[position]
+                return self.placement.place(of: execution.current) != place
+                    && self.splits.areReadable(execution.readSplits + execution.openSplits, at: place)
             }
             if let other { self.copy(slow.remove(at: other), by: position, &effects) }
         }
     }
 
-    private func isSlow(_ life: SubtaskLife) -> Bool {
-        let splits = life.readSplits + life.openSplits
+    private func isSlow(_ execution: SubtaskExecution) -> Bool {
+        let splits = execution.readSplits + execution.openSplits
         // Until an output has been stored, there is no baseline to compare with.
         guard !splits.isEmpty, self.stored.weightBytes > 0 else { return false }
         let weight = splits.reduce(0) { $0 + self.splits.weight(of: $1) }
         let usual = Double(weight) / Double(self.stored.weightBytes) * Double(self.stored.milliseconds)
-        return self.isSlow(life, usual: usual)
+        return self.isSlow(execution, usual: usual)
     }
 
-    func isSlow(_ life: SubtaskLife, usual: Double) -> Bool {
+    func isSlow(_ execution: SubtaskExecution, usual: Double) -> Bool {
         let limit = Double(self.configuration.slowFactor) * usual + Double(self.configuration.slowMilliseconds)
-        return Double(self.now - life.beganAt) > limit
+        return Double(self.now - execution.startedAt) > limit
     }
 
     private mutating func copy(_ original: Int, by position: Int, _ effects: inout [Effect]) {
         let splits = self.subtasks[original].readSplits + self.subtasks[original].openSplits
         self.subtasks[position].isIdle = false
         self.subtasks[position].original = self.subtasks[original].id
-        self.subtasks[position].beganAt = self.now
+        self.subtasks[position].startedAt = self.now
         self.subtasks[position].openSplits = splits
         effects.append(.assign(splits, to: self.subtasks[position].current))
     }

@@ -4,8 +4,8 @@ extension BatchCoordinator {
     /// Returns the position of an attempt's subtask if the attempt is the newest and has not ended.
     func position(of attempt: SubtaskAttempt) -> Int? {
         let position = self.position(of: attempt.subtask)
-        let life = self.subtasks[position]
-        return life.attempt == attempt.attempt && !life.hasEnded ? position : nil
+        let execution = self.subtasks[position]
+        return execution.attempt == attempt.attempt && !execution.hasEnded ? position : nil
     }
 
     /// Whether a report is consistent with the current state.
@@ -21,16 +21,16 @@ extension BatchCoordinator {
             // An attempt that is being cancelled may have lost its splits to another attempt.
             self.holds(attempt) { $0.openSplits.contains(split) || $0.state == .cancelling }
         case .outputStored(let output, let attempt, _):
-            self.holds(attempt) { life in
-                life.state == .cancelling
-                    || (life.openSplits.isEmpty && !life.readSplits.isEmpty
-                        && Set(life.readSplits) == Set(output.splits))
+            self.holds(attempt) { execution in
+                execution.state == .cancelling
+                    || (execution.openSplits.isEmpty && !execution.readSplits.isEmpty
+                        && Set(execution.readSplits) == Set(output.splits))
             }
         case .inputEnded(let attempt): self.isMember(attempt.subtask) && attempt.subtask.stage.rawValue > 0
         case .subtaskFinished(let attempt):
-            self.holds(attempt) { life in
-                !life.readsSplits || life.state == .cancelling
-                    || (life.hasSplitsEnd && life.openSplits.isEmpty && life.readSplits.isEmpty)
+            self.holds(attempt) { execution in
+                !execution.readsSplits || execution.state == .cancelling
+                    || (execution.hasSplitsEnd && execution.openSplits.isEmpty && execution.readSplits.isEmpty)
             }
         case .subtaskCancelled(let attempt): self.holds(attempt) { $0.state == .cancelling }
         case .outputLost: self.storesShuffle
@@ -48,7 +48,7 @@ extension BatchCoordinator {
     /// Whether `condition` holds for an attempt.
     ///
     /// It is treated as true for a stale attempt.
-    private func holds(_ attempt: SubtaskAttempt, _ condition: (SubtaskLife) -> Bool) -> Bool {
+    private func holds(_ attempt: SubtaskAttempt, _ condition: (SubtaskExecution) -> Bool) -> Bool {
         guard self.isMember(attempt.subtask) else { return false }
         return self.position(of: attempt).map { condition(self.subtasks[$0]) } ?? true
     }
@@ -56,13 +56,13 @@ extension BatchCoordinator {
     mutating func noteStart(of attempt: SubtaskAttempt) {
         guard let position = self.position(of: attempt), self.subtasks[position].state == .scheduled else { return }
         self.subtasks[position].state = .running
-        self.subtasks[position].beganAt = self.now
+        self.subtasks[position].startedAt = self.now
     }
 
     mutating func handOut(to attempt: SubtaskAttempt, _ effects: inout [Effect]) {
         guard let position = self.position(of: attempt), self.subtasks[position].state != .cancelling else { return }
         precondition(self.subtasks[position].readsSplits, "only subtasks at a source ask for splits")
-        if self.storesShuffle { return self.answer(position, &effects) }
+        if self.storesShuffle { return self.reply(position, &effects) }
         let group = self.takeSplits(for: attempt)
         self.subtasks[position].openSplits += group
         self.subtasks[position].hasSplitsEnd = group.isEmpty
@@ -92,19 +92,19 @@ extension BatchCoordinator {
 
     mutating func finish(_ attempt: SubtaskAttempt, _ effects: inout [Effect]) {
         guard let position = self.position(of: attempt) else { return }
-        let life = self.subtasks[position]
+        let execution = self.subtasks[position]
         // A cancelled attempt may stop early and still report that it finished. Its output is discarded.
-        if life.readsSplits, life.state != .cancelling {
+        if execution.readsSplits, execution.state != .cancelling {
             precondition(
-                life.hasSplitsEnd && life.openSplits.isEmpty,
+                execution.hasSplitsEnd && execution.openSplits.isEmpty,
                 "a reader finishes when nothing is left to read"
             )
         }
         // Outputs that were lost in the meantime are recomputed, and so is this subtask.
-        let isVoid = self.storesShuffle && life.state == .cancelling
-        if !life.readsSplits, !isVoid {
+        let isVoid = self.storesShuffle && execution.state == .cancelling
+        if !execution.readsSplits, !isVoid {
             self.reduced.count += 1
-            self.reduced.milliseconds += self.now - life.beganAt
+            self.reduced.milliseconds += self.now - execution.startedAt
             self.retireCopy(at: position, &effects)
         }
         self.end(attempt, as: isVoid ? .cancelled : .finished, &effects)
@@ -136,7 +136,7 @@ extension BatchCoordinator {
     /// Restarts the failed region, or fails the job.
     mutating func recover(from failure: JobFailure, _ effects: inout [Effect]) {
         guard failure.cause == .transient, self.restartCount < self.configuration.restartLimit else {
-            return self.giveUp(failure, &effects)
+            return self.failJob(failure, &effects)
         }
         self.failure = failure
         effects.append(.failed(failure))
@@ -151,12 +151,12 @@ extension BatchCoordinator {
     }
 
     /// Whether a subtask must restart when any other subtask fails.
-    func isRestarting(_ life: SubtaskLife) -> Bool {
+    func isRestarting(_ execution: SubtaskExecution) -> Bool {
         guard self.stages.count > 1 else { return false }
-        return !self.storesShuffle || !self.configuration.isRepeatable || (!life.readsSplits && !life.hasInput)
+        return !self.storesShuffle || !self.configuration.isRepeatable || (!execution.readsSplits && !execution.hasInput)
     }
 
-    private mutating func giveUp(_ failure: JobFailure, _ effects: inout [Effect]) {
+    private mutating func failJob(_ failure: JobFailure, _ effects: inout [Effect]) {
         self.failure = failure
         effects.append(.failed(failure))
         self.change(to: .failing, &effects)
@@ -190,7 +190,7 @@ extension BatchCoordinator {
         switch self.state {
         case .running, .restarting:
             if !fatal.isEmpty {
-                self.giveUp(JobFailure(.permanent, message: failure.message, places: fatal), &effects)
+                self.failJob(JobFailure(.permanent, message: failure.message, places: fatal), &effects)
             } else if isNew, self.state == .running {
                 self.recover(from: failure, &effects)
             } else {
@@ -255,10 +255,10 @@ extension BatchCoordinator {
     }
 }
 
-extension SubtaskLife {
+extension SubtaskExecution {
     /// Advances to the next attempt, which inherits no state from earlier ones.
     fileprivate mutating func begin() {
-        var next = SubtaskLife(id: self.id, readsSplits: self.readsSplits)
+        var next = SubtaskExecution(id: self.id, readsSplits: self.readsSplits)
         next.attempt = self.state == nil ? self.attempt : self.newest.next()
         next.newest = next.attempt
         next.state = .scheduled

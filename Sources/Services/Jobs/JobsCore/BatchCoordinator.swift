@@ -27,7 +27,7 @@ package struct BatchCoordinator: Sendable {
     let placement: WorkerPlacement
 
     /// The subtasks, ordered by stage and then by index.
-    var subtasks: [SubtaskLife]
+    var subtasks: [SubtaskExecution]
     var splits: SplitPool
     var restartCount = 0
 
@@ -43,7 +43,7 @@ package struct BatchCoordinator: Sendable {
     /// The speculative copies of slow downstream subtasks, by subtask position.
     ///
     /// The attempt that finishes first wins.
-    var speculative: [Int: SubtaskLife] = [:]
+    var speculative: [Int: SubtaskExecution] = [:]
 
     /// The attempts that another attempt has superseded and that have not stopped yet.
     var retired: Set<SubtaskAttempt> = []
@@ -76,7 +76,7 @@ package struct BatchCoordinator: Sendable {
         self.splits = SplitPool([], order: configuration.splitOrder)
         self.subtasks = stages.enumerated().flatMap { position, stage in
             (0..<stage.parallelism).map { index in
-                SubtaskLife(
+                SubtaskExecution(
                     id: SubtaskID(stage: StageIndex(rawValue: position), index: index),
                     readsSplits: stage.readsSplits
                 )
@@ -141,17 +141,17 @@ package struct BatchCoordinator: Sendable {
 
     /// Returns the newest attempt of a subtask and its state, or nil before the job runs.
     package func attempt(of subtask: SubtaskID) -> (attempt: SubtaskAttempt, state: AttemptState)? {
-        let life = self.subtasks[self.position(of: subtask)]
-        guard let state = life.state else { return nil }
-        return (life.current, state)
+        let execution = self.subtasks[self.position(of: subtask)]
+        guard let state = execution.state else { return nil }
+        return (execution.current, state)
     }
 
     /// Whether the output of an attempt may become part of the job's result.
-    package func mayCount(_ attempt: SubtaskAttempt) -> Bool {
+    package func mayContributeToResult(_ attempt: SubtaskAttempt) -> Bool {
         let position = self.position(of: attempt.subtask)
-        let lives = [self.subtasks[position], self.speculative[position]].compactMap(\.self)
-        return lives.contains { life in
-            life.current == attempt && (life.state == .finished || (!life.hasEnded && life.state != .cancelling))
+        let executions = [self.subtasks[position], self.speculative[position]].compactMap(\.self)
+        return executions.contains { execution in
+            execution.current == attempt && (execution.state == .finished || (!execution.hasEnded && execution.state != .cancelling))
         }
     }
 
@@ -166,7 +166,7 @@ package struct BatchCoordinator: Sendable {
 }
 
 /// One subtask with its newest attempt.
-struct SubtaskLife: Sendable {
+struct SubtaskExecution: Sendable {
     let id: SubtaskID
     let readsSplits: Bool
     var attempt = AttemptNumber.first
@@ -191,7 +191,7 @@ struct SubtaskLife: Sendable {
 
     /// The time at which a reader was assigned its first split since its last store, or at which a downstream subtask
     /// started.
-    var beganAt: Int64 = 0
+    var startedAt: Int64 = 0
 
     /// Whether the attempt's request for splits is waiting for a response.
     var isIdle = false

@@ -11,7 +11,7 @@ package struct BatchDiagnosis: Hashable, Sendable {
         case slowInput(busyPercent: Int64)
         /// This many bytes did not fit in memory.
         case spilling(bytes: Int64)
-        case nothingAmiss
+        case noProblems
     }
 
     /// The verdicts, most important first.
@@ -46,14 +46,14 @@ package struct BatchDiagnosis: Hashable, Sendable {
             found.append(.slowInput(busyPercent: map.busyPercent))
         }
         if status.spilledBytes > 0 { found.append(.spilling(bytes: status.spilledBytes)) }
-        self.verdicts = found.isEmpty ? [.nothingAmiss] : found
+        self.verdicts = found.isEmpty ? [.noProblems] : found
     }
 }
 
 extension BatchDiagnosis.Verdict: CustomStringConvertible {
     package var weight: StreamDiagnosis.Verdict.Weight {
         switch self {
-        case .nothingAmiss: .none
+        case .noProblems: .none
         case .starting, .spilling: .note
         case .uneven, .slowInput: .warning
         }
@@ -70,7 +70,7 @@ extension BatchDiagnosis.Verdict: CustomStringConvertible {
             "the input is slow: the map was busy \(percent) % of the time"
         case .spilling(let bytes):
             "\(Quantity.bytes(bytes)) did not fit in memory and spilled to disk; increase :memory to speed the job up"
-        case .nothingAmiss: "no problems found"
+        case .noProblems: "no problems found"
         }
     }
 }

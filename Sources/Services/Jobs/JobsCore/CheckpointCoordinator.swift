@@ -104,14 +104,14 @@ package struct CheckpointCoordinator: Sendable {
     /// The time in milliseconds for which the final checkpoint is retried.
     ///
     /// Service managers wait longer than this before they kill a process.
-    package static let stopPatience: Int64 = 10_000
+    package static let stopTimeout: Int64 = 10_000
 
     private enum Stopping {
         case no
         /// The stream stops after a final checkpoint, whose number is nil until it starts.
         ///
         /// If that checkpoint is abandoned, another is taken.
-        case behind(Int64?)
+        case afterCheckpoint(Int64?)
         case stopped
     }
 
@@ -141,7 +141,7 @@ package struct CheckpointCoordinator: Sendable {
 
     /// Whether this is the final checkpoint before a stop, which is a savepoint.
     package func isLast(_ number: Int64) -> Bool {
-        if case .behind(number) = self.stopping { return true }
+        if case .afterCheckpoint(number) = self.stopping { return true }
         return false
     }
 
@@ -165,7 +165,7 @@ package struct CheckpointCoordinator: Sendable {
             self.isRequested = true
             return self.tick(now)
         case .stopRequested(let now):
-            if case .no = self.stopping { self.stopping = .behind(nil) }
+            if case .no = self.stopping { self.stopping = .afterCheckpoint(nil) }
             return self.tick(now)
         case .acknowledged(let number, let subtask):
             guard self.pending?.number == number, self.pending?.isStoring == false else { return [] }
@@ -192,11 +192,11 @@ package struct CheckpointCoordinator: Sendable {
         case .no:
             guard self.isRequested || self.isDue(now) else { return [] }
             return [.trigger(self.begin(now))]
-        case .behind:
+        case .afterCheckpoint:
             // A checkpoint that was in progress when the stop was requested cannot be the final one, because records
             // were read after it.
             let number = self.begin(now)
-            self.stopping = .behind(number)
+            self.stopping = .afterCheckpoint(number)
             return [.triggerLast(number)]
         case .stopped: return []
         }
@@ -260,7 +260,7 @@ package struct CheckpointCoordinator: Sendable {
         guard self.isLast(number), reason == .storeFailed else { return [.abandon(number, reason)] }
         let since = self.stopFailsSince ?? now
         self.stopFailsSince = since
-        guard now - since >= Self.stopPatience else { return [.abandon(number, reason)] }
+        guard now - since >= Self.stopTimeout else { return [.abandon(number, reason)] }
         self.stopping = .stopped
         return [.abandon(number, reason), .failStop]
     }

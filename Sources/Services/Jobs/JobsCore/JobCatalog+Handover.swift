@@ -24,7 +24,7 @@ extension JobCatalog {
     /// The version of the jobs service that introduced handovers and programs with both streams and actors.
     package static let handoverVersion = 2
 
-    /// The manager of a job that resumes after a rollback; as with ``nobody``, the leader starts its next run.
+    /// The manager of a job that resumes after a rollback; as with ``noManager``, the leader starts its next run.
     package static let resumed = ReplicaID(node: 0, incarnation: 1)
 
     /// The jobs that must take a final checkpoint and stop for their replacements.
@@ -65,7 +65,7 @@ extension JobCatalog {
             self[program.predecessor]?.state != .finished
         else { return .refused }
         guard let old = self[program.predecessor], !old.state.isTerminal else { return self.submit(program, at: index) }
-        guard old.handover == nil, self.successor(of: old.id) == nil, self.makeRoom() else { return .refused }
+        guard old.handover == nil, self.successor(of: old.id) == nil, self.makeCapacity() else { return .refused }
         var job = Job(id: index, program: program)
         job.handover = .stopping
         self.jobs.append(job)

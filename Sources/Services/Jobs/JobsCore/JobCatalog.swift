@@ -47,7 +47,7 @@ package struct JobCatalog: StateMachine {
     /// The placeholder manager of a run that its manager has released.
     ///
     /// The leader takes over such a job.
-    package static let nobody = ReplicaID(node: 0)
+    package static let noManager = ReplicaID(node: 0)
 
     /// The jobs sorted by ID, which is the order of submission.
     package internal(set) var jobs: [Job] = []
@@ -167,7 +167,7 @@ package struct JobCatalog: StateMachine {
     /// Evicts the oldest ended job if the catalog is full.
     ///
     /// Returns false if it is full and no job has ended.
-    mutating func makeRoom() -> Bool {
+    mutating func makeCapacity() -> Bool {
         guard self.jobs.count >= Self.jobsLimit else { return true }
         guard let oldest = self.jobs.firstIndex(where: \.state.isTerminal) else { return false }
         self.jobs.remove(at: oldest)
@@ -183,7 +183,7 @@ package struct JobCatalog: StateMachine {
             else { return .refused }
             checkpoints = predecessor.checkpoints
         }
-        guard self.makeRoom() else { return .refused }
+        guard self.makeCapacity() else { return .refused }
         var job = Job(id: index, program: program)
         job.checkpoints = checkpoints
         self.jobs.append(job)
@@ -195,7 +195,7 @@ package struct JobCatalog: StateMachine {
     /// Returns the job whose ID is in the query.
     ///
     /// An empty query returns all jobs, without their program source.
-    package func answer(_ query: [UInt8]) -> [UInt8] {
+    package func reply(_ query: [UInt8]) -> [UInt8] {
         var reader = ByteReader(query[...])
         var writer = ByteWriter()
         if let id = reader.read(UInt64.self) {
@@ -216,8 +216,8 @@ package struct JobCatalog: StateMachine {
     }
 
     /// Decodes the jobs in a query response, or returns nil if the response is malformed.
-    package static func jobs(from answer: [UInt8]) -> [Job]? {
-        var reader = ByteReader(answer[...])
+    package static func jobs(from reply: [UInt8]) -> [Job]? {
+        var reader = ByteReader(reply[...])
         var jobs: [Job] = []
         while reader.count > 0 {
             guard let job = Job(&reader) else { return nil }

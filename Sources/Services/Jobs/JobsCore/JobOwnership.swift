@@ -55,7 +55,7 @@ package struct ManagerWatch: Sendable {
     private struct Run {
         let epoch: UInt64
         let seenAt: Duration
-        var heardAt: Duration
+        var confirmedAt: Duration
     }
 
     private var runs: [UInt64: Run] = [:]
@@ -77,14 +77,14 @@ package struct ManagerWatch: Sendable {
         var runs: [UInt64: Run] = [:]
         for job in jobs {
             let known = self.runs[job.id].flatMap { $0.epoch == job.epoch ? $0 : nil }
-            runs[job.id] = known ?? Run(epoch: job.epoch, seenAt: now, heardAt: now)
+            runs[job.id] = known ?? Run(epoch: job.epoch, seenAt: now, confirmedAt: now)
         }
         self.runs = runs
     }
 
     /// Records that a node has confirmed that it manages these jobs.
     package mutating func heard(of jobs: [UInt64], at now: Duration) {
-        for job in jobs { self.runs[job]?.heardAt = now }
+        for job in jobs { self.runs[job]?.confirmedAt = now }
     }
 
     fileprivate func isStill(_ job: JobCatalog.Job, at now: Duration) -> Bool {
@@ -92,6 +92,6 @@ package struct ManagerWatch: Sendable {
     }
 
     fileprivate func isSilent(_ job: JobCatalog.Job, at now: Duration) -> Bool {
-        self.runs[job.id].map { $0.epoch == job.epoch && now - $0.heardAt >= Self.silenceLimit } ?? false
+        self.runs[job.id].map { $0.epoch == job.epoch && now - $0.confirmedAt >= Self.silenceLimit } ?? false
     }
 }

@@ -50,7 +50,7 @@ package struct JobScheduler: Sendable {
     private var watch = ManagerWatch()
 
     /// The start time of each job's last run.
-    private var begunAt: [UInt64: Duration] = [:]
+    private var startedAt: [UInt64: Duration] = [:]
 
     /// The cached content of each active job, so that no program is analysed twice.
     private var contents: [UInt64: SlotQueue.Content] = [:]
@@ -115,7 +115,7 @@ package struct JobScheduler: Sendable {
         decision.abandoned = runs.filter { !JobOwnership.counts(run: $0.value.epoch, of: known?.catalog[$0.key]) }
             .map(\.key).sorted()
         self.watch.note(open, at: now)
-        self.begunAt = self.begunAt.filter { now - $0.value < Self.runInterval }
+        self.startedAt = self.startedAt.filter { now - $0.value < Self.runInterval }
         let own = open.filter { runs[$0.id] == nil && known?.ownership.includes($0, self.watch, at: now) == true }
         let ids = Set(own.map(\.id))
         let verdict = SlotQueue.admitted(
@@ -126,8 +126,8 @@ package struct JobScheduler: Sendable {
             nodes: nodes
         )
         self.waiting = verdict.waiting.merging(held) { $1 }
-        decision.beginning = verdict.beginning.filter { self.begunAt[$0.id] == nil }
-        for job in decision.beginning { self.begunAt[job.id] = now }
+        decision.beginning = verdict.beginning.filter { self.startedAt[$0.id] == nil }
+        for job in decision.beginning { self.startedAt[job.id] = now }
         self.contents = self.contents.filter { self.known?.catalog[$0.key]?.state.isTerminal == false }
         return decision
     }

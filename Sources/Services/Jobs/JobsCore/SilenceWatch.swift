@@ -13,7 +13,7 @@ package struct SilenceWatch: Sendable {
     }
 
     /// The time for which a source may be unresponsive.
-    package static let answerLimit: Int64 = 60_000
+    package static let responseTimeout: Int64 = 60_000
 
     private let limit: Int64
     private var since: Int64?
@@ -43,7 +43,7 @@ package struct SilenceWatch: Sendable {
             return .ongoing
         }
         switch advance {
-        case .unanswered: return now - since >= Self.answerLimit ? .unanswered : .ongoing
+        case .unanswered: return now - since >= Self.responseTimeout ? .unanswered : .ongoing
         // Available input must still be read, however slowly.
         case .reading: return .ongoing
         case .caughtUp: return now - since >= self.limit ? .silent : .ongoing

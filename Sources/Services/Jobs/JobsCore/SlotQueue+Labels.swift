@@ -54,8 +54,8 @@ extension SlotQueue {
         var verdict = Verdict(beginning: jobs)
         // Consider the most specific label sets first, so that jobs with fewer requirements are not overtaken
         // indefinitely.
-        let wishes = Set(jobs.map(\.program.labels)).union([NodeLabels()])
-        for labels in wishes.sorted(by: { ($1.texts.count, $0.description) < ($0.texts.count, $1.description) }) {
+        let labelSets = Set(jobs.map(\.program.labels)).union([NodeLabels()])
+        for labels in labelSets.sorted(by: { ($1.texts.count, $0.description) < ($0.texts.count, $1.description) }) {
             let fitting = nodes.filter { $0.labels.contains(labels) }
             let own = verdict.beginning.filter { $0.program.labels.contains(labels) }
             let others = running.filter { $0.program.labels.contains(labels) }.map(demand)

@@ -18,15 +18,15 @@ extension StreamDiagnosis.Verdict: CustomStringConvertible {
         case .starting(let reason): reason == nil ? .note : .warning
         case .finding: .warning
         case .windowsOpen, .dropsEverything: .note
-        case .nothingAmiss: .none
+        case .noProblems: .none
         case .ended, .stopping, .driftLimit, .idleSplits, .noData: .note
         case .checkpointOverdue, .slowSink, .slowDelivery, .slowWindows, .slowSubtask, .splitHoldsTime, .lag: .warning
-        case .notRunning, .brokerAway, .checkpointsFailing, .readingStands: .problem
+        case .notRunning, .sourceUnavailable, .checkpointsFailing, .readingStalled: .problem
         }
     }
 
     /// Whether the verdict only reports a lack of input.
-    var isOfSilence: Bool {
+    var isAboutSilence: Bool {
         switch self {
         case .idleSplits, .noData: true
         default: false
@@ -46,7 +46,7 @@ extension StreamDiagnosis.Verdict: CustomStringConvertible {
                 + "closes when a record with an event time of \(Timestamp.text(time)) or later arrives"
                 + Self.text(ofSilent: silentCount, milliseconds)
         case .stopping: "the stream is stopping: it is taking a final checkpoint or firing its windows"
-        case .brokerAway(let reason): "the source cannot be read at present: \(reason); it is retried automatically"
+        case .sourceUnavailable(let reason): "the source cannot be read at present: \(reason); it is retried automatically"
         case .checkpointsFailing(let reason):
             "checkpoints are failing: \(reason); the stream keeps running and will attempt the next checkpoint"
         case .checkpointOverdue(let age):
@@ -74,13 +74,13 @@ extension StreamDiagnosis.Verdict: CustomStringConvertible {
             "\(idle) of \(count) splits are idle: they have no new records, and do not hold event time back"
         case .noData(let milliseconds):
             "no records have arrived for \(Self.span(milliseconds)): the source has no new data"
-        case .readingStands(let milliseconds, let lag):
+        case .readingStalled(let milliseconds, let lag):
             "\(Quantity.exact(lag)) records are available, but none has been read for \(Self.span(milliseconds))"
         case .lag(let records, let seconds):
             "\(Quantity.exact(records)) records are waiting to be read"
                 + (seconds.map { ", about \(Self.span($0 * 1_000)) at the current rate" } ?? "")
         case .dropsEverything(let text), .finding(let text): text
-        case .nothingAmiss: "no problems found"
+        case .noProblems: "no problems found"
         }
     }
 

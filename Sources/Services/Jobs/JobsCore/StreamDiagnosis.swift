@@ -12,7 +12,7 @@ package struct StreamDiagnosis: Hashable, Sendable {
         case windowsOpen(keys: Int64, closingTime: Int64, silentCount: Int64, milliseconds: Int64)
         /// The stream is taking its final checkpoint or firing its windows.
         case stopping
-        case brokerAway(reason: String)
+        case sourceUnavailable(reason: String)
         case checkpointsFailing(reason: String)
         /// The newest checkpoint is `age` milliseconds old.
         ///
@@ -35,7 +35,7 @@ package struct StreamDiagnosis: Hashable, Sendable {
         /// No input has arrived for this many milliseconds, and none is available.
         case noData(milliseconds: Int64)
         /// Records are available, but none has been read for this many milliseconds.
-        case readingStands(milliseconds: Int64, lag: Int64)
+        case readingStalled(milliseconds: Int64, lag: Int64)
         /// This many records are waiting to be read, which takes about `seconds` at the current rate.
         case lag(records: Int64, seconds: Int64?)
         /// An operator has not emitted any record, which is normal for one that filters for rare events.
@@ -44,7 +44,7 @@ package struct StreamDiagnosis: Hashable, Sendable {
         ///
         /// The text explains how.
         case finding(String)
-        case nothingAmiss
+        case noProblems
     }
 
     /// The verdicts, most important first.
@@ -87,17 +87,17 @@ package struct StreamDiagnosis: Hashable, Sendable {
             return
         }
         var found: [Verdict] = status.state == "stopping" ? [.stopping] : []
-        if let warning = status.warning { found.append(.brokerAway(reason: warning)) }
+        if let warning = status.warning { found.append(.sourceUnavailable(reason: warning)) }
         found += Self.checkpoints(status)
         found += Self.findings(status)
         found += Self.pressure(status)
         if let waiting = Self.openWindows(status) {
             // This verdict already reports the silent splits.
-            found += [waiting] + (Self.time(status) + Self.input(status)).filter { !$0.isOfSilence }
+            found += [waiting] + (Self.time(status) + Self.input(status)).filter { !$0.isAboutSilence }
         } else {
             found += Self.time(status) + Self.input(status)
         }
-        self.verdicts = found.isEmpty ? [.nothingAmiss] : found
+        self.verdicts = found.isEmpty ? [.noProblems] : found
     }
 
     private static func findings(_ status: StreamStatus) -> [Verdict] {
@@ -165,7 +165,7 @@ package struct StreamDiagnosis: Hashable, Sendable {
     private static func input(_ status: StreamStatus) -> [Verdict] {
         let lag = status.lagRecords ?? 0
         if let silence = status.silence, silence > self.silenceMilliseconds {
-            return lag > 0 ? [.readingStands(milliseconds: silence, lag: lag)] : [.noData(milliseconds: silence)]
+            return lag > 0 ? [.readingStalled(milliseconds: silence, lag: lag)] : [.noData(milliseconds: silence)]
         }
         let rate = status.inputPerSecond ?? 0
         guard lag > self.lagSeconds * max(rate, 1) else { return [] }

@@ -57,7 +57,7 @@ package struct StreamSupervisor: Sendable {
     }
 
     /// A command that specifies the checkpoints that a node must have on its disk.
-    package struct CopyOrder: Hashable, Sendable {
+    package struct CopyCommand: Hashable, Sendable {
         /// The number that identifies the command in the reply.
         package let number: UInt64
         package let node: ReplicaID
@@ -84,32 +84,32 @@ package struct StreamSupervisor: Sendable {
         /// The nodes that are up, in ascending order; those lacking the program's labels or input only store copies.
         case present([ReplicaID], lacking: Set<ReplicaID> = [])
         /// A message has arrived from the worker.
-        case heard(life: Int)
+        case heard(incarnation: Int)
         /// The worker has written a checkpoint, which has no holders yet, and is waiting for the reply.
-        case published(StreamCheckpoint, life: Int)
+        case published(StreamCheckpoint, incarnation: Int)
         /// The result of a copy command, with a nil `problem` on success.
         case copied(UInt64, problem: String?)
         /// The result of ``Effect/log(_:)``, which is not committed if the run is superseded or the outcome is unknown.
         case logged(StreamCheckpoint, isCommitted: Bool)
         /// The worker's process has exited.
-        case workerEnded(life: Int, how: String, isNodeLost: Bool)
+        case workerEnded(incarnation: Int, how: String, isNodeLost: Bool)
         /// The program has ended.
-        case programEnded(life: Int, JobCatalog.Job.State, detail: String)
+        case programEnded(incarnation: Int, JobCatalog.Job.State, detail: String)
         case stopRequested
     }
 
     package enum Effect: Hashable, Sendable {
-        case copy(CopyOrder)
+        case copy(CopyCommand)
         /// Start a worker.
-        case launch(life: Int, node: ReplicaID)
+        case launch(incarnation: Int, node: ReplicaID)
         /// Propose the checkpoint to the log.
         case log(StreamCheckpoint)
         /// Notify the worker of the outcome of its checkpoint.
-        case answer(StreamCheckpoint, isStored: Bool)
+        case reply(StreamCheckpoint, isStored: Bool)
         /// Ask the program to stop after a final checkpoint.
         case stop
         /// Kill the worker's process.
-        case endWorker(life: Int)
+        case endWorker(incarnation: Int)
         /// End the job with the state and result that its program reported.
         case end(JobCatalog.Job.State, detail: String)
         /// Fail the job for this reason.
@@ -132,7 +132,7 @@ package struct StreamSupervisor: Sendable {
 
     private struct Publication {
         var checkpoint: StreamCheckpoint
-        var orders: [UInt64: ReplicaID] = [:]
+        var commands: [UInt64: ReplicaID] = [:]
         let startedAt: Int64
     }
 
@@ -158,8 +158,8 @@ package struct StreamSupervisor: Sendable {
 
     /// The number of proposed checkpoints whose outcome must be known before a worker starts.
     private var loggingCount = 0
-    private var lastOrder: UInt64 = 0
-    private var life = 0
+    private var lastCommandNumber: UInt64 = 0
+    private var incarnation = 0
     private var fruitlessCount = 0
     private var lastNode: ReplicaID?
 
@@ -172,7 +172,7 @@ package struct StreamSupervisor: Sendable {
 
     /// The program's report of its last failure, or nil if its worker was lost without one.
     private var failureDetail: String?
-    private var heardAt: Int64 = 0
+    private var lastMessageAt: Int64 = 0
     private var hasConnected = false
     private var stoppingSince: Int64?
 
@@ -215,31 +215,31 @@ package struct StreamSupervisor: Sendable {
             self.lacking = lacking
             return self.dropCopies(where: { !nodes.contains($0) }, "the node is down") + self.leaveLackingPlace()
                 + self.placeIfDue()
-        case .heard(let life):
-            guard life == self.life else { return [] }
-            self.heardAt = self.now
+        case .heard(let incarnation):
+            guard incarnation == self.incarnation else { return [] }
+            self.lastMessageAt = self.now
             defer { self.hasConnected = true }
             // A stop request that was sent before the worker connected has been lost.
             guard !self.hasConnected, self.stoppingSince != nil, case .running = self.phase else { return [] }
             return [.stop]
-        case .published(let checkpoint, let life): return self.publish(checkpoint, life)
+        case .published(let checkpoint, let incarnation): return self.publish(checkpoint, incarnation)
         case .copied(let order, let problem): return self.copied(order, problem)
         case .logged(let checkpoint, let isCommitted): return self.logged(checkpoint, isCommitted)
-        case .workerEnded(let life, let how, let isNodeLost):
-            guard life == self.life, case .running = self.phase else { return [] }
+        case .workerEnded(let incarnation, let how, let isNodeLost):
+            guard incarnation == self.incarnation, case .running = self.phase else { return [] }
             let hasReturned = self.returnedAt.map { self.now - $0 < self.configuration.returnInterval } ?? false
             self.isLastNodeFit = !isNodeLost && self.fruitlessCount == 0 && !hasReturned
             if self.isLastNodeFit { self.returnedAt = self.now }
             return self.lose("its worker \(how)", isNodeLost: isNodeLost)
-        case .programEnded(let life, let state, let detail): return self.ended(life, state, detail)
+        case .programEnded(let incarnation, let state, let detail): return self.ended(incarnation, state, detail)
         case .stopRequested: return self.requestStop()
         }
     }
 
     /// Handles the end of the program, which may be reported after the exit of its worker.
-    private mutating func ended(_ life: Int, _ state: JobCatalog.Job.State, _ detail: String) -> [Effect] {
-        guard life == self.life else { return [] }
-        let isFirst = self.isNew && (self.committed.isEmpty || self.failsFast) && self.life == 1
+    private mutating func ended(_ incarnation: Int, _ state: JobCatalog.Job.State, _ detail: String) -> [Effect] {
+        guard incarnation == self.incarnation else { return [] }
+        let isFirst = self.isNew && (self.committed.isEmpty || self.failsFast) && self.incarnation == 1
         if state == .failed, !isFirst, self.stoppingSince == nil {
             guard case .running = self.phase else { return [] }
             // The cause may be specific to the node or temporary, such as a disk error or a lock that an earlier run
@@ -269,7 +269,7 @@ package struct StreamSupervisor: Sendable {
     private mutating func leaveLackingPlace() -> [Effect] {
         switch self.phase {
         case .running(let node) where self.lacking.contains(node):
-            [.endWorker(life: self.life)]
+            [.endWorker(incarnation: self.incarnation)]
                 + self.lose("node \(node) no longer has its labels or input", isNodeLost: true)
         case .preparing(let node, let order) where self.lacking.contains(node):
             self.copied(order, "it no longer has the program's labels or input", isNodeLost: true)
@@ -307,7 +307,7 @@ package struct StreamSupervisor: Sendable {
             other != node && self.committed.values.allSatisfy { $0.holders.contains(other) }
         }
         guard self.freeSlots.isWorthLeaving(node, for: others) else { return [] }
-        return [.endWorker(life: self.life)] + self.lose("another node has more free slots", isNodeLost: true)
+        return [.endWorker(incarnation: self.incarnation)] + self.lose("another node has more free slots", isNodeLost: true)
     }
 
     /// A checkpoint whose holders are all down, if there is one.
@@ -328,17 +328,17 @@ package struct StreamSupervisor: Sendable {
         for node: ReplicaID,
         _ checkpoints: [StreamCheckpoint],
         isForWorker: Bool = false
-    ) -> CopyOrder {
-        self.lastOrder += 1
-        var order = CopyOrder(number: self.lastOrder, node: node, checkpoints: checkpoints)
+    ) -> CopyCommand {
+        self.lastCommandNumber += 1
+        var order = CopyCommand(number: self.lastCommandNumber, node: node, checkpoints: checkpoints)
         order.isForWorker = isForWorker
         return order
     }
 
     // MARK: Checkpoints
 
-    private mutating func publish(_ checkpoint: StreamCheckpoint, _ life: Int) -> [Effect] {
-        guard life == self.life, case .running(let node) = self.phase else { return [] }
+    private mutating func publish(_ checkpoint: StreamCheckpoint, _ incarnation: Int) -> [Effect] {
+        guard incarnation == self.incarnation, case .running(let node) = self.phase else { return [] }
         var checkpoint = checkpoint
         checkpoint.holders = [node]
         var publication = Publication(checkpoint: checkpoint, startedAt: self.now)
@@ -346,7 +346,7 @@ package struct StreamSupervisor: Sendable {
         for peer in self.peers(of: node, for: checkpoint.stream) {
             var order = self.order(for: peer, [checkpoint])
             if let last = self.committed[checkpoint.stream] { order.spared = [last] }
-            publication.orders[order.number] = peer
+            publication.commands[order.number] = peer
             effects.append(.copy(order))
         }
         self.publications[checkpoint.stream] = publication
@@ -369,8 +369,8 @@ package struct StreamSupervisor: Sendable {
             self.isLastNodeFit = false
             return self.pause(isFruitless: !isNodeLost, because: "node \(node) cannot start the program: \(problem)")
         }
-        guard let stream = self.publications.first(where: { $0.value.orders[order] != nil })?.key,
-            let node = self.publications[stream]?.orders.removeValue(forKey: order)
+        guard let stream = self.publications.first(where: { $0.value.commands[order] != nil })?.key,
+            let node = self.publications[stream]?.commands.removeValue(forKey: order)
         else { return [] }
         var effects: [Effect] = []
         if let problem {
@@ -384,8 +384,8 @@ package struct StreamSupervisor: Sendable {
     }
 
     private mutating func dropCopies(where isGone: (ReplicaID) -> Bool, _ reason: String) -> [Effect] {
-        let orders = self.publications.values.flatMap(\.orders).filter { isGone($0.value) }.map(\.key).sorted()
-        var effects = orders.flatMap { self.copied($0, reason) }
+        let commands = self.publications.values.flatMap(\.commands).filter { isGone($0.value) }.map(\.key).sorted()
+        var effects = commands.flatMap { self.copied($0, reason) }
         if case .preparing(let node, let order) = self.phase, isGone(node) {
             effects += self.copied(order, reason, isNodeLost: true)
         }
@@ -393,7 +393,7 @@ package struct StreamSupervisor: Sendable {
     }
 
     private mutating func logIfCopied(_ stream: String) -> [Effect] {
-        guard let publication = self.publications[stream], publication.orders.isEmpty else { return [] }
+        guard let publication = self.publications[stream], publication.commands.isEmpty else { return [] }
         self.loggingCount += 1
         return [.log(publication.checkpoint)]
     }
@@ -403,27 +403,27 @@ package struct StreamSupervisor: Sendable {
         guard isCommitted else {
             // The checkpoint may have been committed anyway, so the worker must not continue as if it had not been.
             self.phase = .ended
-            return [.endWorker(life: self.life), .abandon]
+            return [.endWorker(incarnation: self.incarnation), .abandon]
         }
         self.committed[checkpoint.stream] = checkpoint
         self.fruitlessCount = 0
         self.failureDetail = nil
         // If the worker has been lost, there is no need to reply.
         guard self.publications.removeValue(forKey: checkpoint.stream) != nil else { return self.placeIfDue() }
-        return [.answer(checkpoint, isStored: true)] + self.moveIfWorthwhile()
+        return [.reply(checkpoint, isStored: true)] + self.moveIfWorthwhile()
     }
 
     // MARK: Workers
 
     private mutating func launch(on node: ReplicaID) -> [Effect] {
-        self.life += 1
+        self.incarnation += 1
         self.phase = .running(node)
         self.placedAt = self.now
         self.lastNode = node
         self.isLastNodeFit = false
-        self.heardAt = self.now
+        self.lastMessageAt = self.now
         self.hasConnected = false
-        return [.launch(life: self.life, node: node)]
+        return [.launch(incarnation: self.incarnation, node: node)]
     }
 
     private mutating func lose(_ reason: String, _ detail: String? = nil, isNodeLost: Bool) -> [Effect] {
@@ -463,21 +463,21 @@ package struct StreamSupervisor: Sendable {
         guard case .running = self.phase else { return [] }
         if let since = self.stoppingSince, self.now - since >= self.configuration.stopTimeout {
             self.phase = .ended
-            return [.endWorker(life: self.life), .end(.cancelled, detail: "")]
+            return [.endWorker(incarnation: self.incarnation), .end(.cancelled, detail: "")]
         }
         let limit = self.hasConnected ? self.configuration.silenceTimeout : self.configuration.startTimeout
-        guard self.now - self.heardAt >= limit else { return self.giveUpCopies() }
-        return [.endWorker(life: self.life)]
+        guard self.now - self.lastMessageAt >= limit else { return self.abandonLateCopies() }
+        return [.endWorker(incarnation: self.incarnation)]
             + self.lose("its worker did not respond for \(limit / 1_000) s", isNodeLost: false)
     }
 
     /// Stops waiting for copies that have timed out, although their data still speeds up the next checkpoint.
-    private mutating func giveUpCopies() -> [Effect] {
+    private mutating func abandonLateCopies() -> [Effect] {
         let late = self.publications.filter {
-            !$0.value.orders.isEmpty && self.now - $0.value.startedAt >= self.configuration.copyTimeout
+            !$0.value.commands.isEmpty && self.now - $0.value.startedAt >= self.configuration.copyTimeout
         }
-        let orders = late.values.flatMap(\.orders.keys).sorted()
-        return orders.flatMap { self.copied($0, "the copy timed out") }
+        let commands = late.values.flatMap(\.commands.keys).sorted()
+        return commands.flatMap { self.copied($0, "the copy timed out") }
     }
 
     private mutating func requestStop() -> [Effect] {

@@ -8,18 +8,18 @@ package struct WorkerID: Hashable, Comparable, Sendable, CustomStringConvertible
     /// The incarnation, starting at 1.
     ///
     /// It increases when a lost worker is replaced.
-    package let life: Int
+    package let incarnation: Int
 
-    package init(place: Int, life: Int) {
+    package init(place: Int, incarnation: Int) {
         self.place = place
-        self.life = life
+        self.incarnation = incarnation
     }
 
     package static func < (left: WorkerID, right: WorkerID) -> Bool {
-        (left.place, left.life) < (right.place, right.life)
+        (left.place, left.incarnation) < (right.place, right.incarnation)
     }
 
-    package var description: String { "\(self.place)/\(self.life)" }
+    package var description: String { "\(self.place)/\(self.incarnation)" }
 }
 
 /// The number of a region, starting at 1.
@@ -74,7 +74,7 @@ extension WorkerID {
     package func node(among nodes: [ReplicaID], before: [ReplicaID]) -> ReplicaID? {
         guard !nodes.isEmpty else { return nil }
         let first = before.indices.contains(self.place) ? nodes.firstIndex(of: before[self.place]) : nil
-        return nodes[((first ?? self.place) + (self.life - 1) / 2) % nodes.count]
+        return nodes[((first ?? self.place) + (self.incarnation - 1) / 2) % nodes.count]
     }
 }
 
@@ -123,7 +123,7 @@ package struct WorkerFleet: Sendable {
     }
 
     private struct Member {
-        var life = 0
+        var incarnation = 0
         var presence = Presence.absent
     }
 
@@ -203,7 +203,7 @@ package struct WorkerFleet: Sendable {
     /// Returns the worker with the given index, if there is one.
     package func worker(at place: Int) -> WorkerID? {
         let member = self.members[place]
-        return member.presence == .absent ? nil : WorkerID(place: place, life: member.life)
+        return member.presence == .absent ? nil : WorkerID(place: place, incarnation: member.incarnation)
     }
 
     /// Applies one input and returns the effects to perform, in order.
@@ -229,7 +229,7 @@ package struct WorkerFleet: Sendable {
 
     /// Whether a worker is the newest incarnation at its index and has not been lost.
     package func isCurrent(_ worker: WorkerID) -> Bool {
-        self.members.indices.contains(worker.place) && self.members[worker.place].life == worker.life
+        self.members.indices.contains(worker.place) && self.members[worker.place].incarnation == worker.incarnation
             && self.members[worker.place].presence != .absent
     }
 
@@ -244,9 +244,9 @@ package struct WorkerFleet: Sendable {
         )
         self.regions.append(region)
         for place in region.places where self.members[place].presence == .absent {
-            self.members[place].life += 1
+            self.members[place].incarnation += 1
             self.members[place].presence = .launched
-            effects.append(.launch(WorkerID(place: place, life: self.members[place].life)))
+            effects.append(.launch(WorkerID(place: place, incarnation: self.members[place].incarnation)))
         }
         self.advance(&effects)
     }
@@ -255,7 +255,7 @@ package struct WorkerFleet: Sendable {
     private mutating func advance(_ effects: inout [Effect]) {
         for index in self.regions.indices where self.regions[index].isComplete {
             let places = self.regions[index].places
-            let workers = places.map { WorkerID(place: $0, life: self.members[$0].life) }
+            let workers = places.map { WorkerID(place: $0, incarnation: self.members[$0].incarnation) }
             if self.regions[index].phase == .waiting, places.allSatisfy({ self.members[$0].presence == .ready }) {
                 self.regions[index].phase = .opening
                 effects += workers.map { .open(self.regions[index].number, on: $0) }
@@ -284,21 +284,21 @@ package struct WorkerFleet: Sendable {
     }
 
     private mutating func cancel(_ attempts: Set<SubtaskAttempt>, _ effects: inout [Effect]) {
-        var unbegun: [SubtaskAttempt] = []
+        var unstarted: [SubtaskAttempt] = []
         for index in self.regions.indices {
             guard self.regions[index].phase != .waiting else {
-                unbegun += self.regions[index].remove { attempts.contains($0) }
+                unstarted += self.regions[index].remove { attempts.contains($0) }
                 continue
             }
             for place in self.regions[index].places {
                 let meant = self.regions[index].attempts[place]?.filter { attempts.contains($0) } ?? []
                 guard !meant.isEmpty else { continue }
-                effects.append(.cancel(meant, on: WorkerID(place: place, life: self.members[place].life)))
+                effects.append(.cancel(meant, on: WorkerID(place: place, incarnation: self.members[place].incarnation)))
                 // These attempts end before they have started.
                 if self.regions[index].phase == .opening { self.regions[index].isComplete = false }
             }
         }
         self.regions.removeAll(where: \.isEmpty)
-        if !unbegun.isEmpty { effects.append(.cancelled(unbegun)) }
+        if !unstarted.isEmpty { effects.append(.cancelled(unstarted)) }
     }
 }

@@ -41,7 +41,7 @@ final class DiskSpillRunWriter: SpillRunWriter {
     private var blocks: [StoredBlock] = []
 
     /// The free byte range of the last extent.
-    private var room: Range<Int64> = 0..<0
+    private var freeRange: Range<Int64> = 0..<0
     private var isFinished = false
 
     init(spill: SpillFile, codecs: SpillCodecPool, file: any DiskFile, run: UInt32) {
@@ -95,13 +95,13 @@ final class DiskSpillRunWriter: SpillRunWriter {
     }
 
     private func reserve(_ length: Int64) -> Int64 {
-        if self.room.upperBound - self.room.lowerBound < length {
+        if self.freeRange.upperBound - self.freeRange.lowerBound < length {
             let start = self.spill.takeExtent()
             self.extents.append(start)
-            self.room = start..<start + SpillFile.extentBytes
+            self.freeRange = start..<start + SpillFile.extentBytes
         }
-        let offset = self.room.lowerBound
-        self.room = offset + length..<self.room.upperBound
+        let offset = self.freeRange.lowerBound
+        self.freeRange = offset + length..<self.freeRange.upperBound
         return offset
     }
 }

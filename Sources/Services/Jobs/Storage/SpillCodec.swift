@@ -23,8 +23,8 @@ final class SpillCodec {
     /// Compresses `content` into the buffer after the space for the header, and returns the length of the frame.
     func compress(_ content: UnsafeRawBufferPointer) throws(CompressionError) -> Int {
         if self.compressor == nil { self.compressor = try ZstdBlockCompressor() }
-        let room = unsafe UnsafeMutableRawBufferPointer(rebasing: self.buffer[SpillBlock.headerLength...])
-        return try unsafe self.compressor?.compress(content, into: room) ?? 0
+        let destination = unsafe UnsafeMutableRawBufferPointer(rebasing: self.buffer[SpillBlock.headerLength...])
+        return try unsafe self.compressor?.compress(content, into: destination) ?? 0
     }
 
     /// Decompresses the frame of `frameLength` bytes that follows the header, and returns the length of the content.

@@ -26,7 +26,7 @@ package struct CallRouter: Sendable {
 
     private struct Peer {
         var announcement: Announcement
-        var heardAt: Int64
+        var announcedAt: Int64
         var inFlight = 0
     }
 
@@ -104,7 +104,7 @@ package struct CallRouter: Sendable {
         case .announced(let announcement, let node):
             let hasRestarted = self.peers[node].map { $0.announcement.incarnation != announcement.incarnation } ?? false
             let effects = hasRestarted ? self.lose(node, wereSent: true, at: now) : []
-            self.peers[node] = Peer(announcement: announcement, heardAt: now, inFlight: self.peers[node]?.inFlight ?? 0)
+            self.peers[node] = Peer(announcement: announcement, announcedAt: now, inFlight: self.peers[node]?.inFlight ?? 0)
             for instance in announcement.instances { self.orphans[instance.service] = nil }
             return effects + self.dispatchWaiting(at: now)
         case .replied(let attempt, let reply): return self.conclude(attempt, reply, at: now)
@@ -222,7 +222,7 @@ package struct CallRouter: Sendable {
     private mutating func expire(at now: Int64) -> [Effect] {
         self.orphans = self.orphans.filter { $0.value > now }
         let silent = self.peers.filter {
-            !$0.value.announcement.instances.isEmpty && $0.value.heardAt + Self.silenceMilliseconds <= now
+            !$0.value.announcement.instances.isEmpty && $0.value.announcedAt + Self.silenceMilliseconds <= now
         }
         var effects = silent.keys.sorted().flatMap { self.lose($0, wereSent: true, at: now) }
         for (attempt, late) in self.attempts.filter({ $0.value.pending.deadline <= now }).sorted(by: { $0.key < $1.key }

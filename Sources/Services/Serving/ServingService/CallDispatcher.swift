@@ -65,7 +65,7 @@ final class CallDispatcher: Sendable {
     }
 
     /// Runs a call from `node`, which may be this one.
-    func answer(_ call: RemoteCall, attempt: UInt64, from node: UInt32, timeoutMilliseconds: Int64) {
+    func reply(_ call: RemoteCall, attempt: UInt64, from node: UInt32, timeoutMilliseconds: Int64) {
         let reply: @Sendable (CallReply) -> Void = { reply in
             guard node != self.itself else { return self.take(.replied(attempt: attempt, reply)) }
             self.transmit?(ServiceMessage.reply(id: attempt, reply).encoded, node) { true }
@@ -96,7 +96,7 @@ final class CallDispatcher: Sendable {
             switch effect {
             case .complete(_, let result): pending.next()?(result)
             case .send(let attempt, let call, self.itself, let timeout):
-                self.answer(call, attempt: attempt, from: self.itself, timeoutMilliseconds: timeout)
+                self.reply(call, attempt: attempt, from: self.itself, timeoutMilliseconds: timeout)
             case .send(let attempt, let call, let node, let timeout):
                 // An attempt that was reported as not sent has been retried elsewhere, so it must not be sent now.
                 self.transmit?(ServiceMessage.call(id: attempt, call, timeoutMilliseconds: timeout).encoded, node) {

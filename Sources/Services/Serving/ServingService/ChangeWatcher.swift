@@ -97,7 +97,7 @@ final class ChangeWatcher: DataFollower {
         var (found, through) = ([CallOutcome.Change](), UInt64.max)
         for map in maps {
             let query = DataQuery.changes(space: DataKey.space(ofMap: map), after: version)
-            guard let page = try? MapChanges(from: store.answer(query.encoded)), let changes = page.changes else {
+            guard let page = try? MapChanges(from: store.reply(query.encoded)), let changes = page.changes else {
                 return .failure(CallOutcome.lostChanges(of: map))
             }
             through = min(through, page.through)

@@ -77,7 +77,7 @@ struct PortBinder {
             port: wanted.port,
             owner: wanted.port == 0 ? instance.definition.name : ""
         )
-        if let other = self.makeRoom(for: instance, at: address) {
+        if let other = self.makeCapacity(for: instance, at: address) {
             return .failed(
                 "port \(wanted.port) is used by the service \(other.definition.name) of \(other.program.name); choose another :port"
             )
@@ -112,7 +112,7 @@ struct PortBinder {
     /// Returns the running instance that holds the port, if any.
     ///
     /// An unused listener on the same port of another host is closed.
-    private mutating func makeRoom(for instance: ServiceInstance, at address: Address) -> ServiceInstance? {
+    private mutating func makeCapacity(for instance: ServiceInstance, at address: Address) -> ServiceInstance? {
         for (other, binding) in self.bindings where other.port == address.port && other.owner == address.owner {
             if let holder = binding.listener.instance, holder !== instance { return holder }
             if other != address { self.bindings.removeValue(forKey: other)?.listener.close() }

@@ -69,7 +69,7 @@ final class QueueConsumer: DataFollower {
     /// Whether no item is being processed, ready, or waiting for a retry.
     ///
     /// Reading it may block.
-    var isIdle: Bool { self.log.look { [key = self.key] in !$0.hasAnyItems(in: key.space) } == true && !self.isBusy }
+    var isIdle: Bool { self.log.inspect { [key = self.key] in !$0.hasAnyItems(in: key.space) } == true && !self.isBusy }
 
     func changed(_ store: DataStore, _ places: DataPlaces) {
         let hasItems = store.hasItems(self.key)

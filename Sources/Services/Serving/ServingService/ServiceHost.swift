@@ -212,7 +212,7 @@ package final class ServiceHost: TaskHosts {
     func receive(_ message: ServiceMessage, from node: UInt32) {
         switch message {
         case .call(let id, let call, let timeout):
-            self.calls.answer(call, attempt: id, from: node, timeoutMilliseconds: timeout)
+            self.calls.reply(call, attempt: id, from: node, timeoutMilliseconds: timeout)
         case .reply(let id, let reply): self.calls.take(.replied(attempt: id, reply))
         case .greeting:
             self.transmit?(ServiceMessage.announcement(self.state.withLock { $0.announcement }).encoded, node) { true }

@@ -137,12 +137,12 @@ final class ServiceInstance: Sendable {
         let (start, route) = (SystemMonotonicClock().nanoseconds, self.definition.routes.count + index)
         let span = self.makeSpan(traceparent: call.traceparent.isEmpty ? nil : call.traceparent)
         let origin = TaskCompletion { result in
-            let answer = self.reply(to: call, result.outcome)
-            let failure: String? = if case .failure(let failure) = answer { failure.message } else { nil }
+            let response = self.reply(to: call, result.outcome)
+            let failure: String? = if case .failure(let failure) = response { failure.message } else { nil }
             let elapsed = Duration.nanoseconds(SystemMonotonicClock().nanoseconds - start)
             self.finish(route: route, status: failure == nil ? 200 : 500, took: elapsed)
             if let span { self.record(span, route: route, took: elapsed, failure: failure) }
-            reply(answer)
+            reply(response)
         }
         self.system.start(
             TaskRequest(

@@ -40,7 +40,7 @@ package final class ServingNodeService: NodeService {
     ) {
         let transmit: CallDispatcher.Transmit = { message, number, isWanted in
             node.runOrPost { node in
-                if let id = node.directory.nodes[number]?.id, isWanted() { node.tell(message, to: id, of: .serving) }
+                if let id = node.directory.nodes[number]?.id, isWanted() { node.notify(message, to: id, of: .serving) }
             }
         }
         (self.node, self.jobName) = (node, jobName)
@@ -69,16 +69,16 @@ package final class ServingNodeService: NodeService {
     /// Whether the event loop should poll for the next message, which is wasteful if several calls are in flight.
     package var expectsNextMessage: Bool { self.host.calls.pendingCount <= 1 }
 
-    package func asked(_ question: [UInt8], by node: ReplicaID, answer: @escaping @Sendable ([UInt8]) -> Void) {
-        var reader = MessageReader(question)
+    package func asked(_ request: [UInt8], by node: ReplicaID, reply: @escaping @Sendable ([UInt8]) -> Void) {
+        var reader = MessageReader(request)
         switch (try? reader.read(UInt8.self)).flatMap(Request.init) {
-        case .document: answer((try? Array(JSONEncoder().encode(self.host.document(jobName: self.jobName)))) ?? [])
+        case .document: reply((try? Array(JSONEncoder().encode(self.host.document(jobName: self.jobName)))) ?? [])
         case .drain:
             guard let job = try? reader.read(UInt64.self), let program = try? reader.readText() else {
-                return answer([])
+                return reply([])
             }
-            self.host.drain(program, job: job) { answer([]) }
-        case nil: answer([])
+            self.host.drain(program, job: job) { reply([]) }
+        case nil: reply([])
         }
     }
 
@@ -87,14 +87,14 @@ package final class ServingNodeService: NodeService {
     /// Describes the services of all nodes that respond in time.
     package static func document(askedThrough node: ClusterNode) async -> ServicesDocument {
         let present = await node.members.filter(\.isPresent).map(\.id)
-        let answers = await node.ask(
+        let replies = await node.ask(
             [Request.document.rawValue],
             of: present,
             .serving,
             milliseconds: Self.documentMilliseconds
         )
-        return answers.values.reduce(into: ServicesDocument()) { all, answer in
-            if let part = try? JSONDecoder().decode(ServicesDocument.self, from: Data(answer)) { all.add(part) }
+        return replies.values.reduce(into: ServicesDocument()) { all, reply in
+            if let part = try? JSONDecoder().decode(ServicesDocument.self, from: Data(reply)) { all.add(part) }
         }
     }
 

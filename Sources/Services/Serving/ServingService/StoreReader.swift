@@ -114,18 +114,18 @@ final class StoreReader: Sendable {
     func currentVersion(deadline: Int64, _ completion: @escaping Completion) {
         self.ask(.changes(space: "", after: .max), deadline: deadline, MapChanges.init) { result in
             switch result {
-            case .success(let answer): completion(.changes([], through: answer.through))
+            case .success(let reply): completion(.changes([], through: reply.through))
             case .failure(let code): completion(.failure(code))
             }
         }
     }
 
     /// Retries a query after a transient error, until the deadline.
-    private func ask<Answer>(
+    private func ask<Reply>(
         _ query: DataQuery,
         deadline: Int64,
-        _ decode: @escaping @Sendable ([UInt8]) throws -> Answer,
-        _ completion: @escaping @Sendable (Result<Answer, EvaluationError.Code>) -> Void
+        _ decode: @escaping @Sendable ([UInt8]) throws -> Reply,
+        _ completion: @escaping @Sendable (Result<Reply, EvaluationError.Code>) -> Void
     ) {
         self.log.ask(query) { result in
             switch result {

@@ -134,15 +134,15 @@ final class ContentReader {
     }
 
     /// Reads some bytes and returns their number, which is 0 only at the end.
-    func read(into room: UnsafeMutableRawBufferPointer) throws(ConnectorError) -> Int {
+    func read(into space: UnsafeMutableRawBufferPointer) throws(ConnectorError) -> Int {
         guard self.kind == .plain else {
-            let bytes = try unsafe UnsafeRawBufferPointer(rebasing: self.availableBytes().prefix(room.count))
-            unsafe room.copyMemory(from: bytes)
+            let bytes = try unsafe UnsafeRawBufferPointer(rebasing: self.availableBytes().prefix(space.count))
+            unsafe space.copyMemory(from: bytes)
             self.advance(by: bytes.count)
             return bytes.count
         }
         do throws(SystemFailure) {
-            let count = try unsafe self.shared.fill(room, at: self.position)
+            let count = try unsafe self.shared.fill(space, at: self.position)
             self.position += Int64(count)
             return count
         } catch {

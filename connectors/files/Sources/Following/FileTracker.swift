@@ -362,13 +362,13 @@ struct FileTracker: Sendable {
                 let isDone = file.hasReader ? file.drainedVersion == file.version : quiet >= Self.rotationMilliseconds
                 if isDone || file.record.isSkipped { self.lose(index, scan) }
             case .missing where quiet >= Self.settleMilliseconds:
-                self.giveUp(index)
+                self.markGone(index)
             default: continue
             }
         }
     }
 
-    private mutating func giveUp(_ index: Int) {
+    private mutating func markGone(_ index: Int) {
         self.files[index].state = .gone
         // Older releases kept deleted files in checkpoints. Rotation deletes the oldest first, so if another generation
         // was found, this one was deleted long ago.

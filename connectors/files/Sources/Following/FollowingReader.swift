@@ -88,7 +88,7 @@ final class FollowingReader: FileStreamReader {
         self.update()
         self.cutter.startBlock()
         var openedCount = 0
-        while !block.isFull, self.cutter.hasRoom {
+        while !block.isFull, self.cutter.hasCapacity {
             if let current = self.current {
                 try self.read(current, into: block)
                 continue
@@ -181,20 +181,20 @@ final class FollowingReader: FileStreamReader {
     /// Delivers records of the open file, and closes it at its end.
     private func read(_ open: OpenSplit, into block: MessageBlock) throws(ConnectorError) {
         let (path, content) = (open.file.record.location, open.content)
-        guard !self.cut(open, into: block, isAtEnd: false), self.cutter.hasRoom else { return }
+        guard !self.cut(open, into: block, isAtEnd: false), self.cutter.hasCapacity else { return }
         do throws(ConnectorError) {
-            var room = try unsafe self.cutter.room(of: path)
+            var space = try unsafe self.cutter.space(of: path)
             if content.kind == .plain {
                 let rest = Int(clamping: max(open.file.readableLength - content.position, 0))
-                unsafe room = UnsafeMutableRawBufferPointer(rebasing: room.prefix(rest))
+                unsafe space = UnsafeMutableRawBufferPointer(rebasing: space.prefix(rest))
             }
-            let count = try unsafe content.read(into: room)
-            if content.kind == .plain, room.count > 0 {
+            let count = try unsafe content.read(into: space)
+            if content.kind == .plain, space.count > 0 {
                 // If the file was truncated, the next scan finds out where its content is.
-                guard count == room.count, try Self.isIntact(open) else { return self.current = nil }
+                guard count == space.count, try Self.isIntact(open) else { return self.current = nil }
             }
             self.cutter.add(count)
-            try self.cutter.checkIsOfLines(path)
+            try self.cutter.checkIsLineDelimited(path)
             guard !self.cut(open, into: block, isAtEnd: count == 0), count == 0, !self.cutter.isFull else { return }
             self.drain(open.index, open.file, hasRest: self.cutter.hasRest)
         } catch {

@@ -17,7 +17,7 @@ enum RecordEnds: Hashable, Sendable {
 /// Splits incrementally arriving bytes into complete records, and delivers them as messages that point into its buffer.
 ///
 /// ## Order of calls
-/// Call `startBlock`, then `begin` for each resource. Read into the buffer from `room`, call `add`, and call `cut`
+/// Call `startBlock`, then `begin` for each resource. Read into the buffer from `space`, call `add`, and call `cut`
 /// until it
 /// produces nothing. The messages from `cut` are valid until the next `startBlock`.
 @safe
@@ -95,7 +95,7 @@ final class RecordCutter {
     var wantsHeader: Bool { self.hasHeader }
 
     /// The minimum free space that is worth reading into while delivered messages occupy the buffer.
-    private static let leastRoom = 16 << 10
+    private static let minimumFreeBytes = 16 << 10
 
     /// The number of bytes before the pending ones that are kept for ``anchor(before:in:)``.
     private static let keptBytes = ByteDigest.anchorLimit
@@ -108,8 +108,8 @@ final class RecordCutter {
     }
 
     /// Whether more input can be read into the current block.
-    var hasRoom: Bool {
-        !self.isFull && (!self.isHeld || self.capacity - self.pending.upperBound >= Self.leastRoom)
+    var hasCapacity: Bool {
+        !self.isFull && (!self.isHeld || self.capacity - self.pending.upperBound >= Self.minimumFreeBytes)
     }
 
     /// Maps offsets of a resource to memory.
@@ -151,7 +151,7 @@ final class RecordCutter {
     }
 
     /// Returns the memory for the next bytes, or throws if a CSV header or a quoted field has no end within the limit.
-    func room(of resource: String) throws(ConnectorError) -> UnsafeMutableRawBufferPointer {
+    func space(of resource: String) throws(ConnectorError) -> UnsafeMutableRawBufferPointer {
         guard !self.isHeld else {
             return unsafe UnsafeMutableRawBufferPointer(rebasing: self.memory[self.pending.upperBound...])
         }
@@ -204,12 +204,12 @@ final class RecordCutter {
     }
 
     /// Checks that the first JSON value does not span several lines, as pretty-printed values do.
-    func checkIsOfLines(_ resource: String) throws(ConnectorError) {
-        try self.checkBeginsWithNames(resource)
+    func checkIsLineDelimited(_ resource: String) throws(ConnectorError) {
+        try self.checkStartsWithHeader(resource)
         guard self.ends == .json, self.position <= 3,
-            let start = self.firstLetter(from: self.pending.lowerBound),
+            let start = self.firstNonWhitespace(from: self.pending.lowerBound),
             unsafe [UInt8(ascii: "["), UInt8(ascii: "{")].contains(self.memory[start]),
-            let next = self.firstLetter(from: start + 1),
+            let next = self.firstNonWhitespace(from: start + 1),
             unsafe self.memory[start..<next].contains(UInt8(ascii: "\n"))
         else { return }
         let message =
@@ -219,7 +219,7 @@ final class RecordCutter {
     }
 
     /// Checks that a CSV file has no title above its header, which would be mistaken for the column names.
-    private func checkBeginsWithNames(_ resource: String) throws(ConnectorError) {
+    private func checkStartsWithHeader(_ resource: String) throws(ConnectorError) {
         guard self.needsHeader, self.position <= 3, case .csv(_, let separator, _) = self.ends else { return }
         let head = unsafe Array(self.memory[self.pending].prefix(Self.headBytes))
         let lines = head.split(separator: UInt8(ascii: "\n"), maxSplits: Self.titleLines)
@@ -237,7 +237,7 @@ final class RecordCutter {
     }
 
     /// Returns the index of the first byte that is not whitespace, or nil if there is none yet.
-    private func firstLetter(from start: Int) -> Int? {
+    private func firstNonWhitespace(from start: Int) -> Int? {
         (start..<max(start, self.pending.upperBound)).first { unsafe self.memory[$0] > UInt8(ascii: " ") }
     }
 
@@ -303,7 +303,7 @@ final class RecordCutter {
     /// Delivers the beginning of a line that exceeds the limit, and discards the rest of it as it arrives.
     private func cutOversizedLine(into block: MessageBlock, split: Int) {
         if self.skip != .restOfLine {
-            // An open quote may have swallowed any number of records, so that `room` fails instead.
+            // An open quote may have swallowed any number of records, so that `space` fails instead.
             guard self.pending.count > Self.recordLimit, !self.needsHeader, self.endOfLine(from: 0) == nil else {
                 return
             }

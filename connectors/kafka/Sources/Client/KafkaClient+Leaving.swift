@@ -2,11 +2,11 @@ internal import CRdkafka
 
 extension KafkaClient {
     /// The first librdkafka version that can destroy a consumer regardless of the state of its topics.
-    private static let mendedVersion: Int32 = 0x02_06_01
+    private static let fixedVersion: Int32 = 0x02_06_01
 
     /// The quiet period after which all partitions are considered released, and the timeout for reaching it.
     private static let quiet = Duration.milliseconds(50)
-    private static let leavingPatience = Duration.seconds(2)
+    private static let leaveTimeout = Duration.seconds(2)
     private static let pauseMilliseconds: Int32 = 5
 
     /// Stops reading partitions, before this client is destroyed or reads other partitions.
@@ -15,14 +15,14 @@ extension KafkaClient {
     /// queues are therefore drained, which works only once nothing more is added to them.
     func leave(_ partitions: [TopicPartition]) {
         guard !partitions.isEmpty else { return }
-        guard rd_kafka_version() >> 8 < Self.mendedVersion else { return self.unassign(partitions) }
+        guard rd_kafka_version() >> 8 < Self.fixedVersion else { return self.unassign(partitions) }
         // A deleted partition can be looked up by name only while it is assigned.
         let queues = partitions.compactMap {
             unsafe MessageQueue(rd_kafka_queue_get_partition(self.handle, $0.topic, $0.partition))
         }
         self.unassign(partitions)
         guard let main = unsafe MessageQueue(rd_kafka_queue_get_consumer(self.handle)) else { return }
-        let limit = TimeLimit(Self.leavingPatience)
+        let limit = TimeLimit(Self.leaveTimeout)
         var silence = TimeLimit(Self.quiet)
         while !silence.isOver, !limit.isOver {
             for queue in queues where !queue.isEmpty {

@@ -6,13 +6,13 @@ internal import ConnectorKit
 /// All of its queries share one deadline.
 struct TopicDirectory: ~Copyable {
     /// The time that a job waits for information about its topics.
-    static let patience = Duration.seconds(30)
+    static let timeout = Duration.seconds(30)
 
     /// The maximum number of partitions of one source.
     static let partitionLimit = 100_000
 
     /// The time that a broker with automatic topic creation may take to create a missing topic.
-    private static let creationPatience = Duration.seconds(5)
+    private static let creationTimeout = Duration.seconds(5)
 
     /// The delay between attempts, and the timeout of the first attempt.
     private static let retryMilliseconds: Int32 = 100
@@ -22,17 +22,17 @@ struct TopicDirectory: ~Copyable {
     private let configuration: KafkaConfiguration
     private let limit: TimeLimit
     private let createsTopics: Bool
-    private let tell: @Sendable (String) -> Void
+    private let notify: @Sendable (String) -> Void
 
     /// Creates the client, which connects in the background.
     ///
-    /// If `createsTopics` is true, querying a topic also requests its creation, as writing to it would. `tell` receives
+    /// If `createsTopics` is true, querying a topic also requests its creation, as writing to it would. `notify` receives
     /// the reason why there is no response yet.
     init(
         _ configuration: KafkaConfiguration,
         createsTopics: Bool = false,
-        patience: Duration = patience,
-        tell: @escaping @Sendable (String) -> Void = { _ in }
+        timeout: Duration = timeout,
+        notify: @escaping @Sendable (String) -> Void = { _ in }
     ) throws(ConnectorError) {
         // Use the properties of a writer, so that conflicting settings are detected here.
         let properties =
@@ -44,9 +44,9 @@ struct TopicDirectory: ~Copyable {
             )
         self.client = try KafkaClient(createsTopics ? .producer : .observer, configuration, properties: properties)
         self.configuration = configuration
-        self.limit = TimeLimit(patience)
+        self.limit = TimeLimit(timeout)
         self.createsTopics = createsTopics
-        self.tell = tell
+        self.notify = notify
     }
 
     /// Returns the sorted names of all topics.
@@ -57,7 +57,7 @@ struct TopicDirectory: ~Copyable {
     /// Returns the partitions of a topic in order, and throws if the topic does not exist.
     func partitions(of topic: String) throws(ConnectorError) -> [TopicPartition] {
         let attempt = "list the partitions of topic \(topic)"
-        let creation = TimeLimit(self.createsTopics ? Self.creationPatience : .zero)
+        let creation = TimeLimit(self.createsTopics ? Self.creationTimeout : .zero)
         while true {
             let found = try self.metadata(of: topic, attempt).first { $0.name == topic }
             let failure = found?.failure ?? (found == nil ? KafkaFailure(RD_KAFKA_RESP_ERR__UNKNOWN_TOPIC) : nil)
@@ -65,8 +65,8 @@ struct TopicDirectory: ~Copyable {
                 let count = found?.partitionCount ?? 0
                 return (0..<count).map { TopicPartition(topic: topic, partition: Int32($0)) }
             }
-            let mayPass = failure.kind == .unsettled || failure.kind == .unknownTopic && !creation.isOver
-            guard mayPass, !self.limit.isOver else { throw self.error(failure, attempt) }
+            let isTransient = failure.kind == .unsettled || failure.kind == .unknownTopic && !creation.isOver
+            guard isTransient, !self.limit.isOver else { throw self.error(failure, attempt) }
             self.client.serve(milliseconds: Self.retryMilliseconds)
         }
     }
@@ -110,13 +110,13 @@ struct TopicDirectory: ~Copyable {
         defer { unsafe native.map { unsafe rd_kafka_topic_destroy($0) } }
         var topics: [Topic] = []
         try self.ask(attempt) { milliseconds in
-            var answer: UnsafePointer<rd_kafka_metadata>?
+            var reply: UnsafePointer<rd_kafka_metadata>?
             let all: Int32 = topic == nil ? 1 : 0
-            let code = unsafe rd_kafka_metadata(self.client.handle, all, native, &answer, milliseconds)
-            guard code == RD_KAFKA_RESP_ERR_NO_ERROR, let answer = unsafe answer else { return KafkaFailure(code) }
-            defer { unsafe rd_kafka_metadata_destroy(answer) }
-            topics = (0..<Int(unsafe answer.pointee.topic_cnt)).map { index in
-                let topic = unsafe answer.pointee.topics[index]
+            let code = unsafe rd_kafka_metadata(self.client.handle, all, native, &reply, milliseconds)
+            guard code == RD_KAFKA_RESP_ERR_NO_ERROR, let reply = unsafe reply else { return KafkaFailure(code) }
+            defer { unsafe rd_kafka_metadata_destroy(reply) }
+            topics = (0..<Int(unsafe reply.pointee.topic_cnt)).map { index in
+                let topic = unsafe reply.pointee.topics[index]
                 let failed = unsafe topic.err != RD_KAFKA_RESP_ERR_NO_ERROR
                 return unsafe Topic(
                     name: String(cString: topic.topic),
@@ -178,20 +178,20 @@ struct TopicDirectory: ~Copyable {
     }
 
     /// Retries a request until it succeeds, fails permanently or times out.
-    private func ask(_ attempt: String, _ question: (_ milliseconds: Int32) -> KafkaFailure?) throws(ConnectorError) {
+    private func ask(_ attempt: String, _ request: (_ milliseconds: Int32) -> KafkaFailure?) throws(ConnectorError) {
         var tryMilliseconds = Self.firstTryMilliseconds
         var tryCount = 0
         while true {
-            guard let failure = question(self.limit.milliseconds(atMost: tryMilliseconds)) else { return }
+            guard let failure = request(self.limit.milliseconds(atMost: tryMilliseconds)) else { return }
             self.client.serve()
             // The library retries a login with a wrong password indefinitely.
             if let warning = self.client.notices.warning, warning.kind == .notAuthenticated {
                 throw self.error(warning, attempt)
             }
-            let mayPass = failure.kind == .unreachable || failure.kind == .unsettled
-            guard mayPass, !self.limit.isOver else { throw self.error(failure, attempt) }
+            let isTransient = failure.kind == .unreachable || failure.kind == .unsettled
+            guard isTransient, !self.limit.isOver else { throw self.error(failure, attempt) }
             tryCount += 1
-            self.tellOfTries(tryCount, failure)
+            self.reportRetry(tryCount, failure)
             self.client.serve(milliseconds: Self.retryMilliseconds)
             tryMilliseconds = 2 * min(tryMilliseconds, .max / 2)
         }
@@ -207,9 +207,9 @@ struct TopicDirectory: ~Copyable {
         failure.kind == .unreachable ? self.client.notices.warning ?? failure : failure
     }
 
-    private func tellOfTries(_ count: Int, _ failure: KafkaFailure) {
+    private func reportRetry(_ count: Int, _ failure: KafkaFailure) {
         let reason = self.configuration.redacted(self.cause(of: failure).reason)
         let what = failure.kind == .unreachable ? "no broker is responding" : "the brokers are not ready"
-        self.tell("\(what) (\(self.configuration), tried \(count == 1 ? "once" : "\(count) times")): \(reason)")
+        self.notify("\(what) (\(self.configuration), tried \(count == 1 ? "once" : "\(count) times")): \(reason)")
     }
 }

@@ -9,18 +9,18 @@ internal import ConnectorKit
 /// error, only `abort` may be called.
 struct DeliverySession: ~Copyable {
     /// The timeout for reaching the coordinator and for cleaning up the transactions of fenced producers.
-    static let openPatience = Duration.seconds(60)
+    static let openTimeout = Duration.seconds(60)
 
     /// The timeout for aborting a transaction.
     ///
     /// If it expires, the next session's `fence` aborts the transaction.
-    static let abortPatience = Duration.seconds(10)
+    static let abortTimeout = Duration.seconds(10)
 
     /// The time to wait for space in the producer's queue, and between attempts.
     private static let retryMilliseconds: Int32 = 100
 
     /// The timeout for aborting a transaction after the delivery was interrupted.
-    private static let interruptedPatience = Duration.seconds(1)
+    private static let interruptedTimeout = Duration.seconds(1)
 
     /// The maximum time that one resumable library call blocks, so that it can be interrupted.
     private static let callMilliseconds: Int32 = 5_000
@@ -31,7 +31,7 @@ struct DeliverySession: ~Copyable {
     private var producer: TopicProducer
     private let markerReader: KafkaClient
     private let interruption: Interruption
-    private let transactionPatience: Duration
+    private let transactionTimeout: Duration
 
     /// The deadline of the current transaction, or nil before the first one.
     private var transactionLimit: TimeLimit?
@@ -57,7 +57,7 @@ struct DeliverySession: ~Copyable {
         // Only a committed marker is valid, regardless of the isolation level that the program sets for its own topics.
         let markerReader = try Self.makeMarkerReader(identity, configuration, isolation: "read_committed")
         self.interruption = interruption
-        self.transactionPatience = .milliseconds(ProducerProperties.transactionMilliseconds(configuration))
+        self.transactionTimeout = .milliseconds(ProducerProperties.transactionMilliseconds(configuration))
         self.topic = topic
         self.identity = identity
         self.configuration = configuration
@@ -80,8 +80,8 @@ struct DeliverySession: ~Copyable {
     }
 
     /// Makes the coordinator reject all earlier sessions of this identity and end their open transactions.
-    mutating func fence(within patience: Duration = openPatience) throws(ConnectorError) {
-        let limit = TimeLimit(patience)
+    mutating func fence(within timeout: Duration = openTimeout) throws(ConnectorError) {
+        let limit = TimeLimit(timeout)
         try unsafe self.perform("take over the transactions of \(self.identity.transactionalID)", limit) {
             milliseconds in
             unsafe rd_kafka_init_transactions(self.producer.client.handle, milliseconds)
@@ -102,7 +102,7 @@ struct DeliverySession: ~Copyable {
     }
 
     private func fetchMarker(with reader: borrowing KafkaClient) throws(ConnectorError) -> DeliveryMarker? {
-        let limit = TimeLimit(Self.openPatience)
+        let limit = TimeLimit(Self.openTimeout)
         let attempt = "read the marker of \(self.identity.markerGroup)"
         while true {
             try self.interruption.check()
@@ -114,13 +114,13 @@ struct DeliverySession: ~Copyable {
                 let offset = list.offset(at: 0)
                 return offset < 0 ? nil : DeliveryMarker(checkpoint: offset, writer: list.metadata(at: 0))
             }
-            guard Self.mayPass(failure), !limit.isOver else { throw self.error(failure, attempt) }
+            guard Self.isTransient(failure), !limit.isOver else { throw self.error(failure, attempt) }
             reader.serve(milliseconds: Self.retryMilliseconds)
         }
     }
 
     mutating func begin() throws(ConnectorError) {
-        let limit = TimeLimit(self.transactionPatience)
+        let limit = TimeLimit(self.transactionTimeout)
         self.transactionLimit = limit
         try unsafe self.perform("begin a transaction", limit) { _ in
             unsafe rd_kafka_begin_transaction(self.producer.client.handle)
@@ -172,7 +172,7 @@ struct DeliverySession: ~Copyable {
         }
         defer { unsafe rd_kafka_consumer_group_metadata_destroy(group) }
         // Use all the remaining time in one call, because the library abandons the transaction if this call times out.
-        let limit = self.transactionLimit ?? TimeLimit(self.transactionPatience)
+        let limit = self.transactionLimit ?? TimeLimit(self.transactionTimeout)
         try unsafe self.perform(attempt, limit, callMilliseconds: .max) { milliseconds in
             unsafe list.withPointer { list in
                 let handle = unsafe self.producer.client.handle
@@ -183,7 +183,7 @@ struct DeliverySession: ~Copyable {
 
     /// Waits until all records are acknowledged and the transaction is committed.
     mutating func commit(_ checkpoint: Int64) throws(ConnectorError) {
-        let limit = self.transactionLimit ?? TimeLimit(self.transactionPatience)
+        let limit = self.transactionLimit ?? TimeLimit(self.transactionTimeout)
         try unsafe self.perform("commit checkpoint \(checkpoint)", limit) { milliseconds in
             unsafe rd_kafka_commit_transaction(self.producer.client.handle, milliseconds)
         }
@@ -192,7 +192,7 @@ struct DeliverySession: ~Copyable {
 
     /// Aborts the transaction and keeps the session usable.
     mutating func rollBack() throws(ConnectorError) {
-        let limit = self.transactionLimit ?? TimeLimit(self.transactionPatience)
+        let limit = self.transactionLimit ?? TimeLimit(self.transactionTimeout)
         try unsafe self.perform("abort a transaction", limit) { milliseconds in
             unsafe rd_kafka_abort_transaction(self.producer.client.handle, milliseconds)
         }
@@ -200,8 +200,8 @@ struct DeliverySession: ~Copyable {
 
     /// Aborts the transaction if the brokers are reachable, so that readers do not have to wait for its timeout.
     mutating func abort() {
-        let patience = self.interruption.isRaised ? Self.interruptedPatience : Self.abortPatience
-        let milliseconds = TimeLimit(patience).milliseconds()
+        let timeout = self.interruption.isRaised ? Self.interruptedTimeout : Self.abortTimeout
+        let milliseconds = TimeLimit(timeout).milliseconds()
         let error = unsafe rd_kafka_abort_transaction(self.producer.client.handle, milliseconds)
         // The session ends whether or not that succeeded.
         _ = unsafe KafkaFailure(consuming: error)
@@ -253,7 +253,7 @@ struct DeliverySession: ~Copyable {
         "the transaction was open for longer than transaction.timeout.ms, for example because the machine was "
         + "suspended: run the job again"
 
-    private static func mayPass(_ failure: KafkaFailure) -> Bool {
+    private static func isTransient(_ failure: KafkaFailure) -> Bool {
         failure.kind == .unreachable || failure.kind == .unsettled
     }
 

@@ -109,8 +109,8 @@ final class KafkaWriter: StreamWriter {
         }
         // A producer without a transactional ID cannot be fenced, so this error means that the brokers have forgotten
         // it.
-        let isPassing = failure.kind.retry != .never || failure.kind == .fenced
-        guard isPassing, self.replacementCount < Self.replacementLimit, self.producer?.giveUp() == true else {
+        let isTransient = failure.kind.retry != .never || failure.kind == .fenced
+        guard isTransient, self.replacementCount < Self.replacementLimit, self.producer?.purge() == true else {
             throw self.error(failure, undelivered)
         }
         self.replacementCount += 1

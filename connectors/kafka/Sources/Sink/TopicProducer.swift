@@ -20,7 +20,7 @@ struct TopicProducer: ~Copyable {
     private static let argumentCount = 7
 
     /// The time that the library may take to report purged records.
-    private static let purgePatience = Duration.seconds(5)
+    private static let purgeTimeout = Duration.seconds(5)
     private static let purgeMilliseconds: Int32 = 50
 
     let client: KafkaClient
@@ -90,9 +90,9 @@ struct TopicProducer: ~Copyable {
     /// Purges all unacknowledged records, so that they are reported as undelivered.
     ///
     /// Returns whether all reports arrived in time.
-    mutating func giveUp() -> Bool {
+    mutating func purge() -> Bool {
         _ = unsafe rd_kafka_purge(self.client.handle, Self.everything)
-        let limit = TimeLimit(Self.purgePatience)
+        let limit = TimeLimit(Self.purgeTimeout)
         while self.pendingCount > 0, !limit.isOver { self.client.serve(milliseconds: Self.purgeMilliseconds) }
         return self.pendingCount == 0
     }

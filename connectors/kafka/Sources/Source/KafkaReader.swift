@@ -324,13 +324,13 @@ final class KafkaReader: StreamReader {
             let position = unsafe message.pointee.offset
             try self.follow(self.splits[number].reachEnd(at: position), number)
             if self.splits[number].isShort, self.shortness == nil {
-                self.shortness = TimeLimit(PartitionProgress.shortnessPatience)
+                self.shortness = TimeLimit(PartitionProgress.shortnessTimeout)
             }
             return
         }
         let text = unsafe rd_kafka_message_errstr(message).map { unsafe String(cString: $0) } ?? ""
         let failure = KafkaFailure(code, detail: text)
-        if failure.kind == .positionOutOfRange, let number, self.splits[number].fallOut() == .restart {
+        if failure.kind == .positionOutOfRange, let number, self.splits[number].handleOutOfRange() == .restart {
             try self.restart(number)
             return
         }

@@ -12,7 +12,7 @@ public struct KafkaSource: Source, StreamSource {
     private let landmarks = LogLandmarks()
 
     /// The callback that receives a description of what the source is waiting for.
-    private(set) var tell: @Sendable (String) -> Void = { _ in }
+    private(set) var notify: @Sendable (String) -> Void = { _ in }
 
     init(topics: TopicSelection, start: StartPosition, configuration: KafkaConfiguration) {
         self.topics = topics
@@ -20,9 +20,9 @@ public struct KafkaSource: Source, StreamSource {
         self.configuration = configuration
     }
 
-    public func telling(_ tell: @escaping @Sendable (String) -> Void) -> any StreamSource {
+    public func telling(_ notify: @escaping @Sendable (String) -> Void) -> any StreamSource {
         var source = self
-        source.tell = tell
+        source.notify = notify
         return source
     }
 
@@ -64,7 +64,7 @@ public struct KafkaSource: Source, StreamSource {
     // MARK: - Discovery
 
     private func discoverSplits(from start: StartPosition) throws(ConnectorError) -> [StreamSplit] {
-        let directory = try TopicDirectory(self.configuration, tell: self.tell)
+        let directory = try TopicDirectory(self.configuration, notify: self.notify)
         var partitions: [TopicPartition] = []
         for topic in try self.topicNames(directory) { partitions += try directory.partitions(of: topic) }
         guard partitions.count <= TopicDirectory.partitionLimit else {

@@ -8,7 +8,7 @@ internal import ConnectorKit
 /// one partition per topic is checked: the one with the newest record, which is retained longest.
 final class LogWitness: StreamWitness {
     /// The time that brokers may take to respond, and the timeout of one library call.
-    private static let patience = Duration.seconds(2)
+    private static let timeout = Duration.seconds(2)
     private static let pauseMilliseconds: Int32 = 50
 
     private let configuration: KafkaConfiguration
@@ -33,7 +33,7 @@ final class LogWitness: StreamWitness {
         let partitions = Array(logs.keys)
         defer { self.client?.leave(partitions) }
         guard self.assign(Array(logs.values)) else { return false }
-        let (limit, shortness) = (TimeLimit(Self.patience), TimeLimit(PartitionProgress.shortnessPatience))
+        let (limit, shortness) = (TimeLimit(Self.timeout), TimeLimit(PartitionProgress.shortnessTimeout))
         while logs.values.contains(where: \.isInDoubt) {
             let short = logs.values.first(where: \.isShort)
             if let short, shortness.isOver { throw short.foreignLog }
@@ -81,7 +81,7 @@ final class LogWitness: StreamWitness {
             switch self.kind {
             case .record(let time): log.take(position: self.position, time: time)
             case .end: log.reachEnd(at: self.position)
-            case .outOfRange: log.fallOut()
+            case .outOfRange: log.handleOutOfRange()
             }
         }
     }

@@ -34,7 +34,7 @@ struct PartitionProgress {
 
     /// The time for which a log may be shorter than the position already read, because a new leader learns its end
     /// offset from its followers.
-    static let shortnessPatience = Duration.seconds(10)
+    static let shortnessTimeout = Duration.seconds(10)
 
     let partition: TopicPartition
 
@@ -132,7 +132,7 @@ struct PartitionProgress {
     /// Handles an offset that is out of range.
     ///
     /// Returns `restart` if the offset may have been that of the record to verify, and `foreign` otherwise.
-    mutating func fallOut() -> Outcome {
+    mutating func handleOutOfRange() -> Outcome {
         guard self.proof == .record else { return .foreign }
         self.proof = .beginning
         return .restart

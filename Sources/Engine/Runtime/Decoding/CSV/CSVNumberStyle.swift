@@ -68,8 +68,8 @@ enum CSVNumberStyle: Hashable {
     private func withPlainDigits(of text: Bytes, _ body: (Bytes) -> Value?) -> Value? {
         guard text.count <= Self.textBytesLimit else { return nil }
         // Allow one extra byte for a zero that is missing next to the decimal separator.
-        return unsafe withUnsafeTemporaryAllocation(of: UInt8.self, capacity: text.count + 1) { room in
-            guard let count = unsafe self.writePlainDigits(of: text, to: room), let start = room.baseAddress else {
+        return unsafe withUnsafeTemporaryAllocation(of: UInt8.self, capacity: text.count + 1) { scratch in
+            guard let count = unsafe self.writePlainDigits(of: text, to: scratch), let start = scratch.baseAddress else {
                 return nil
             }
             return body(unsafe Bytes(start: start, count: count))
@@ -79,7 +79,7 @@ enum CSVNumberStyle: Hashable {
     /// The maximum length of a number with thousands separators.
     private static let textBytesLimit = 256
 
-    private func writePlainDigits(of text: Bytes, to room: UnsafeMutableBufferPointer<UInt8>) -> Int? {
+    private func writePlainDigits(of text: Bytes, to scratch: UnsafeMutableBufferPointer<UInt8>) -> Int? {
         let decimal = UInt8(ascii: self == .comma ? "," : ".")
         var count = 0
         var index = 0
@@ -91,7 +91,7 @@ enum CSVNumberStyle: Hashable {
             if byte &- UInt8(ascii: "0") < 10 || index == 0 && (byte == UInt8(ascii: "-") || byte == UInt8(ascii: "+"))
             {
                 digitCount += byte < UInt8(ascii: "0") ? 0 : 1
-                unsafe room[count] = byte
+                unsafe scratch[count] = byte
                 count += 1
                 index += 1
                 continue
@@ -110,13 +110,13 @@ enum CSVNumberStyle: Hashable {
         }
         guard mark == nil || digitCount == 3 else { return nil }
         if digitCount == 0, index < text.count - 1, text[index] == decimal {
-            unsafe room[count] = UInt8(ascii: "0")
+            unsafe scratch[count] = UInt8(ascii: "0")
             count += 1
         } else if digitCount > 0, index == text.count - 1, text[index] == decimal {
             return count
         }
         while index < text.count {
-            unsafe room[count] = text[index] == decimal ? UInt8(ascii: ".") : text[index]
+            unsafe scratch[count] = text[index] == decimal ? UInt8(ascii: ".") : text[index]
             // A point that is not the decimal separator is invalid here.
             guard text[index] == decimal || text[index] != UInt8(ascii: ".") else { return nil }
             count += 1

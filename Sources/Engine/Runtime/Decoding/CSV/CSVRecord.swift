@@ -23,14 +23,14 @@ struct CSVRecord {
     }
 
     private func unescaped(_ text: Bytes, in arena: inout Arena) throws(CSVError) -> Value {
-        guard let room = unsafe arena.allocate(text.count) else { throw .outOfMemory }
-        let output = unsafe room.assumingMemoryBound(to: UInt8.self)
+        guard let buffer = unsafe arena.allocate(text.count) else { throw .outOfMemory }
+        let output = unsafe buffer.assumingMemoryBound(to: UInt8.self)
         var count = 0
         self.unescape(text) { byte in
             unsafe output[count] = byte
             count &+= 1
         }
-        return unsafe Value(.string, text: room, count: count)
+        return unsafe Value(.string, text: buffer, count: count)
     }
 
     /// Unescapes a field.

@@ -39,14 +39,14 @@ struct CSVRecordScan {
     mutating func record(in block: Bytes, from start: Int, into fields: inout CSVFieldList) -> Int? {
         let last = block.count &- 64
         guard start <= last else { return nil }
-        if self.next != start { self.look(at: start, in: block) }
+        if self.next != start { self.loadWindow(at: start, in: block) }
         self.next = -1
         if self.comment != 0, block[start] == self.comment { return nil }
         var fieldStart = start
         while true {
             while self.stops == 0 {
                 guard self.window &+ 64 <= last else { return nil }
-                self.look(at: self.window &+ 64, in: block)
+                self.loadWindow(at: self.window &+ 64, in: block)
             }
             let stop = self.window &+ self.stops.trailingZeroBitCount
             self.stops &= self.stops &- 1
@@ -61,7 +61,7 @@ struct CSVRecordScan {
                 guard let end = self.quotedField(in: block, from: stop, start, into: &fields) else { return nil }
                 fieldStart = end &+ 1
                 guard fieldStart <= last else { return block[end] == self.lineEnd ? fieldStart : nil }
-                self.look(at: fieldStart, in: block)
+                self.loadWindow(at: fieldStart, in: block)
                 if block[end] == self.separator { continue }
                 self.next = fieldStart
                 return fieldStart
@@ -82,7 +82,7 @@ struct CSVRecordScan {
     }
 
     @inline(__always)
-    private mutating func look(at window: Int, in block: Bytes) {
+    private mutating func loadWindow(at window: Int, in block: Bytes) {
         self.window = window
         self.stops = unsafe weir_csv_stops(block.start + window, self.separator, self.lineEnd)
     }
@@ -109,10 +109,10 @@ struct CSVRecordScan {
             end &+= 2
         }
         if self.distrustsQuotes, self.spansLines(block, from: quote, to: end) { return nil }
-        var behind = end &+ 1
-        if block[behind] == UInt8(ascii: "\r"), block[behind &+ 1] == self.lineEnd { behind &+= 1 }
-        let byte = block[behind]
-        guard byte == self.lineEnd || byte == self.separator && behind == end &+ 1 else { return nil }
+        var after = end &+ 1
+        if block[after] == UInt8(ascii: "\r"), block[after &+ 1] == self.lineEnd { after &+= 1 }
+        let byte = block[after]
+        guard byte == self.lineEnd || byte == self.separator && after == end &+ 1 else { return nil }
         fields.append(
             CSVField(
                 start: Int32(truncatingIfNeeded: quote &+ 1 &- recordStart),
@@ -121,7 +121,7 @@ struct CSVRecordScan {
                 isQuoted: true
             )
         )
-        return behind
+        return after
     }
 
     @inline(__always)

@@ -91,7 +91,7 @@ struct CSVScanner {
             case .escaped: self.state = .quoted
             case .quoteSeen, .closed, .returnSeen:
                 let place = position &+ index
-                if self.stepBehindQuote(byte, at: place, into: &fields) { return index &+ 1 }
+                if self.stepAfterQuote(byte, at: place, into: &fields) { return index &+ 1 }
                 if self.state == .unquoted { continue }
             case .comment:
                 index = Self.find(self.syntax.lineEnd, in: block, from: index)
@@ -155,7 +155,7 @@ struct CSVScanner {
     /// Processes a byte after a quote.
     ///
     /// Returns true if the byte ends the record.
-    private mutating func stepBehindQuote(_ byte: UInt8, at position: Int, into fields: inout CSVFieldList) -> Bool {
+    private mutating func stepAfterQuote(_ byte: UInt8, at position: Int, into fields: inout CSVFieldList) -> Bool {
         if byte == CSVDialect.quote, self.state == .quoteSeen {
             self.isEscaped = true
             self.state = .quoted

@@ -188,14 +188,14 @@ struct CSVTable: ~Copyable {
         in arena: inout Arena
     ) throws(CSVError) -> Value {
         var text = try record.value(of: fields[index], in: &arena)
-        if self.layout.hasSpacedSeparators, index > 0, !fields[index].isQuoted { text = text.withoutSpacesBefore }
+        if self.layout.hasSpacedSeparators, index > 0, !fields[index].isQuoted { text = text.withoutLeadingSpaces }
         guard self.hasTypes else { return text }
         return try self.types.value(text, column: index)
     }
 }
 
 extension Value {
-    fileprivate var withoutSpacesBefore: Value {
+    fileprivate var withoutLeadingSpaces: Value {
         let text = self.text
         var start = 0
         while start < text.count, text[start] == UInt8(ascii: " ") { start += 1 }

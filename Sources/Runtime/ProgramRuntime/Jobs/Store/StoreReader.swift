@@ -81,13 +81,13 @@ private final class PageFetcher: Sendable {
     private func run(_ cursor: any StoreCursor, after start: UInt64, wake: () -> Void) {
         var (position, pause) = (start, Int64(1))
         while true {
-            let (covered, hasRoom, isClosed) = self.state.withLock { state in
+            let (covered, hasCapacity, isClosed) = self.state.withLock { state in
                 (state.covered.take(), state.pages.count < Self.pagesLimit, state.closedAt != nil)
             }
             do throws(StoreFailure) {
                 if let covered { try cursor.acknowledge(through: covered) }
                 if isClosed { return }
-                if hasRoom, try self.fetch(cursor, after: &position, wake: wake) {
+                if hasCapacity, try self.fetch(cursor, after: &position, wake: wake) {
                     pause = 1
                     continue
                 }
@@ -113,12 +113,12 @@ private final class PageFetcher: Sendable {
         let page = try cursor.read(after: position)
         let fetched = FetchedPage(page.records)
         position = page.through
-        let hasNews = self.state.withLock { state in
+        let hasChanged = self.state.withLock { state in
             if !page.records.isEmpty { state.pages.append(fetched) }
             state.warning = page.isBlocked ? "the rest of the snapshot is waiting for a checkpoint; raise :retain" : nil
             return exchange(&state.remainingCount, with: page.remainingCount) != page.remainingCount
         }
-        if hasNews || !page.records.isEmpty { wake() }
+        if hasChanged || !page.records.isEmpty { wake() }
         return !page.records.isEmpty
     }
 

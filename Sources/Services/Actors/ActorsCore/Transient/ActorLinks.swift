@@ -14,8 +14,8 @@ package struct ActorLinks: Sendable {
 
         /// A frame has arrived.
         ///
-        /// `hasRoom` is false if this node cannot accept messages now, in which case they are resent.
-        case received(ActorFrame, from: UInt32, hasRoom: Bool)
+        /// `hasCapacity` is false if this node cannot accept messages now, in which case they are resent.
+        case received(ActorFrame, from: UInt32, hasCapacity: Bool)
 
         /// The other nodes that are up.
         case peers([UInt32])
@@ -71,7 +71,7 @@ package struct ActorLinks: Sendable {
     private static let windowBytes = 2 << 20
 
     /// The number of ticks without progress after which all unacknowledged batches are resent.
-    private static let patienceTicks = 6
+    private static let timeoutTicks = 6
     private static let retiredLimit = 8
 
     private var links: [UInt32: Link] = [:]
@@ -105,8 +105,8 @@ package struct ActorLinks: Sendable {
                 links.waitingBytes += batch.count
                 links.pump(&link, to: node)
             }
-        case .received(let frame, let node, let hasRoom):
-            self.change(node) { links, link in links.receive(frame, from: node, hasRoom, &link) }
+        case .received(let frame, let node, let hasCapacity):
+            self.change(node) { links, link in links.receive(frame, from: node, hasCapacity, &link) }
         case .peers(let nodes):
             for node in self.links.keys.sorted() where !nodes.contains(node) {
                 self.waitingBytes -= self.links.removeValue(forKey: node)?.batches.reduce(0) { $0 + $1.count } ?? 0
@@ -127,7 +127,7 @@ package struct ActorLinks: Sendable {
         self.links[node] = link
     }
 
-    private mutating func receive(_ frame: ActorFrame, from node: UInt32, _ hasRoom: Bool, _ link: inout Link) {
+    private mutating func receive(_ frame: ActorFrame, from node: UInt32, _ hasCapacity: Bool, _ link: inout Link) {
         guard frame.receiver == link.token else {
             let greeting = ActorFrame(sender: link.token, receiver: frame.sender)
             return self.effects.append(.transmit(greeting, to: node))
@@ -153,7 +153,7 @@ package struct ActorLinks: Sendable {
             (link.confirmed, link.tickCount) = (link.confirmed + 1, 0)
         }
         link.unconfirmedBytes += frame.batch.count
-        if frame.number == link.taken + 1, hasRoom {
+        if frame.number == link.taken + 1, hasCapacity {
             link.taken += 1
             self.effects.append(.deliver(frame.batch))
         }
@@ -177,7 +177,7 @@ package struct ActorLinks: Sendable {
 
     private mutating func tick(_ link: inout Link, to node: UInt32) {
         link.tickCount += 1
-        let isDue = link.tickCount >= Self.patienceTicks
+        let isDue = link.tickCount >= Self.timeoutTicks
         if isDue {
             (link.sentCount, link.sentBytes, link.tickCount) = (0, 0, 0)
             self.pump(&link, to: node)

@@ -9,27 +9,27 @@ extension ActorTurn {
     package var isPassing: Bool { !self.types[self.type].isDurable }
 
     /// Adds a message to the forwarded batch, or returns false if ``take(_:by:at:)`` must handle it.
-    package mutating func pass(_ item: QueueItem, by maker: Will.Maker) -> Bool {
-        guard self.isPassing, let letter = try? Letter(item.content) else { return false }
-        var will: UInt64?
-        switch letter {
-        case .answer, .restartOthers: return false
+    package mutating func pass(_ item: QueueItem, by maker: FailureNotice.Maker) -> Bool {
+        guard self.isPassing, let message = try? MailboxMessage(item.content) else { return false }
+        var failureNotice: UInt64?
+        switch message {
+        case .reply, .restartOthers: return false
         case .message(let content, let envelope):
             guard !envelope.isForeign || self.types[self.type].isExported else { return false }
-            let reason = "\(self.address.type): \(Will.reason)"
-            guard case .client(let question)? = ActorMessage.failure(of: content, reason: reason)?.target else { break }
-            self.bequeath(
-                Will(maker: maker, heir: question.answerKey, content: ActorAnswer.failure(reason).encoded),
-                as: Will.key(of: question, in: self.address.program),
-                milliseconds: ActorQuestion.answerMilliseconds
+            let reason = "\(self.address.type): \(FailureNotice.reason)"
+            guard case .client(let request)? = ActorMessage.failure(of: content, reason: reason)?.target else { break }
+            self.addFailureNotice(
+                FailureNotice(maker: maker, recipient: request.replyKey, content: ActorReply.failure(reason).encoded),
+                as: FailureNotice.key(of: request, in: self.address.program),
+                milliseconds: ActorRequest.replyMilliseconds
             )
         case .watch(let watcher):
             guard let mailbox = watcher.dataKey else { break }
-            let notice = Letter.message(ActorMessage.down(self.address, reason: Will.reason))
-            will = item.number
-            self.bequeath(
-                Will(maker: maker, heir: mailbox, content: notice.encoded),
-                as: Will.key(ofWatch: item.number, in: self.address.program),
+            let notice = MailboxMessage.message(ActorMessage.down(self.address, reason: FailureNotice.reason))
+            failureNotice = item.number
+            self.addFailureNotice(
+                FailureNotice(maker: maker, recipient: mailbox, content: notice.encoded),
+                as: FailureNotice.key(ofWatch: item.number, in: self.address.program),
                 milliseconds: nil
             )
         case .spawn, .restart: break
@@ -37,20 +37,20 @@ extension ActorTurn {
         self.operations.append(.take(self.key, number: item.number, attempt: item.attempt))
         self.byteCount += item.content.count
         self.passed +=
-            Signal.letter(letter, will: will)
-            .letter(to: TransientID(type: self.type, key: self.address.key ?? [])).row
+            Signal.message(message, failureNotice: failureNotice)
+            .message(to: TransientID(type: self.type, key: self.address.key ?? [])).row
         return true
     }
 
-    private mutating func bequeath(_ will: Will, as key: DataKey?, milliseconds: Int64?) {
-        if let key { self.operations.append(.set(key, will.encoded, milliseconds: milliseconds)) }
+    private mutating func addFailureNotice(_ failureNotice: FailureNotice, as key: DataKey?, milliseconds: Int64?) {
+        if let key { self.operations.append(.set(key, failureNotice.encoded, milliseconds: milliseconds)) }
     }
 }
 
 /// A command, stored as a row, to restart all transient actors of a type.
 ///
 /// The log does not know these actors, so their nodes watch the log for such rows.
-package struct RestartOrder: Hashable, Sendable {
+package struct RestartCommand: Hashable, Sendable {
     package let type: String
 
     /// The actor that failed, which has already been restarted.
@@ -80,12 +80,12 @@ package struct RestartOrder: Hashable, Sendable {
                 return nil
             }
             let type = String(decoding: key.key.dropFirst(), as: UTF8.self)
-            return RestartOrder(type: type, exception: ActorAddress(encoding: row.value))
+            return RestartCommand(type: type, exception: ActorAddress(encoding: row.value))
         }
     }
 }
 
-extension TransientHomes {
+extension TransientPlacement {
     package init(_ places: DataPlaces) {
         let nodes = ActorNodes(up: places.all.map(\.node), names: places.names.mapValues(\.node))
         let owners = (0..<DataKey.bucketCount).compactMap { places.owner(of: $0)?.node }

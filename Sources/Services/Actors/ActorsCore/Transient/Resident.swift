@@ -47,7 +47,7 @@ final class Resident {
         var dueTime = Int64.max
 
         /// The result that the clause waited for, once it has arrived.
-        var news: ClauseNews?
+        var event: ClauseEvent?
 
         /// The reads and writes that the clause has submitted for commit.
         var work: DataWork?
@@ -64,13 +64,13 @@ final class Resident {
 
     struct Watcher: Hashable {
         let address: ActorAddress
-        let will: UInt64?
+        let failureNotice: UInt64?
     }
 
     var hold: Hold?
 
     /// The messages that arrived while the actor was blocked.
-    var backlog = Deque<TransientLetter>()
+    var backlog = Deque<TransientMessage>()
 
     /// The number of messages at the front of the backlog that were forwarded by the actor's previous node.
     var passedOnCount = 0

@@ -5,8 +5,8 @@ internal import WireFormat
 package enum Signal: Hashable, Sendable {
     /// An item as it would appear in a durable actor's mailbox.
     ///
-    /// For a watcher from the log, the number identifies its ``Will``.
-    case letter(Letter, will: UInt64? = nil)
+    /// For a watcher from the log, the number identifies its ``FailureNotice``.
+    case message(MailboxMessage, failureNotice: UInt64? = nil)
 
     /// An actor that the receiver watches has ended.
     case down(TransientID, reason: String)
@@ -14,16 +14,16 @@ package enum Signal: Hashable, Sendable {
     /// A deadlock probe.
     ///
     /// Each actor in `path` waits for the next and the last waits for the receiver. The first sent the given request.
-    case probe(question: Int64, path: [TransientID])
+    case probe(request: Int64, path: [TransientID])
 
     /// The caller of this request no longer waits for a reply.
-    case withdrawal(question: Int64)
+    case withdrawal(request: Int64)
 
     /// A message forwarded by the node that the receiver is leaving.
     case passedOn([UInt8], isSignal: Bool)
 
     /// The migrating receiver itself, which follows its forwarded messages.
-    case arrival(Luggage)
+    case arrival(MigrationState)
 
     /// A named timer of the receiver has fired.
     ///
@@ -36,7 +36,7 @@ package enum Signal: Hashable, Sendable {
     static let pathLimit = 64
 
     private enum Tag {
-        static let letter: UInt8 = 0
+        static let message: UInt8 = 0
         static let down: UInt8 = 1
         static let probe: UInt8 = 2
         static let withdrawal: UInt8 = 3
@@ -48,38 +48,38 @@ package enum Signal: Hashable, Sendable {
     /// Encodes the signal for a receiver.
     ///
     /// Messages without an envelope stay plain and take the fast path.
-    package func letter(to receiver: TransientID) -> TransientLetter {
+    package func message(to receiver: TransientID) -> TransientMessage {
         var writer = MessageWriter()
         switch self {
-        case .letter(.message(let content, Envelope()), _): return TransientLetter(to: receiver, content)
-        case .letter(let letter, let will):
-            writer.write(Tag.letter)
-            writer.write(letter.encoded)
-            writer.write(will) { will, writer in writer.write(will) }
+        case .message(.message(let content, Envelope()), _): return TransientMessage(to: receiver, content)
+        case .message(let message, let failureNotice):
+            writer.write(Tag.message)
+            writer.write(message.encoded)
+            writer.write(failureNotice) { failureNotice, writer in writer.write(failureNotice) }
         case .down(let actor, let reason):
             writer.write(Tag.down)
             writer.write(actor)
             writer.write(reason)
-        case .probe(let question, let path):
+        case .probe(let request, let path):
             writer.write(Tag.probe)
-            writer.write(question)
+            writer.write(request)
             writer.write(path) { actor, writer in writer.write(actor) }
-        case .withdrawal(let question):
+        case .withdrawal(let request):
             writer.write(Tag.withdrawal)
-            writer.write(question)
+            writer.write(request)
         case .passedOn(let content, let isSignal):
             writer.write(Tag.passedOn)
             writer.write(content)
             writer.write(isSignal)
-        case .arrival(let luggage):
+        case .arrival(let migration):
             writer.write(Tag.arrival)
-            writer.write(luggage.state)
-            writer.write(luggage.first) { state, writer in writer.write(state) }
-            writer.write(luggage.hasCopy)
-            writer.write(luggage.watched) { actor, writer in writer.write(actor) }
+            writer.write(migration.state)
+            writer.write(migration.first) { state, writer in writer.write(state) }
+            writer.write(migration.hasCopy)
+            writer.write(migration.watched) { actor, writer in writer.write(actor) }
             // Older nodes can read an actor that has no named timers.
-            guard !luggage.timers.isEmpty else { break }
-            writer.write(luggage.timers) { timer, writer in
+            guard !migration.timers.isEmpty else { break }
+            writer.write(migration.timers) { timer, writer in
                 writer.write(timer.name)
                 writer.write(timer.content)
                 writer.write(timer.remainingMilliseconds)
@@ -89,48 +89,48 @@ package enum Signal: Hashable, Sendable {
             writer.write(name)
             writer.write(number)
         }
-        return TransientLetter(to: receiver, writer.bytes, isSignal: true)
+        return TransientMessage(to: receiver, writer.bytes, isSignal: true)
     }
 
     /// Decodes a signal, or returns nil if it is malformed or names a type beyond `typeCount`.
-    package init?(_ letter: TransientLetter, typeCount: Int) {
-        guard letter.isSignal else {
-            self = .letter(.message(letter.content))
+    package init?(_ message: TransientMessage, typeCount: Int) {
+        guard message.isSignal else {
+            self = .message(.message(message.content))
             return
         }
-        var reader = MessageReader(letter.content)
+        var reader = MessageReader(message.content)
         guard let signal = try? Self.read(&reader, typeCount), reader.count == 0 else { return nil }
         self = signal
     }
 
     private static func read(_ reader: inout MessageReader, _ typeCount: Int) throws(MessageError) -> Signal {
         switch try reader.read(UInt8.self) {
-        case Tag.letter:
-            let letter = try Letter(try reader.readBytes())
-            return .letter(letter, will: try reader.readOptional { reader throws(MessageError) in try reader.read() })
+        case Tag.message:
+            let message = try MailboxMessage(try reader.readBytes())
+            return .message(message, failureNotice: try reader.readOptional { reader throws(MessageError) in try reader.read() })
         case Tag.down: return .down(try reader.readTransient(typeCount), reason: try reader.readText())
         case Tag.probe:
-            let question: Int64 = try reader.read()
+            let request: Int64 = try reader.read()
             let path = try reader.readArray { reader throws(MessageError) in try reader.readTransient(typeCount) }
-            return .probe(question: question, path: path)
-        case Tag.withdrawal: return .withdrawal(question: try reader.read())
+            return .probe(request: request, path: path)
+        case Tag.withdrawal: return .withdrawal(request: try reader.read())
         case Tag.passedOn: return .passedOn(try reader.readBytes(), isSignal: try reader.readFlag())
         case Tag.arrival:
-            var luggage = Luggage(state: try reader.readBytes())
-            luggage.first = try reader.readOptional { reader throws(MessageError) in try reader.readBytes() }
-            luggage.hasCopy = try reader.readFlag()
-            luggage.watched = try reader.readArray { reader throws(MessageError) in try reader.readTransient(typeCount)
+            var migration = MigrationState(state: try reader.readBytes())
+            migration.first = try reader.readOptional { reader throws(MessageError) in try reader.readBytes() }
+            migration.hasCopy = try reader.readFlag()
+            migration.watched = try reader.readArray { reader throws(MessageError) in try reader.readTransient(typeCount)
             }
-            guard reader.count > 0 else { return .arrival(luggage) }
-            luggage.timers = try reader.readArray { reader throws(MessageError) in
+            guard reader.count > 0 else { return .arrival(migration) }
+            migration.timers = try reader.readArray { reader throws(MessageError) in
                 try NamedTimers.Portable(
                     name: reader.readBytes(),
                     content: reader.readBytes(),
                     remainingMilliseconds: Int64(reader.readCount())
                 )
             }
-            guard !luggage.timers.isEmpty else { throw .invalid("the timers of an actor", offset: reader.position) }
-            return .arrival(luggage)
+            guard !migration.timers.isEmpty else { throw .invalid("the timers of an actor", offset: reader.position) }
+            return .arrival(migration)
         case Tag.timer: return .timer(name: try reader.readBytes(), number: try reader.read())
         default: throw .invalid("a signal", offset: 0)
         }
@@ -138,20 +138,20 @@ package enum Signal: Hashable, Sendable {
 }
 
 extension Signal {
-    private var content: [UInt8]? { if case .letter(.message(let content, _), _) = self { content } else { nil } }
+    private var content: [UInt8]? { if case .message(.message(let content, _), _) = self { content } else { nil } }
 
     var isOfMove: Bool {
         switch self {
         case .passedOn, .arrival: true
-        case .letter, .down, .probe, .withdrawal, .timer: false
+        case .message, .down, .probe, .withdrawal, .timer: false
         }
     }
 
     /// The number of the request that this signal replies to.
-    package var question: Int64? { self.content.flatMap { NumberedReply($0)?.question } }
+    package var request: Int64? { self.content.flatMap { NumberedReply($0)?.request } }
 
     /// The request number, if this signal is itself a request.
-    package var ownQuestion: Int64? { self.content.flatMap { NumberedReply.question(askedBy: $0) } }
+    package var ownRequest: Int64? { self.content.flatMap { NumberedReply.request(askedBy: $0) } }
 }
 
 extension MessageWriter {

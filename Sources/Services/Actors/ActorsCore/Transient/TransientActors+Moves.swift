@@ -4,7 +4,7 @@ internal import Engine
 internal import FluentSyntax
 
 /// The data that a migrating actor takes to another node, apart from its messages.
-package struct Luggage: Hashable, Sendable {
+package struct MigrationState: Hashable, Sendable {
     let state: [UInt8]
     var first: [UInt8]?
     var hasCopy = false
@@ -15,7 +15,7 @@ package struct Luggage: Hashable, Sendable {
 /// The state that a shard keeps temporarily after each change of key ownership.
 struct Removals {
     /// The key assignments from before the recent changes.
-    var formerHomes: [TransientHomes] = []
+    var formerHomes: [TransientPlacement] = []
 
     /// The time until which actors may still arrive from their former nodes.
     var end = Int64.min
@@ -26,7 +26,7 @@ struct Removals {
     /// The actors that have stopped on this node.
     ///
     /// `departure` is the time at which they are sent.
-    var leaving: [(actor: TransientID, luggage: Luggage)] = []
+    var leaving: [(actor: TransientID, migration: MigrationState)] = []
     var departure: Int64?
 }
 
@@ -46,9 +46,9 @@ extension TransientActors {
     private static var movedReason: String { "the actor has moved to another node" }
 
     /// Applies a new key assignment after nodes have joined or left.
-    mutating func move(to homes: TransientHomes) {
-        let (before, types) = (self.lane.homes, self.types)
-        self.lane.use(homes)
+    mutating func move(to homes: TransientPlacement) {
+        let (before, types) = (self.shard.homes, self.types)
+        self.shard.use(homes)
         self.machine.use(homes.nodes)
         if before.nodes != nil, !before.hasKeys(like: homes) {
             let earlier = self.moment.now < self.removals.end ? self.removals.formerHomes : []
@@ -56,18 +56,18 @@ extension TransientActors {
             self.removals.end = self.moment.now + Self.arrivalMilliseconds
             self.removals.lateEnd = self.moment.now + Self.lingerMilliseconds
         }
-        for actor in self.actors(where: { homes.node(of: $0, types) != homes.itself }) { self.letGo(actor) }
-        self.lose(because: Will.reason) { actor in
+        for actor in self.actors(where: { homes.node(of: $0, types) != homes.itself }) { self.evict(actor) }
+        self.lose(because: FailureNotice.reason) { actor in
             before.node(of: actor, types).map { $0 != homes.itself && homes.nodes?.up.contains($0) == false } ?? false
         }
-        for actor in self.patients.sorted(by: TransientID.precedes) {
+        for actor in self.waitingActors.sorted(by: TransientID.precedes) {
             guard let resident = self.residents[actor], case .expected = resident.hold,
                 types[actor.type].placement != .anywhere
             else { continue }
             if !self.isOwn(actor) {
                 // If the key returned, these messages would be older than some that were already handled.
                 if before.node(of: actor, types) == homes.itself { self.giveUp(on: actor, resident) }
-            } else if self.lane.state(of: actor) != nil || !self.mayArrive(actor) {
+            } else if self.shard.state(of: actor) != nil || !self.mayArrive(actor) {
                 self.release(actor, resident)
                 self.settle(actor)
             }
@@ -83,7 +83,7 @@ extension TransientActors {
     ///
     /// A node that was disconnected does not know the previous owner.
     func mayArrive(_ actor: TransientID) -> Bool {
-        let homes = self.lane.homes
+        let homes = self.shard.homes
         return self.formerNodes(of: actor).contains { node in
             node.map { $0 != homes.itself && homes.nodes?.up.contains($0) == true } ?? true
         }
@@ -95,53 +95,53 @@ extension TransientActors {
     func isLeaving(_ actor: TransientID) -> Bool {
         guard self.moment.now < self.removals.lateEnd || self.removals.departure != nil else { return false }
         let nodes = self.formerNodes(of: actor)
-        return !nodes.isEmpty && nodes.allSatisfy { $0 == self.lane.homes.itself }
+        return !nodes.isEmpty && nodes.allSatisfy { $0 == self.shard.homes.itself }
     }
 
     // MARK: The old node
 
-    private mutating func letGo(_ actor: TransientID) {
+    private mutating func evict(_ actor: TransientID) {
         let resident = self.residents[actor]
-        if let resident, self.lane.homes.node(of: actor, self.types) == nil {
-            self.effects += resident.watchers.compactMap { self.willKey(of: $0) }.map { .dueWill($0) }
-            resident.watchers.removeAll { $0.will != nil }
+        if let resident, self.shard.homes.node(of: actor, self.types) == nil {
+            self.effects += resident.watchers.compactMap { self.failureNoticeKey(of: $0) }.map { .dueFailureNotice($0) }
+            resident.watchers.removeAll { $0.failureNotice != nil }
         }
         var isJudged = false
         if case .judged? = resident?.hold { isJudged = true }
-        guard let state = self.lane.state(of: actor), self.lane.homes.node(of: actor, self.types) != nil,
+        guard let state = self.shard.state(of: actor), self.shard.homes.node(of: actor, self.types) != nil,
             self.isLeaving(actor), !isJudged
         else { return self.end(actor, "another node has taken over its key") }
-        self.lane.remove(actor)
-        var luggage = Luggage(state: state)
-        luggage.timers = self.namedTimers.removeAll(of: actor, at: self.moment.now)
+        self.shard.remove(actor)
+        var migration = MigrationState(state: state)
+        migration.timers = self.namedTimers.removeAll(of: actor, at: self.moment.now)
         if let resident {
             // A suspended clause cannot be migrated.
             if case .waiting(let waiting) = resident.hold { self.refuse(waiting.delivery, to: actor, Self.movedReason) }
             self.release(actor, resident)
-            (luggage.first, luggage.hasCopy) = (resident.first, resident.hasCopy)
-            luggage.watched = resident.watched.sorted(by: TransientID.precedes)
+            (migration.first, migration.hasCopy) = (resident.first, resident.hasCopy)
+            migration.watched = resident.watched.sorted(by: TransientID.precedes)
             for watcher in resident.watchers { self.passOn(watcher, of: actor) }
             while let signal = self.takeFromBacklog(resident) { self.passOn(signal, to: actor) }
             self.residents[actor] = nil
         }
-        self.removals.leaving.append((actor, luggage))
+        self.removals.leaving.append((actor, migration))
         self.removals.departure = self.removals.lateEnd
     }
 
     mutating func passOn(_ signal: Signal, to actor: TransientID) {
         // The timer itself moves with the actor.
         if case .timer = signal { return }
-        let letter = signal.letter(to: actor)
-        self.send(.passedOn(letter.content, isSignal: letter.isSignal), to: actor)
+        let message = signal.message(to: actor)
+        self.send(.passedOn(message.content, isSignal: message.isSignal), to: actor)
     }
 
     private mutating func passOn(_ watcher: Resident.Watcher, of actor: TransientID) {
-        let letter = Letter.watch(watcher.address)
-        guard let will = self.willKey(of: watcher), let mailbox = self.address(of: actor).dataKey else {
-            return self.passOn(.letter(letter), to: actor)
+        let message = MailboxMessage.watch(watcher.address)
+        guard let failureNotice = self.failureNoticeKey(of: watcher), let mailbox = self.address(of: actor).dataKey else {
+            return self.passOn(.message(message), to: actor)
         }
         // The node that removes the watch request from the log writes its own failure notice.
-        self.effects.append(.write([.remove(will), .append(mailbox, letter.encoded, milliseconds: 0)]))
+        self.effects.append(.write([.remove(failureNotice), .append(mailbox, message.encoded, milliseconds: 0)]))
     }
 
     /// Sends the leaving actors to their new nodes when they are due.
@@ -156,47 +156,47 @@ extension TransientActors {
             return false
         }
         self.removals.departure = nil
-        for (actor, luggage) in exchange(&self.removals.leaving, with: []) { self.send(.arrival(luggage), to: actor) }
+        for (actor, migration) in exchange(&self.removals.leaving, with: []) { self.send(.arrival(migration), to: actor) }
         return true
     }
 
     // MARK: The new node
 
     /// Queues a message that the old node forwarded, ahead of the messages that arrived directly.
-    mutating func takeOver(_ letter: TransientLetter) {
-        guard let signal = Signal(letter, typeCount: self.types.count), !signal.isOfMove else { return }
+    mutating func takeOver(_ message: TransientMessage) {
+        guard let signal = Signal(message, typeCount: self.types.count), !signal.isOfMove else { return }
         // Later messages from the same sender may already have been handled.
         let hasLeft =
-            !self.isOwn(letter.receiver) && self.formerNodes(of: letter.receiver).contains(self.lane.homes.itself)
-        guard self.lane.state(of: letter.receiver) == nil, !hasLeft else {
-            return self.turnAway(signal, from: letter.receiver, Self.movedReason)
+            !self.isOwn(message.receiver) && self.formerNodes(of: message.receiver).contains(self.shard.homes.itself)
+        guard self.shard.state(of: message.receiver) == nil, !hasLeft else {
+            return self.reject(signal, from: message.receiver, Self.movedReason)
         }
-        let resident = self.expect(letter.receiver, until: self.moment.now + Self.arrivalMilliseconds)
-        if let question = signal.ownQuestion { resident.asked.insert(question) }
-        resident.backlog.insert(letter, at: resident.passedOnCount)
+        let resident = self.expect(message.receiver, until: self.moment.now + Self.arrivalMilliseconds)
+        if let request = signal.ownRequest { resident.asked.insert(request) }
+        resident.backlog.insert(message, at: resident.passedOnCount)
         resident.passedOnCount += 1
-        self.heldBytes += letter.byteCount
+        self.heldBytes += message.byteCount
     }
 
     /// Installs a migrated actor.
     ///
     /// If the actor has already restarted here because its state was late, it keeps its current state.
-    mutating func welcome(_ actor: TransientID, with luggage: Luggage) {
+    mutating func welcome(_ actor: TransientID, with migration: MigrationState) {
         self.removals.end = max(self.removals.end, self.moment.now + Self.arrivalMilliseconds)
-        guard self.lane.state(of: actor) == nil, self.lane.hasRoom, self.types[actor.type].placement != .anywhere,
-            self.lane.homes.node(of: actor, self.types) != nil
+        guard self.shard.state(of: actor) == nil, self.shard.hasCapacity, self.types[actor.type].placement != .anywhere,
+            self.shard.homes.node(of: actor, self.types) != nil
         else { return }
-        self.lane.setState(luggage.state, of: actor)
-        for timer in luggage.timers {
+        self.shard.setState(migration.state, of: actor)
+        for timer in migration.timers {
             self.apply(
                 .set(name: timer.name, content: timer.content, delayMilliseconds: timer.remainingMilliseconds),
                 of: actor
             )
         }
-        if luggage != Luggage(state: luggage.state) {
+        if migration != MigrationState(state: migration.state) {
             let resident = self.resident(actor)
             (resident.first, resident.hasCopy, resident.watched) = (
-                luggage.first, luggage.hasCopy, Set(luggage.watched)
+                migration.first, migration.hasCopy, Set(migration.watched)
             )
         }
         if !self.isOwn(actor) {

@@ -22,7 +22,7 @@ struct TaskTable {
         var address: TransientID?
 
         /// The request that the task awaits, and the time at which `await` fails.
-        var question: (number: Int64, receiver: TransientID?, deadline: Int64)?
+        var query: (number: Int64, receiver: TransientID?, deadline: Int64)?
         var ticket: Int64?
 
         /// The replies that arrived before the task awaited them.
@@ -36,7 +36,7 @@ struct TaskTable {
     var all: [Int64: Suspended] = [:]
     var byAddress: [TransientID: Suspended] = [:]
     var byTicket: [Int64: Suspended] = [:]
-    var ready = Deque<(task: Suspended, news: ClauseNews)>()
+    var ready = Deque<(task: Suspended, event: ClauseEvent)>()
     var preempted = Deque<Suspended>()
 
     /// A lower bound on the next deadline of any task.
@@ -56,7 +56,7 @@ extension TransientActors {
         switch event {
         case .start(let request) where request.deadline <= self.moment.now:
             self.effects.append(.finish(request.origin, TaskResult(.timedOut)))
-        case .start(let request): self.conclude(self.lane.start(request), of: request, nil)
+        case .start(let request): self.conclude(self.shard.start(request), of: request, nil)
         case .completed(let ticket, let outcome):
             if self.wakeTask(ticket: ticket, with: .outcome(outcome)) { return }
             if let actor = self.tickets.removeValue(forKey: ticket) { self.wake(actor, with: .outcome(outcome)) }
@@ -66,22 +66,22 @@ extension TransientActors {
     /// Resumes the tasks that were woken before this call.
     mutating func resumeReadyTasks() {
         for _ in 0..<self.tasks.ready.count {
-            guard let (task, news) = self.tasks.ready.popFirst(), self.tasks.all[task.number] != nil else { continue }
-            self.conclude(self.lane.resume(task: task.clause, with: news), of: task.request, task)
+            guard let (task, event) = self.tasks.ready.popFirst(), self.tasks.all[task.number] != nil else { continue }
+            self.conclude(self.shard.resume(task: task.clause, with: event), of: task.request, task)
         }
     }
 
     /// Gives one preempted task its next time slice.
     mutating func resumePreemptedTask() {
         guard let task = self.tasks.preempted.popFirst(), self.tasks.all[task.number] != nil else { return }
-        self.conclude(self.lane.resume(task: task.clause, with: nil), of: task.request, task)
+        self.conclude(self.shard.resume(task: task.clause, with: nil), of: task.request, task)
     }
 
     /// Wakes the task that waits for a ticket, or returns false if there is none.
-    mutating func wakeTask(ticket: Int64, with news: ClauseNews) -> Bool {
+    mutating func wakeTask(ticket: Int64, with event: ClauseEvent) -> Bool {
         guard let task = self.tasks.byTicket.removeValue(forKey: ticket) else { return false }
         task.ticket = nil
-        self.tasks.ready.append((task, news))
+        self.tasks.ready.append((task, event))
         return true
     }
 
@@ -89,20 +89,20 @@ extension TransientActors {
     ///
     /// Other signals, and replies to a task that has ended, are dropped.
     mutating func deliver(_ signal: Signal, toTask address: TransientID) {
-        guard let task = self.tasks.byAddress[address], case .letter(.message(let content, _), _) = signal,
+        guard let task = self.tasks.byAddress[address], case .message(.message(let content, _), _) = signal,
             let reply = NumberedReply(content)
         else { return }
-        if task.question?.number == reply.question {
-            self.wake(task, with: .answer(reply.message))
+        if task.request?.number == reply.request {
+            self.wake(task, with: .reply(reply.message))
         } else if task.earlyReplies.count < ActorLimits.effects {
-            task.earlyReplies[reply.question] = reply.message
+            task.earlyReplies[reply.request] = reply.message
         }
     }
 
     /// Fails the `await` of each task whose actor is unreachable.
     mutating func failTasks(awaiting isLost: (TransientID) -> Bool, because reason: String) {
         for task in self.tasks.all.values.sorted(by: { $0.number < $1.number }) {
-            guard let receiver = task.question?.receiver, isLost(receiver) else { continue }
+            guard let receiver = task.request?.receiver, isLost(receiver) else { continue }
             self.wake(task, with: .failure("\(self.types[receiver.type].name): \(reason)"))
         }
     }
@@ -114,16 +114,16 @@ extension TransientActors {
         for task in self.tasks.all.values.sorted(by: { $0.number < $1.number }) {
             guard task.clause.taskDeadline > now else {
                 self.remove(task)
-                self.effects.append(.finish(task.request.origin, self.lane.abandon(task: task.clause, as: .timedOut)))
+                self.effects.append(.finish(task.request.origin, self.shard.abandon(task: task.clause, as: .timedOut)))
                 continue
             }
-            if let question = task.question, question.deadline <= now {
+            if let request = task.request, request.deadline <= now {
                 self.wake(
                     task,
                     with: .outcome(.failure(.call(CallFailure(.timeout, "await: the actor did not reply in time"))))
                 )
             }
-            next = min(next, task.clause.taskDeadline, task.question?.deadline ?? .max)
+            next = min(next, task.clause.taskDeadline, task.request?.deadline ?? .max)
         }
         self.tasks.nextDeadline = next == .max ? nil : max(next, now + Self.scanMilliseconds)
     }
@@ -131,12 +131,12 @@ extension TransientActors {
     /// Ends all tasks, because the program stops.
     package mutating func interruptTasks() -> [Effect] {
         let all = exchange(&self.tasks, with: TaskTable()).all.values.sorted { $0.number < $1.number }
-        return all.map { .finish($0.request.origin, self.lane.abandon(task: $0.clause, as: .interrupted)) }
+        return all.map { .finish($0.request.origin, self.shard.abandon(task: $0.clause, as: .interrupted)) }
     }
 
-    private mutating func wake(_ task: TaskTable.Suspended, with news: ClauseNews) {
-        task.question = nil
-        self.tasks.ready.append((task, news))
+    private mutating func wake(_ task: TaskTable.Suspended, with event: ClauseEvent) {
+        task.request = nil
+        self.tasks.ready.append((task, event))
     }
 
     private mutating func remove(_ task: TaskTable.Suspended) {
@@ -148,14 +148,14 @@ extension TransientActors {
 
     private mutating func conclude(_ progress: TaskProgress, of request: TaskRequest, _ known: TaskTable.Suspended?) {
         switch progress {
-        case .ended(let deeds, let result):
-            if let deeds { self.carryOut(deeds, of: request) }
+        case .ended(let effects, let result):
+            if let effects { self.carryOut(effects, of: request) }
             if let known { self.remove(known) }
             self.effects.append(.finish(request.origin, result))
         case .preempted(let clause): self.tasks.preempted.append(self.register(known, request, clause))
-        case .waits(let deeds, let wait, let clause):
+        case .waits(let effects, let wait, let clause):
             let task = self.register(known, request, clause)
-            if let deeds { self.carryOut(deeds, of: request) }
+            if let effects { self.carryOut(effects, of: request) }
             self.suspend(task, for: wait)
         }
     }
@@ -184,13 +184,13 @@ extension TransientActors {
     private mutating func suspend(_ task: TaskTable.Suspended, for wait: ClauseWait) {
         let ticket = self.makeNumber()
         switch wait {
-        case .answer(let question, let receiver):
-            if let reply = task.earlyReplies.removeValue(forKey: question) {
-                return self.wake(task, with: .answer(reply))
+        case .reply(let request, let receiver):
+            if let reply = task.earlyReplies.removeValue(forKey: request) {
+                return self.wake(task, with: .reply(reply))
             }
             let limit = task.clause.deadline
             let deadline = limit == .max ? self.moment.now + Self.awaitMilliseconds : limit
-            task.question = (question, receiver, deadline)
+            task.request = (request, receiver, deadline)
             return self.checkTasks(by: deadline)
         case .thread: return self.tasks.preempted.prepend(task)
         case .commit(let work): self.effects.append(.commit(ticket: ticket, work.transaction))
@@ -201,10 +201,10 @@ extension TransientActors {
         (task.ticket, self.tasks.byTicket[ticket]) = (ticket, task)
     }
 
-    private mutating func carryOut(_ deeds: ClauseDeeds, of request: TaskRequest) {
-        guard let type = self.lane.actors.taskType else { return }
+    private mutating func carryOut(_ effects: ClauseEffects, of request: TaskRequest) {
+        guard let type = self.shard.actors.taskType else { return }
         var delivery = Resident.Delivery(content: [], envelope: Envelope(parent: request.trace))
         if let parent = delivery.envelope.parent { delivery.span = TracedStep(context: parent, parent: 0, name: "") }
-        self.carryOut(deeds, &delivery, of: TransientID(type: type, key: []))
+        self.carryOut(effects, &delivery, of: TransientID(type: type, key: []))
     }
 }

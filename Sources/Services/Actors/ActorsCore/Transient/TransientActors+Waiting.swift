@@ -14,7 +14,7 @@ extension TransientActors {
     private static var probeMilliseconds: Int64 { 100 }
 
     /// The minimum interval between scans of the waiting actors.
-    private static var lookMilliseconds: Int64 { 50 }
+    private static var scanIntervalMilliseconds: Int64 { 50 }
 
     /// The maximum number of waiting actors on a node.
     ///
@@ -31,49 +31,49 @@ extension TransientActors {
         _ delivery: Resident.Delivery
     ) {
         let resident = self.resident(actor)
-        var news: ClauseNews?
+        var event: ClauseEvent?
         self.waitingCount += 1
-        if self.waitingCount * self.lane.setting.laneCount > Self.waitingLimit {
-            news = .failure(
+        if self.waitingCount * self.shard.setting.shardCount > Self.waitingLimit {
+            event = .failure(
                 "overloaded: \(Self.waitingLimit) actors are waiting on this node; reduce the number that work "
                     + "concurrently"
             )
         }
         switch wait {
-        case .answer(let question, let receiver):
-            var waiting = Resident.Waiting(delivery: delivery, clause: clause, number: question, receiver: receiver)
+        case .reply(let request, let receiver):
+            var waiting = Resident.Waiting(delivery: delivery, clause: clause, number: request, receiver: receiver)
             (waiting.since, waiting.dueTime) = (self.moment.now, self.moment.now + Self.probeMilliseconds)
             resident.hold = .waiting(waiting)
-            if let reply = self.takeEarlyReply(to: question, resident) { news = .answer(reply) }
-            if news == nil { self.look(at: actor, by: self.moment.now + Self.probeMilliseconds) }
+            if let reply = self.takeEarlyReply(to: request, resident) { event = .reply(reply) }
+            if event == nil { self.inspect(at: actor, by: self.moment.now + Self.probeMilliseconds) }
         case .commit(let work):
             let ticket = self.makeNumber()
             resident.hold = .waiting(Resident.Waiting(delivery: delivery, clause: clause, number: ticket, work: work))
-            guard news == nil else { break }
+            guard event == nil else { break }
             self.tickets[ticket] = actor
             self.effects.append(.commit(ticket: ticket, work.transaction))
         case .external(var call):
             let ticket = self.makeNumber()
             resident.hold = .waiting(Resident.Waiting(delivery: delivery, clause: clause, number: ticket))
-            guard news == nil else { break }
+            guard event == nil else { break }
             self.tickets[ticket] = actor
             call.trace = delivery.span?.context
             self.effects.append(.call(ticket: ticket, call))
         case .thread: preconditionFailure("only a task waits for a thread")
         }
-        self.lane.hold(actor, true)
-        if let news { self.wake(actor, with: news) }
+        self.shard.hold(actor, true)
+        if let event { self.wake(actor, with: event) }
     }
 
-    private mutating func takeEarlyReply(to question: Int64, _ resident: Resident) -> [UInt8]? {
-        guard let reply = resident.early.removeValue(forKey: question) else { return nil }
-        resident.taken.insert(question)
+    private mutating func takeEarlyReply(to request: Int64, _ resident: Resident) -> [UInt8]? {
+        guard let reply = resident.early.removeValue(forKey: request) else { return nil }
+        resident.taken.insert(request)
         guard 2 * resident.taken.count > resident.backlog.count + Self.takenLimit else { return reply }
         let (taken, typeCount) = (exchange(&resident.taken, with: []), self.types.count)
         var freedBytes = 0
-        resident.backlog.removeAll { letter in
-            let isTaken = Signal(letter, typeCount: typeCount)?.question.map { taken.contains($0) } ?? false
-            if isTaken { freedBytes += letter.byteCount }
+        resident.backlog.removeAll { message in
+            let isTaken = Signal(message, typeCount: typeCount)?.request.map { taken.contains($0) } ?? false
+            if isTaken { freedBytes += message.byteCount }
             return isTaken
         }
         self.heldBytes -= freedBytes
@@ -83,20 +83,20 @@ extension TransientActors {
     /// Wakes a waiting actor.
     ///
     /// Only the first event takes effect.
-    mutating func wake(_ actor: TransientID, with news: ClauseNews) {
-        guard let resident = self.residents[actor], case .waiting(var waiting) = resident.hold, waiting.news == nil
+    mutating func wake(_ actor: TransientID, with event: ClauseEvent) {
+        guard let resident = self.residents[actor], case .waiting(var waiting) = resident.hold, waiting.event == nil
         else {
             return
         }
-        waiting.news = news
+        waiting.event = event
         resident.hold = .waiting(waiting)
         self.line(up: actor, resident)
     }
 
     mutating func resume(_ actor: TransientID, _ resident: Resident, _ waiting: Resident.Waiting) {
-        guard let news = waiting.news else { return }
+        guard let event = waiting.event else { return }
         self.release(actor, resident)
-        self.conclude(self.lane.resume(waiting.clause, of: actor, with: news), waiting.delivery, of: actor)
+        self.conclude(self.shard.resume(waiting.clause, of: actor, with: event), waiting.delivery, of: actor)
         if case .waiting = resident.hold { return }
         // Replies that the clause did not await are delivered as ordinary messages.
         if !resident.early.isEmpty { resident.early = [:] }
@@ -114,37 +114,37 @@ extension TransientActors {
         case .expected: resident.passedOnCount = 0
         case nil: break
         }
-        self.patients.remove(actor)
-        if self.patients.isEmpty { self.nextLook = nil }
+        self.waitingActors.remove(actor)
+        if self.waitingActors.isEmpty { self.nextScan = nil }
     }
 
     mutating func committed(_ ticket: Int64, _ outcome: DataOutcome?, _ reason: String) {
-        let news: ClauseNews =
+        let event: ClauseEvent =
             switch outcome {
             case .done: .committed
             case .conflict, .missing: .conflict
             case .full: .failure("cannot write: a map or a queue has reached its size limit; remove some entries")
             default: .failure(reason)
             }
-        guard !self.wakeTask(ticket: ticket, with: news), let actor = self.tickets.removeValue(forKey: ticket),
+        guard !self.wakeTask(ticket: ticket, with: event), let actor = self.tickets.removeValue(forKey: ticket),
             let resident = self.residents[actor]
         else { return }
         if case .judged(let judgement) = resident.hold { return self.enforce(judgement, on: actor, resident, outcome) }
-        self.wake(actor, with: news)
+        self.wake(actor, with: event)
     }
 
     // MARK: Time
 
-    mutating func look(at actor: TransientID, by time: Int64) {
-        self.patients.insert(actor)
-        self.nextLook = min(self.nextLook ?? time, time)
+    mutating func inspect(at actor: TransientID, by time: Int64) {
+        self.waitingActors.insert(actor)
+        self.nextScan = min(self.nextScan ?? time, time)
     }
 
     /// Handles the timeouts and deadlock checks of the waiting actors that are due.
-    package mutating func lookAtPatients() {
+    package mutating func checkWaitingActors() {
         let now = self.moment.now
-        guard let time = self.nextLook, time <= now else { return }
-        for actor in self.patients.filter({ self.dueTime(of: $0) <= now }).sorted(by: TransientID.precedes) {
+        guard let time = self.nextScan, time <= now else { return }
+        for actor in self.waitingActors.filter({ self.dueTime(of: $0) <= now }).sorted(by: TransientID.precedes) {
             guard let resident = self.residents[actor] else { continue }
             guard case .waiting(var waiting) = resident.hold else {
                 self.giveUp(on: actor, resident)
@@ -166,10 +166,10 @@ extension TransientActors {
             waiting.dueTime = min(since + min(2 * (now - since), Self.awaitMilliseconds), waiting.clause.deadline)
             resident.hold = .waiting(waiting)
             if let receiver = waiting.receiver {
-                self.send(.probe(question: waiting.number, path: [actor]), to: receiver)
+                self.send(.probe(request: waiting.number, path: [actor]), to: receiver)
             }
         }
-        self.nextLook = self.patients.map { self.dueTime(of: $0) }.min().map { max($0, now + Self.lookMilliseconds) }
+        self.nextScan = self.waitingActors.map { self.dueTime(of: $0) }.min().map { max($0, now + Self.scanIntervalMilliseconds) }
     }
 
     private func dueTime(of actor: TransientID) -> Int64 {
@@ -182,10 +182,10 @@ extension TransientActors {
 
     /// Fails an `await` and withdraws its request, which is discarded if it is still in the receiver's backlog.
     private mutating func withdraw(_ waiting: Resident.Waiting, of actor: TransientID, _ reason: String) {
-        let withdrawal = Signal.withdrawal(question: waiting.number)
+        let withdrawal = Signal.withdrawal(request: waiting.number)
         if waiting.receiver == actor {
             // Deliver directly, because the actor resumes before the queue is processed.
-            self.deliver(withdrawal.letter(to: actor))
+            self.deliver(withdrawal.message(to: actor))
         } else if let receiver = waiting.receiver {
             self.send(withdrawal, to: receiver)
         }
@@ -200,16 +200,16 @@ extension TransientActors {
     ///
     /// The cycle is broken at a request that has not been handled yet, so that the failure propagates back through the
     /// others.
-    mutating func probe(_ actor: TransientID, _ question: Int64, _ path: [TransientID]) {
-        guard let resident = self.residents[actor], case .waiting(let waiting) = resident.hold, waiting.news == nil,
-            let receiver = waiting.receiver, path.count > 1 || resident.asked.contains(question)
+    mutating func probe(_ actor: TransientID, _ request: Int64, _ path: [TransientID]) {
+        guard let resident = self.residents[actor], case .waiting(let waiting) = resident.hold, waiting.event == nil,
+            let receiver = waiting.receiver, path.count > 1 || resident.asked.contains(request)
         else { return }
-        if path.first == actor, waiting.number == question {
-            let circle = (path + [actor]).map { self.address(of: $0).text }.joined(separator: " → ")
+        if path.first == actor, waiting.number == request {
+            let cycle = (path + [actor]).map { self.address(of: $0).text }.joined(separator: " → ")
             let advice = "have one of them receive its reply as a message instead of using await"
-            self.withdraw(waiting, of: actor, "deadlock: actors wait for each other in a cycle: \(circle); \(advice)")
+            self.withdraw(waiting, of: actor, "deadlock: actors wait for each other in a cycle: \(cycle); \(advice)")
         } else if !path.contains(actor), path.count < Signal.pathLimit {
-            self.send(.probe(question: question, path: path + [actor]), to: receiver)
+            self.send(.probe(request: request, path: path + [actor]), to: receiver)
         }
     }
 }

@@ -6,14 +6,14 @@ internal import HeapModule
 
 /// The state machine that starts, suspends, supervises and ends the transient actors of one shard.
 ///
-/// Plain messages stay in the ``ActorLane``. Messages are delivered at most once, and in order for each sender
-/// (`docs/decisions/0081-actors-that-arent-durable-live-in-lanes.md`).
+/// Plain messages stay in the ``ActorShard``. Messages are delivered at most once, and in order for each sender
+/// (`docs/decisions/0081-actors-that-arent-durable-live-in-shards.md`).
 package struct TransientActors: ~Copyable {
     /// An event other than a message.
     package enum Input: Sendable {
         /// The program has added definitions.
         case actors(CompiledActors)
-        case homes(TransientHomes)
+        case homes(TransientPlacement)
 
         /// A node's actors are lost or unreachable.
         case lost(node: UInt32)
@@ -22,12 +22,12 @@ package struct TransientActors: ~Copyable {
         ///
         /// If it is nil, `reason` explains why it is unknown.
         case committed(ticket: Int64, DataOutcome?, reason: String)
-        case restart(RestartOrder)
+        case restart(RestartCommand)
     }
 
     package enum Effect: Sendable {
         /// A batch of messages for another shard or, in the next case, for another node.
-        case lane(Int, [UInt8])
+        case shard(Int, [UInt8])
         case node(UInt32, [UInt8])
 
         /// Operations to write to the log exactly once, in the order of these effects.
@@ -35,12 +35,12 @@ package struct TransientActors: ~Copyable {
 
         /// A transaction to submit immediately, for an actor that waits for ``Input/committed(ticket:_:reason:)``.
         case commit(ticket: Int64, DataTransaction)
-        case answer(ActorQuestion, ActorAnswer)
+        case reply(ActorRequest, ActorReply)
 
         /// The key of a failure notice whose actor ended while this node was disconnected.
         ///
         /// Other nodes may already have delivered it.
-        case dueWill(DataKey)
+        case dueFailureNotice(DataKey)
         /// An external call, whose result arrives as ``TaskEvent/completed(ticket:_:)``.
         case call(ticket: Int64, ExternalCall)
         case finish(any TaskOrigin, TaskResult)
@@ -55,9 +55,9 @@ package struct TransientActors: ~Copyable {
 
         /// The newest log entry that this process has seen, by which dead letters are sorted.
         let version: UInt64
-        let world: ClauseWorld
+        let world: ClauseContext
 
-        package init(now: Int64, version: UInt64, _ world: ClauseWorld) {
+        package init(now: Int64, version: UInt64, _ world: ClauseContext) {
             (self.now, self.version, self.world) = (now, version, world)
         }
     }
@@ -72,13 +72,13 @@ package struct TransientActors: ~Copyable {
         static func < (left: Timer, right: Timer) -> Bool { (left.time, left.number) < (right.time, right.number) }
     }
 
-    var lane: ActorLane
+    var shard: ActorShard
 
     /// The machine that computes initial states and runs supervisors.
     var machine: ActorMachine
     var source: (any ActorSource)?
     var random: SplitMix64
-    var moment = Moment(now: 0, version: 0, ClauseWorld())
+    var moment = Moment(now: 0, version: 0, ClauseContext())
     var effects: [Effect] = []
 
     var residents: [TransientID: Resident] = [:]
@@ -88,9 +88,9 @@ package struct TransientActors: ~Copyable {
 
     /// The actors that are expected to arrive or that wait for a reply.
     ///
-    /// None is due before ``nextLook``.
-    var patients: Set<TransientID> = []
-    package internal(set) var nextLook: Int64?
+    /// None is due before ``nextScan``.
+    var waitingActors: Set<TransientID> = []
+    package internal(set) var nextScan: Int64?
     var waitingCount = 0
 
     /// The waiting actor for each ticket.
@@ -127,12 +127,12 @@ package struct TransientActors: ~Copyable {
     /// `isCancelled` is polled during long-running clauses.
     package init(
         _ actors: CompiledActors,
-        _ setting: ActorLane.Setting,
+        _ setting: ActorShard.Setting,
         seed: UInt64,
         isCancelled: @escaping @Sendable () -> Bool
     ) {
         var random = SplitMix64(seed: seed)
-        self.lane = ActorLane(actors, setting, seed: random.next(), isCancelled: isCancelled)
+        self.shard = ActorShard(actors, setting, seed: random.next(), isCancelled: isCancelled)
         self.machine = ActorMachine(actors, limits: setting.limits)
         self.random = random
     }
@@ -140,22 +140,22 @@ package struct TransientActors: ~Copyable {
     /// Sets the source from which clauses and supervisors read the transactional store.
     package mutating func read(from source: any ActorSource) {
         self.source = source
-        self.lane.read(from: source)
+        self.shard.read(from: source)
     }
 
-    package mutating func use(_ environment: (any ServiceEnvironment)?) { self.lane.use(environment) }
+    package mutating func use(_ environment: (any ServiceEnvironment)?) { self.shard.use(environment) }
 
-    var program: String { self.lane.setting.program }
-    var types: [ActorType] { self.lane.actors.types }
+    var program: String { self.shard.setting.program }
+    var types: [ActorType] { self.shard.actors.types }
 
-    package var messageCount: Int { self.lane.messageCount }
+    package var messageCount: Int { self.shard.messageCount }
 
     /// Whether another round would have work to do immediately.
-    package var hasWork: Bool { self.lane.waitingBytes > 0 || !self.ready.isEmpty || self.tasks.hasWork }
+    package var hasWork: Bool { self.shard.waitingBytes > 0 || !self.ready.isEmpty || self.tasks.hasWork }
 
     /// Whether nothing will happen until a message arrives.
     package var isIdle: Bool {
-        !self.hasWork && self.nextTimer == nil && self.patients.isEmpty && self.tickets.isEmpty
+        !self.hasWork && self.nextTimer == nil && self.waitingActors.isEmpty && self.tickets.isEmpty
             && self.removals.departure == nil && self.tasks.all.isEmpty
     }
 
@@ -168,14 +168,14 @@ package struct TransientActors: ~Copyable {
     package var deadline: Int64? {
         let time = min(
             self.nextTimer ?? .max,
-            self.nextLook ?? .max,
+            self.nextScan ?? .max,
             self.removals.departure ?? .max,
             self.tasks.nextDeadline ?? .max
         )
         return time == .max ? nil : time
     }
 
-    package func state(of actor: TransientID) -> [UInt8]? { self.lane.state(of: actor) }
+    package func state(of actor: TransientID) -> [UInt8]? { self.shard.state(of: actor) }
 
     // MARK: Rounds
 
@@ -196,16 +196,16 @@ package struct TransientActors: ~Copyable {
     ) -> [Effect] {
         self.roundCount += 1
         self.begin(at: moment)
-        for batch in batches { self.lane.add(batch) }
+        for batch in batches { self.shard.add(batch) }
         for input in inputs { self.take(input) }
         if !moment.world.isBrief {
             self.fireTimers()
-            self.lookAtPatients()
+            self.checkWaitingActors()
             self.expireTasks()
         }
         for event in events { self.take(event) }
         self.resumeReadyTasks()
-        self.deliverLetters()
+        self.deliverDeadLetters()
         if self.tasks.hasWork {
             self.resumeReadyTasks()
             if !moment.world.isBrief { self.resumePreemptedTask() }
@@ -213,14 +213,14 @@ package struct TransientActors: ~Copyable {
         return self.takeEffects()
     }
 
-    private mutating func deliverLetters() {
+    private mutating func deliverDeadLetters() {
         let moment = self.moment
         while true {
-            while !moment.world.isBrief, !self.lane.isRoundOver, let actor = self.ready.popFirst() {
+            while !moment.world.isBrief, !self.shard.isRoundOver, let actor = self.ready.popFirst() {
                 self.advance(actor)
             }
-            let halt = self.lane.run()
-            self.takeAnswers()
+            let halt = self.shard.run()
+            self.takeReplies()
             switch halt {
             case .empty:
                 // Leaving actors are sent after all messages that have arrived.
@@ -228,9 +228,9 @@ package struct TransientActors: ~Copyable {
             case .busy:
                 if !moment.world.isBrief { self.sendLeavingActors(isBusy: true) }
                 return
-            case .letter(let letter): self.deliver(letter)
-            case .clause(let letter, let outcome):
-                self.conclude(outcome, Resident.Delivery(content: letter.content), of: letter.receiver)
+            case .message(let message): self.deliver(message)
+            case .clause(let message, let outcome):
+                self.conclude(outcome, Resident.Delivery(content: message.content), of: message.receiver)
             }
         }
     }
@@ -240,42 +240,42 @@ package struct TransientActors: ~Copyable {
         self.endless = nil
         var world = moment.world
         let timerBytes = self.timerBytes + self.namedTimers.byteCount
-        world.hasRoomForTimers = timerBytes * self.lane.setting.laneCount < ActorLimits.transientBytes
-        self.lane.beginRound(in: world)
+        world.hasCapacityForTimers = timerBytes * self.shard.setting.shardCount < ActorLimits.transientBytes
+        self.shard.beginRound(in: world)
     }
 
-    private mutating func takeAnswers() {
+    private mutating func takeReplies() {
         var effects = exchange(&self.effects, with: [])
-        self.lane.takeAnswers { effects.append(.answer($0.question, .value($0.content))) }
+        self.shard.takeReplies { effects.append(.reply($0.request, .value($0.content))) }
         self.effects = effects
     }
 
     package mutating func takeEffects() -> [Effect] {
-        self.takeAnswers()
+        self.takeReplies()
         var effects = exchange(&self.effects, with: [])
         var remote: [Effect] = []
-        self.lane.takeBatches(forLane: { effects.append(.lane($0, $1)) }, forNode: { remote.append(.node($0, $1)) })
+        self.shard.takeBatches(forShard: { effects.append(.shard($0, $1)) }, forNode: { remote.append(.node($0, $1)) })
         return remote.isEmpty ? effects : effects + remote
     }
 
     package mutating func take(_ input: Input) {
         switch input {
         case .actors(let actors):
-            self.lane.use(actors)
-            self.machine = ActorMachine(actors, limits: self.lane.setting.limits)
-            self.machine.use(self.lane.homes.nodes)
+            self.shard.use(actors)
+            self.machine = ActorMachine(actors, limits: self.shard.setting.limits)
+            self.machine.use(self.shard.homes.nodes)
         case .homes(let homes): self.move(to: homes)
         case .lost(let node):
-            let (homes, types) = (self.lane.homes, self.types)
-            self.lose(because: Will.reason) { homes.node(of: $0, types) == node }
+            let (homes, types) = (self.shard.homes, self.types)
+            self.lose(because: FailureNotice.reason) { homes.node(of: $0, types) == node }
         case .committed(let ticket, let outcome, let reason): self.committed(ticket, outcome, reason)
         case .restart(let order):
-            guard let type = self.lane.actors.index(of: order.type) else { return }
+            guard let type = self.shard.actors.index(of: order.type) else { return }
             let exception = order.exception.flatMap { self.id(of: $0) }
             // Include the actors whose first message is still waiting.
-            let all = Set(self.actors { $0.type == type }).union(self.lane.letterCounts(with: []).keys)
+            let all = Set(self.actors { $0.type == type }).union(self.shard.messageCounts(with: []).keys)
             for actor in all.filter({ $0.type == type && $0 != exception }).sorted(by: TransientID.precedes) {
-                self.send(.letter(.restart), to: actor)
+                self.send(.message(.restart), to: actor)
             }
         }
     }
@@ -285,10 +285,10 @@ package struct TransientActors: ~Copyable {
     /// Removes and returns the messages that actors have sent each other.
     ///
     /// ``deliver(_:)`` accepts them in any order.
-    package mutating func takeLetters() -> [TransientLetter] { self.lane.takeLetters() }
+    package mutating func takeMessages() -> [TransientMessage] { self.shard.takeMessages() }
 
-    /// Adds a batch for ``takeLetters()`` to return next.
-    package mutating func add(_ batch: [UInt8]) { self.lane.add(batch) }
+    /// Adds a batch for ``takeMessages()`` to return next.
+    package mutating func add(_ batch: [UInt8]) { self.shard.add(batch) }
 
     /// Resumes all actors that are ready.
     package mutating func advanceAll() { while let actor = self.ready.popFirst() { self.advance(actor) } }
@@ -296,16 +296,16 @@ package struct TransientActors: ~Copyable {
     /// The states of all actors.
     package var states: [ActorAddress: [UInt8]] {
         var states: [ActorAddress: [UInt8]] = [:]
-        self.lane.forEachActor { states[self.address(of: $0)] = $1 }
+        self.shard.forEachActor { states[self.address(of: $0)] = $1 }
         return states
     }
 
     /// Returns whether a new message for the actor would have to wait in its backlog.
     package func isHeld(_ actor: TransientID) -> Bool { self.residents[actor]?.isHeld == true }
 
-    package func isWaiting(_ actor: TransientID, for question: Int64) -> Bool {
+    package func isWaiting(_ actor: TransientID, for request: Int64) -> Bool {
         guard case .waiting(let waiting)? = self.residents[actor]?.hold else { return false }
-        return waiting.since != nil && waiting.number == question
+        return waiting.since != nil && waiting.number == request
     }
 
     // MARK: Names
@@ -316,7 +316,7 @@ package struct TransientActors: ~Copyable {
 
     func actors(where isMeant: (TransientID) -> Bool) -> [TransientID] {
         var found: [TransientID] = []
-        self.lane.forEachActor { actor, _ in if isMeant(actor) { found.append(actor) } }
+        self.shard.forEachActor { actor, _ in if isMeant(actor) { found.append(actor) } }
         return found
     }
 

@@ -5,7 +5,7 @@ internal import WireFormat
 /// A report on transient actors, collected from their nodes because the log does not know them.
 package struct TransientSurvey: Hashable, Sendable {
     /// The request that is sent to the nodes.
-    package struct Question: Hashable, Sendable {
+    package struct Request: Hashable, Sendable {
         /// The program to report on, or nil for all programs.
         package var program: String?
 
@@ -31,7 +31,7 @@ package struct TransientSurvey: Hashable, Sendable {
 
         /// The actor's state, which is empty if it was not requested or the actor has not started.
         package let state: [UInt8]
-        package let letterCount: Int
+        package let messageCount: Int
         package let node: UInt32
     }
 
@@ -55,40 +55,40 @@ package struct TransientSurvey: Hashable, Sendable {
     }
 
     /// Merges the encoded responses of several nodes.
-    package init(answers: [[UInt8]]) {
-        for answer in answers {
-            var reader = MessageReader(answer)
+    package init(replies: [[UInt8]]) {
+        for reply in replies {
+            var reader = MessageReader(reply)
             if let survey = try? TransientSurvey(from: &reader) { self.add(survey) }
         }
     }
 
-    fileprivate init(_ question: Question, of actors: borrowing TransientActors, coming: [[UInt8]]) {
-        let (program, types, laneCount) = (actors.program, actors.types, actors.lane.setting.laneCount)
-        var letters = actors.lane.letterCounts(with: coming)
+    fileprivate init(_ request: Request, of actors: borrowing TransientActors, coming: [[UInt8]]) {
+        let (program, types, shardCount) = (actors.program, actors.types, actors.shard.setting.shardCount)
+        var messages = actors.shard.messageCounts(with: coming)
         for (actor, resident) in actors.residents where !resident.backlog.isEmpty {
-            letters[actor, default: 0] += resident.backlog.count
+            messages[actor, default: 0] += resident.backlog.count
         }
         var counts = types.map { ActorCensus.Count(program: program, type: $0.name) }
-        let (listed, node) = (types.firstIndex { $0.name == question.type }, actors.lane.homes.itself)
+        let (listed, node) = (types.firstIndex { $0.name == request.type }, actors.shard.homes.itself)
         var (members, byteCount, isComplete) = ([Member](), 0, true)
-        func note(_ actor: TransientID, _ state: [UInt8], _ letterCount: Int) {
+        func note(_ actor: TransientID, _ state: [UInt8], _ messageCount: Int) {
             counts[actor.type].actorCount += state.isEmpty ? 0 : 1
-            counts[actor.type].letterCount += letterCount
-            guard actor.type == listed, question.key.map({ $0 == actor.key }) ?? true else { return }
+            counts[actor.type].messageCount += messageCount
+            guard actor.type == listed, request.key.map({ $0 == actor.key }) ?? true else { return }
             let member = Member(
                 key: actor.key,
-                state: question.showsStates ? state : [],
-                letterCount: letterCount,
+                state: request.showsStates ? state : [],
+                messageCount: messageCount,
                 node: node
             )
             isComplete =
-                byteCount < Self.bytesLimit / laneCount && (!question.showsStates || members.count < Self.shownLimit)
+                byteCount < Self.bytesLimit / shardCount && (!request.showsStates || members.count < Self.shownLimit)
             guard isComplete else { return }
             byteCount += member.key.count + member.state.count + MemoryLayout<Member>.size
             members.append(member)
         }
-        actors.lane.forEachActor { note($0, $1, letters.removeValue(forKey: $0) ?? 0) }
-        for (actor, count) in letters.sorted(by: { TransientID.precedes($0.key, $1.key) }) { note(actor, [], count) }
+        actors.shard.forEachActor { note($0, $1, messages.removeValue(forKey: $0) ?? 0) }
+        for (actor, count) in messages.sorted(by: { TransientID.precedes($0.key, $1.key) }) { note(actor, [], count) }
         self.counts = zip(types, counts).filter { !$0.0.isDurable }.map(\.1)
         (self.members, self.isComplete) = (members, isComplete)
     }
@@ -98,14 +98,14 @@ extension TransientActors {
     /// Scans every actor and message of the shard.
     ///
     /// `coming` has the batches that the shard is about to receive.
-    package func survey(_ question: TransientSurvey.Question, coming: [[UInt8]]) -> TransientSurvey {
-        TransientSurvey(question, of: self, coming: coming)
+    package func survey(_ request: TransientSurvey.Request, coming: [[UInt8]]) -> TransientSurvey {
+        TransientSurvey(request, of: self, coming: coming)
     }
 }
 
 // MARK: Encoding
 
-extension TransientSurvey.Question {
+extension TransientSurvey.Request {
     package var encoded: [UInt8] {
         var writer = MessageWriter()
         for name in [self.program, self.type] { writer.write(name) { name, writer in writer.write(name) } }
@@ -137,12 +137,12 @@ extension TransientSurvey {
             writer.write(count.program)
             writer.write(count.type)
             writer.write(UInt32(clamping: count.actorCount))
-            writer.write(UInt32(clamping: count.letterCount))
+            writer.write(UInt32(clamping: count.messageCount))
         }
         writer.write(self.members) { member, writer in
             writer.write(member.key)
             writer.write(member.state)
-            writer.write(UInt32(clamping: member.letterCount))
+            writer.write(UInt32(clamping: member.messageCount))
             writer.write(member.node)
         }
         writer.write(self.isComplete)
@@ -155,14 +155,14 @@ extension TransientSurvey {
                 program: reader.readText(),
                 type: reader.readText(),
                 actorCount: Int(reader.read(UInt32.self)),
-                letterCount: Int(reader.read(UInt32.self))
+                messageCount: Int(reader.read(UInt32.self))
             )
         }
         self.members = try reader.readArray { reader throws(MessageError) in
             try Member(
                 key: reader.readBytes(),
                 state: reader.readBytes(),
-                letterCount: Int(reader.read(UInt32.self)),
+                messageCount: Int(reader.read(UInt32.self)),
                 node: reader.read()
             )
         }

@@ -10,16 +10,16 @@ extension DistributedJobState {
     /// Returns the metrics of each subtask's valid work, by stage.
     ///
     /// Output reused from an earlier run is attributed to no subtask.
-    func subtaskFigures(_ parallelisms: [Int]) -> [[WorkFigures]] {
-        var found: [SubtaskID: [WorkFigures]] = [:]
+    func subtaskMetrics(_ parallelisms: [Int]) -> [[WorkMetrics]] {
+        var found: [SubtaskID: [WorkMetrics]] = [:]
         for id in self.coordinator.outputIDs {
-            guard let maker = self.outputMakers[id], let figures = self.outputFigures[id] else { continue }
-            found[maker, default: []].append(figures)
+            guard let maker = self.outputProducers[id], let metrics = self.outputMetrics[id] else { continue }
+            found[maker, default: []].append(metrics)
         }
-        for (attempt, figures) in self.figures { found[attempt.subtask, default: []].append(figures) }
+        for (attempt, metrics) in self.metrics { found[attempt.subtask, default: []].append(metrics) }
         return parallelisms.enumerated().map { stage, count in
             (0..<count).map { index in
-                WorkFigures.sum(of: found[SubtaskID(stage: StageIndex(rawValue: stage), index: index)] ?? [])
+                WorkMetrics.sum(of: found[SubtaskID(stage: StageIndex(rawValue: stage), index: index)] ?? [])
             }
         }
     }
@@ -29,20 +29,20 @@ extension DistributedJobState {
     /// It is called on every tick.
     mutating func sample(_ parallelisms: [Int], at milliseconds: Int64) {
         self.meter.take(self.totals, at: milliseconds)
-        let busy = self.subtaskFigures(parallelisms).flatMap { $0 }.map { $0.mapNanoseconds + $0.reduceNanoseconds }
+        let busy = self.subtaskMetrics(parallelisms).flatMap { $0 }.map { $0.mapNanoseconds + $0.reduceNanoseconds }
         self.loads.take(busy, at: milliseconds)
     }
 
-    func operators(_ totals: WorkFigures, _ parallelisms: [Int]) -> [OperatorStatus] {
+    func operators(_ totals: WorkMetrics, _ parallelisms: [Int]) -> [OperatorStatus] {
         var operators = self.meter.operators(totals, of: parallelisms)
         var first = 0
-        for (stage, subtasks) in self.subtaskFigures(parallelisms).enumerated() where stage < operators.count {
-            operators[stage].tell(
-                of: subtasks.enumerated().map { index, figures in
+        for (stage, subtasks) in self.subtaskMetrics(parallelisms).enumerated() where stage < operators.count {
+            operators[stage].notify(
+                of: subtasks.enumerated().map { index, metrics in
                     SubtaskStatus(
                         number: Int64(index),
-                        records: stage == 0 ? figures.inputRecords : figures.receivedRows,
-                        bytes: stage == 0 ? figures.inputBytes : figures.receivedBytes,
+                        records: stage == 0 ? metrics.inputRecords : metrics.receivedRows,
+                        bytes: stage == 0 ? metrics.inputBytes : metrics.receivedBytes,
                         busyPercent: self.loads.percent(of: first + index)
                     )
                 }
@@ -57,7 +57,7 @@ extension DistributedJob {
     var parallelisms: [Int] { self.job.graph.stages.map(\.parallelism) }
 
     /// Returns the status that is displayed while the job runs.
-    func status(_ state: DistributedJobState, _ totals: WorkFigures, elapsed: Duration) -> BatchStatus {
+    func status(_ state: DistributedJobState, _ totals: WorkMetrics, elapsed: Duration) -> BatchStatus {
         let progress = state.coordinator.progress
         var status = BatchStatus(job: self.job.graph.name, state: state.coordinator.state.rawValue)
         status.input = self.ends.endpoints.source.summary

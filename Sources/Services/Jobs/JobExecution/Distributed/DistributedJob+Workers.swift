@@ -167,13 +167,13 @@ extension DistributedJobState {
             self.step(input)
         case .reading(let split, let offset): self.offsets[split] = offset
         case .output(let attempt, let result):
-            if self.fleet.runs(attempt, on: worker), self.coordinator.mayCount(attempt) {
+            if self.fleet.runs(attempt, on: worker), self.coordinator.mayContributeToResult(attempt) {
                 self.outputs[attempt] = SubtaskOutput(result)
             }
-        case .figures(let figures):
-            for part in figures
-            where self.fleet.runs(part.attempt, on: worker) && self.coordinator.mayCount(part.attempt) {
-                self.figures[part.attempt] = part.figures
+        case .metrics(let metrics):
+            for part in metrics
+            where self.fleet.runs(part.attempt, on: worker) && self.coordinator.mayContributeToResult(part.attempt) {
+                self.metrics[part.attempt] = part.metrics
             }
         }
         return true
@@ -189,7 +189,7 @@ extension DistributedJobState {
         let splitCount = self.coordinator.progress.finishedSplitCount - before.finishedSplitCount
         guard splitCount > 0 else { return }
         let text = "worker \(worker.place) has earlier output for \(splitCount) of \(before.splitCount) splits"
-        self.deferred.append(.tell("\(text); they are not read again"))
+        self.deferred.append(.notify("\(text); they are not read again"))
     }
 }
 

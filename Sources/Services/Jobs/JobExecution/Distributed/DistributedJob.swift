@@ -132,7 +132,7 @@ package final class DistributedJob: Sendable {
         )
         self.state.withLock { $0.splits = splits }
         self.step(input)
-        var lookedAt: Int64 = 0
+        var checkedAt: Int64 = 0
         while true {
             let next = self.state.withLock { state -> DistributedJobState.DeferredEffect? in
                 state.deferred.isEmpty ? nil : state.deferred.removeFirst()
@@ -144,13 +144,13 @@ package final class DistributedJob: Sendable {
             } else {
                 self.wakeup.wait(milliseconds: Self.tickMilliseconds)
                 let now = (SystemMonotonicClock().now - self.started).milliseconds
-                guard now - lookedAt >= Self.tickMilliseconds else { continue }
-                lookedAt = now
+                guard now - checkedAt >= Self.tickMilliseconds else { continue }
+                checkedAt = now
                 self.state.withLock { state in
                     state.sample(self.parallelisms, at: now)
                     state.step(.timePassed(now))
                 }
-                self.launcher.lookAgain()
+                self.launcher.retryPlacement()
             }
         }
         self.endWorkers()
@@ -189,7 +189,7 @@ package final class DistributedJob: Sendable {
             let isWanted = self.settings.keepsOutput() || self.state.withLock { $0.isReplaced }
             if !isWanted { self.state.withLock { $0.removeOutputs() } }
             self.step(self.ends.abortSinks())
-        case .tell(let text): self.ends.note(text)
+        case .notify(let text): self.ends.note(text)
         }
     }
 
@@ -230,7 +230,7 @@ package final class DistributedJob: Sendable {
                 state: state.coordinator.state,
                 failure: state.failures.last,
                 outputs: state.outputs,
-                figures: state.totals,
+                metrics: state.totals,
                 elapsed: SystemMonotonicClock().now - self.started
             )
         }
@@ -245,7 +245,7 @@ package final class DistributedJob: Sendable {
                 name: self.job.graph.name,
                 state: state.coordinator.state,
                 totalBytes: state.splits.totalBytes,
-                figures: totals,
+                metrics: totals,
                 progress: state.coordinator.progress,
                 elapsed: elapsed
             )

@@ -27,7 +27,7 @@ struct DistributedJobState {
         case commitSinks([SubtaskAttempt])
         case abortSinks
         /// A message for the user.
-        case tell(String)
+        case notify(String)
     }
 
     private(set) var coordinator: BatchCoordinator
@@ -41,12 +41,12 @@ struct DistributedJobState {
 
     /// The metrics of work that is not part of stored output.
     ///
-    /// `outputFigures` has the metrics of each stored output.
-    var figures: [SubtaskAttempt: WorkFigures] = [:]
-    private(set) var outputFigures: [ShuffleOutput.ID: WorkFigures] = [:]
+    /// `outputMetrics` has the metrics of each stored output.
+    var metrics: [SubtaskAttempt: WorkMetrics] = [:]
+    private(set) var outputMetrics: [ShuffleOutput.ID: WorkMetrics] = [:]
 
     /// The subtask that produced each stored output, as far as this run knows.
-    private(set) var outputMakers: [ShuffleOutput.ID: SubtaskID] = [:]
+    private(set) var outputProducers: [ShuffleOutput.ID: SubtaskID] = [:]
 
     /// The byte offset at which each split was last read, reported only by retried attempts.
     var offsets: [SplitID: Int64] = [:]
@@ -130,23 +130,23 @@ struct DistributedJobState {
         case .subtaskFinished, .subtaskFailed, .subtaskCancelled, .workerLost, .outputLost, .outputStored: break
         default: return
         }
-        self.outputs = self.outputs.filter { self.coordinator.mayCount($0.key) }
-        self.figures = self.figures.filter { self.coordinator.mayCount($0.key) }
+        self.outputs = self.outputs.filter { self.coordinator.mayContributeToResult($0.key) }
+        self.metrics = self.metrics.filter { self.coordinator.mayContributeToResult($0.key) }
     }
 
     /// Records output on a worker's disk.
     ///
     /// `attempt` is the reader that just produced it, or nil if an earlier worker did.
     mutating func keep(_ stored: StoredOutput, of attempt: SubtaskAttempt?) {
-        self.outputFigures[stored.output.id] = stored.figures
+        self.outputMetrics[stored.output.id] = stored.metrics
         guard let attempt else { return }
-        self.outputMakers[stored.output.id] = attempt.subtask
-        self.figures[attempt] = nil
+        self.outputProducers[stored.output.id] = attempt.subtask
+        self.metrics[attempt] = nil
     }
 
     /// The total metrics of all valid work.
-    var totals: WorkFigures {
-        WorkFigures.sum(of: self.coordinator.outputIDs.compactMap { self.outputFigures[$0] } + self.figures.values)
+    var totals: WorkMetrics {
+        WorkMetrics.sum(of: self.coordinator.outputIDs.compactMap { self.outputMetrics[$0] } + self.metrics.values)
     }
 
     /// Applies an input to the worker fleet and performs its effects.
@@ -201,7 +201,7 @@ struct DistributedJobState {
         guard !failure.places.isEmpty else {
             self.failures.append(failure)
             if self.coordinator.state == .restarting || self.coordinator.state == .running {
-                self.deferred.append(.tell("\(failure.message); restarting its work"))
+                self.deferred.append(.notify("\(failure.message); restarting its work"))
             }
             return
         }

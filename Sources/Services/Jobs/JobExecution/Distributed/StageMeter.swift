@@ -3,24 +3,24 @@ internal import WorkerService
 
 /// A meter that derives the recent rates and utilisation of a batch job's stages from its metrics.
 struct StageMeter {
-    private var newest = (figures: WorkFigures.sum(of: []), milliseconds: Int64(0))
-    private var before = (figures: WorkFigures.sum(of: []), milliseconds: Int64(0))
+    private var newest = (metrics: WorkMetrics.sum(of: []), milliseconds: Int64(0))
+    private var before = (metrics: WorkMetrics.sum(of: []), milliseconds: Int64(0))
 
     /// The samples over which rates are computed.
     ///
     /// They span several periods, because blocks are counted whole and a slow map can spend longer than a period on
     /// one.
-    private var earlier = [(figures: WorkFigures.sum(of: []), milliseconds: Int64(0))]
+    private var earlier = [(metrics: WorkMetrics.sum(of: []), milliseconds: Int64(0))]
 
     /// The minimum interval between samples.
     private static let periodMilliseconds: Int64 = 1_000
     private static let rateMilliseconds: Int64 = 5_000
 
     /// Records a sample, taken `milliseconds` after the start of the job.
-    mutating func take(_ figures: WorkFigures, at milliseconds: Int64) {
+    mutating func take(_ metrics: WorkMetrics, at milliseconds: Int64) {
         guard milliseconds - self.newest.milliseconds >= Self.periodMilliseconds else { return }
         self.before = self.newest
-        self.newest = (figures, milliseconds)
+        self.newest = (metrics, milliseconds)
         self.earlier.append(self.newest)
         while self.earlier.count > 2, milliseconds - self.earlier[1].milliseconds >= Self.rateMilliseconds {
             self.earlier.removeFirst()
@@ -28,20 +28,20 @@ struct StageMeter {
     }
 
     /// Returns the average growth per second of a metric over the last few seconds.
-    func perSecond(_ figure: KeyPath<WorkFigures, Int64>) -> Int64 {
+    func perSecond(_ metric: KeyPath<WorkMetrics, Int64>) -> Int64 {
         guard let first = self.earlier.first, self.newest.milliseconds > first.milliseconds else { return 0 }
-        let growth = max(0, self.newest.figures[keyPath: figure] - first.figures[keyPath: figure])
+        let growth = max(0, self.newest.metrics[keyPath: metric] - first.metrics[keyPath: metric])
         return growth * 1_000 / (self.newest.milliseconds - first.milliseconds)
     }
 
     /// Returns the status of each stage.
     ///
     /// `parallelisms` has their subtask counts.
-    func operators(_ figures: WorkFigures, of parallelisms: [Int]) -> [OperatorStatus] {
-        let busy = [\WorkFigures.mapNanoseconds, \.reduceNanoseconds].map { path in
-            self.newest.figures[keyPath: path] - self.before.figures[keyPath: path]
+    func operators(_ metrics: WorkMetrics, of parallelisms: [Int]) -> [OperatorStatus] {
+        let busy = [\WorkMetrics.mapNanoseconds, \.reduceNanoseconds].map { path in
+            self.newest.metrics[keyPath: path] - self.before.metrics[keyPath: path]
         }
-        let came = [(figures.inputRecords, figures.inputBytes), (figures.receivedRows, figures.receivedBytes)]
+        let came = [(metrics.inputRecords, metrics.inputBytes), (metrics.receivedRows, metrics.receivedBytes)]
         let time = (self.newest.milliseconds - self.before.milliseconds) * 1_000_000
         return zip(["map", "reduce"], parallelisms).enumerated().map { stage, shape in
             // Lost work that is repeated is counted only once, so the difference for a period can be negative.

@@ -23,15 +23,15 @@ package protocol WorkerLauncher: Sendable {
     /// Retries the placement of workers that are waiting for a node.
     ///
     /// The launching thread calls this periodically.
-    func lookAgain()
+    func retryPlacement()
 
     /// A variant of this launcher that also calls `onEnd` for workers that were stopped from here.
-    var tellingAllEnds: any WorkerLauncher { get }
+    var reportingAllExits: any WorkerLauncher { get }
 }
 
 extension WorkerLauncher {
-    package func lookAgain() {}
-    package var tellingAllEnds: any WorkerLauncher { self }
+    package func retryPlacement() {}
+    package var reportingAllExits: any WorkerLauncher { self }
 }
 
 /// A handle to a launched worker process.
@@ -105,7 +105,7 @@ package struct ChildWorkerLauncher: WorkerLauncher {
     ) throws(EnvironmentError) -> any LaunchedWorker {
         var arguments = [
             "worker", "--manager", "\(manager.host):\(manager.port)", "--listen", self.host,
-            "--place", String(worker.place), "--life", String(worker.life),
+            "--place", String(worker.place), "--life", String(worker.incarnation),
         ]
         if let credentials { arguments += ["--credentials", credentials] }
         if let stateDirectory { arguments += ["--state", stateDirectory] }

@@ -40,11 +40,11 @@ package struct FilePatterns: Hashable, Sendable {
 
     /// Returns the patterns outside these directories, or nil if there are none.
     package func without(directories: [String]) -> FilePatterns? {
-        self.keeping { pattern in !directories.contains { Self.lies(pattern, in: $0) } }
+        self.keeping { pattern in !directories.contains { Self.isInside(pattern, in: $0) } }
     }
 
     /// Returns the patterns inside a directory, or nil if there are none.
-    package func within(_ directory: String) -> FilePatterns? { self.keeping { Self.lies($0, in: directory) } }
+    package func within(_ directory: String) -> FilePatterns? { self.keeping { Self.isInside($0, in: directory) } }
 
     private func keeping(_ isMeant: (String) -> Bool) -> FilePatterns? {
         var rest = self
@@ -52,7 +52,7 @@ package struct FilePatterns: Hashable, Sendable {
         return rest.patterns.isEmpty ? nil : rest
     }
 
-    package static func lies(_ pattern: String, in directory: String) -> Bool {
+    package static func isInside(_ pattern: String, in directory: String) -> Bool {
         let (names, outer) = (Self.names(of: pattern), Self.names(of: directory))
         return pattern.hasPrefix("/") == directory.hasPrefix("/") && names.starts(with: outer)
     }

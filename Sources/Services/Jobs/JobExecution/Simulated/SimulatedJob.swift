@@ -56,7 +56,7 @@ package final class SimulatedJob {
 
     /// The milliseconds since the job started.
     private var now: Int64 = 0
-    private var lookedAt: Int64 = 0
+    private var checkedAt: Int64 = 0
     private var outcome: (lostWorkers: Int, lostDisks: Int, stepCount: Int) = (0, 0, 0)
 
     /// The index of the slow worker.
@@ -137,8 +137,8 @@ package final class SimulatedJob {
     /// Advances the clock and applies a random event to one of the workers.
     private func advance() {
         self.now += Int64(self.random.next(in: 0..<4))
-        if self.now - self.lookedAt >= 1_000 {
-            self.lookedAt = self.now
+        if self.now - self.checkedAt >= 1_000 {
+            self.checkedAt = self.now
             self.state.step(.timePassed(self.now))
         }
         let places = self.workers.keys.sorted()
@@ -182,7 +182,7 @@ package final class SimulatedJob {
         case .prepareSinks: self.state.step(self.ends.prepareSinks(sparing: self.state.splits))
         case .commitSinks(let attempts): self.state.step(self.ends.commitSinks(self.state.outputs, of: attempts))
         case .abortSinks: self.state.step(self.ends.abortSinks())
-        case .tell: break
+        case .notify: break
         }
     }
 
@@ -192,7 +192,7 @@ package final class SimulatedJob {
             state: self.state.coordinator.state,
             failure: self.state.failures.last,
             outputs: self.state.outputs,
-            figures: self.state.totals,
+            metrics: self.state.totals,
             elapsed: .milliseconds(self.now)
         )
         var outcome = Outcome(summary: summary)
@@ -210,21 +210,21 @@ private struct SimulatedProcess: LaunchedWorker {
 
 /// The queues of messages from a simulated job's manager that its workers have not received yet.
 private final class SimulatedLinks: WorkerLinks {
-    private let orders = Mutex<[WorkerID: [ManagerMessage]]>([:])
+    private let commands = Mutex<[WorkerID: [ManagerMessage]]>([:])
 
-    func connect(_ worker: WorkerID) { self.orders.withLock { $0[worker] = $0[worker] ?? [] } }
+    func connect(_ worker: WorkerID) { self.commands.withLock { $0[worker] = $0[worker] ?? [] } }
 
-    func disconnect(_ worker: WorkerID) { _ = self.orders.withLock { $0.removeValue(forKey: worker) } }
+    func disconnect(_ worker: WorkerID) { _ = self.commands.withLock { $0.removeValue(forKey: worker) } }
 
     func next(to worker: WorkerID) -> ManagerMessage? {
-        self.orders.withLock { $0[worker]?.isEmpty == false ? $0[worker]?.removeFirst() : nil }
+        self.commands.withLock { $0[worker]?.isEmpty == false ? $0[worker]?.removeFirst() : nil }
     }
 
-    func send(_ message: ManagerMessage, to worker: WorkerID) { self.orders.withLock { $0[worker]?.append(message) } }
+    func send(_ message: ManagerMessage, to worker: WorkerID) { self.commands.withLock { $0[worker]?.append(message) } }
 
     func address(of worker: WorkerID) -> WorkerAddress? {
-        self.orders.withLock { $0[worker] != nil } ? WorkerAddress(place: worker.place, host: "", port: 0) : nil
+        self.commands.withLock { $0[worker] != nil } ? WorkerAddress(place: worker.place, host: "", port: 0) : nil
     }
 
-    func close() { self.orders.withLock { $0 = [:] } }
+    func close() { self.commands.withLock { $0 = [:] } }
 }

@@ -41,7 +41,7 @@ final class CheckpointWriter: Sendable {
         self.store = store
         self.witness = witness
         self.report = report
-        self.thread = try WorkThread(name: "weir-state", givesWay: true)
+        self.thread = try WorkThread(name: "weir-state", isLowPriority: true)
         self.known = Mutex(base?.blobs ?? [])
         self.thread.post { store.removeLeftovers() }
     }

@@ -153,14 +153,14 @@ final class OutboxDelivery: Sendable {
     private let threads = Mutex<PinnedThreads?>(nil)
 
     /// The wakeup that interrupts the wait before the next attempt.
-    private let bell = Wakeup()
+    private let wakeup = Wakeup()
     private let clock = SystemMonotonicClock()
 
     /// Returns whether the stream has been asked to stop.
     private let isStopping: @Sendable () -> Bool
 
     /// The interval at which the wait between attempts checks whether the stream is stopping.
-    private static let lookMilliseconds: Int64 = 500
+    private static let pollMilliseconds: Int64 = 500
 
     init(
         sink: WrittenOutput.Sink,
@@ -190,16 +190,16 @@ final class OutboxDelivery: Sendable {
         return marker
     }
 
-    /// Delivers a checkpoint's files and removes them, retrying transient errors for as long as ``DeliveryPatience``
+    /// Delivers a checkpoint's files and removes them, retrying transient errors for as long as ``DeliveryRetryPolicy``
     /// allows.
     func deliver(_ tokens: [String], checkpoint: Int64, recorded: Int64?) throws(ConnectorError) {
-        var patience = DeliveryPatience(now: self.now)
+        var retryPolicy = DeliveryRetryPolicy(now: self.now)
         while true {
             do {
                 return try self.deliverOnce(tokens, checkpoint: checkpoint, recorded: recorded)
             } catch {
                 guard case .after(let pause) = error.retry, !self.isAbandoned,
-                    let wait = patience.pause(pause.milliseconds, now: self.now, isStopping: self.isStopping())
+                    let wait = retryPolicy.pause(pause.milliseconds, now: self.now, isStopping: self.isStopping())
                 else { throw error }
                 self.state.withLock { $0.failure = error }
                 self.wait(milliseconds: wait)
@@ -218,7 +218,7 @@ final class OutboxDelivery: Sendable {
         while !self.isAbandoned, self.isStopping() == wasStopping {
             let left = end - self.now
             guard left > 0 else { return }
-            self.bell.wait(milliseconds: min(left, Self.lookMilliseconds))
+            self.wakeup.wait(milliseconds: min(left, Self.pollMilliseconds))
         }
     }
 
@@ -317,7 +317,7 @@ final class OutboxDelivery: Sendable {
     func abandon() {
         self.state.withLock { $0.isAbandoned = true }
         self.route.delivery.interrupt()
-        self.bell.signal()
+        self.wakeup.signal()
     }
 
     /// Waits for the delivery in progress.

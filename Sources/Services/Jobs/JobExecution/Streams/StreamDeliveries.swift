@@ -19,10 +19,10 @@ struct StreamDeliveries {
     private var deliveries: [OutboxDelivery] = []
 
     /// The disk that holds undelivered output.
-    private let disk: PatientDisk
+    private let disk: RetryingDisk
 
     /// The checkpoint that is being delivered to each sink.
-    private var underWay: [WrittenOutput.Sink: Int64] = [:]
+    private var inProgress: [WrittenOutput.Sink: Int64] = [:]
 
     /// The sinks whose markers are being renewed.
     ///
@@ -33,21 +33,21 @@ struct StreamDeliveries {
     /// The time for which a failed stream waits for its deliveries to stop.
     ///
     /// The next run may fence them before they resume.
-    private static let abandonPatience: Int64 = 15_000
-    private static let lookMilliseconds: Int64 = 100
+    private static let abandonTimeout: Int64 = 15_000
+    private static let pollMilliseconds: Int64 = 100
     private var spans: [WrittenOutput.Sink: OpenSpan] = [:]
 
     init(_ job: StreamJob) {
         self.job = job
-        self.disk = PatientDisk(LocalDisk()) { job.state.withLock { $0.failure == nil ? $0.isStopping : nil } }
+        self.disk = RetryingDisk(LocalDisk()) { job.state.withLock { $0.failure == nil ? $0.isStopping : nil } }
         self.endpoints = job.endpoints
         do throws(ConnectorError) {
             let sink = try self.outbox(before: job.endpoints.sink, .output)
             let alerts = try self.outbox(before: job.endpoints.alerts, .alerts)
             var late: (any StreamSink)?
             if let base = job.endpoints.late { late = try self.outbox(before: base, .late) }
-            var letters: (any StreamSink)?
-            if let base = job.endpoints.deadLetters { letters = try self.outbox(before: base, .deadLetters) }
+            var deadLetters: (any StreamSink)?
+            if let base = job.endpoints.deadLetters { deadLetters = try self.outbox(before: base, .deadLetters) }
             var sides: [StreamEndpoints.Side] = []
             for side in job.endpoints.sides {
                 let sink = try self.outbox(before: side.sink, .side(side.name))
@@ -58,7 +58,7 @@ struct StreamDeliveries {
                 sink: sink,
                 alerts: alerts,
                 late: late,
-                deadLetters: letters,
+                deadLetters: deadLetters,
                 sides: sides,
                 tables: job.endpoints.tables,
                 spill: job.endpoints.spill,
@@ -170,12 +170,12 @@ struct StreamDeliveries {
     }
 
     /// Whether a delivery or a marker renewal is in progress.
-    var areBusy: Bool { !self.underWay.isEmpty || !self.renewing.isEmpty }
+    var areBusy: Bool { !self.inProgress.isEmpty || !self.renewing.isEmpty }
 
     /// The reason why output cannot be stored or a delivery is being retried, if any.
     var hindrance: String? {
         if let full = self.disk.hindrance { return "output is waiting for disk space: \(full)" }
-        let delivery = self.deliveries.first { self.underWay[$0.sink] != nil && $0.failure != nil }
+        let delivery = self.deliveries.first { self.inProgress[$0.sink] != nil && $0.failure != nil }
         return delivery.flatMap { delivery in
             delivery.failure.map { "retrying delivery to \(delivery.sink.rawValue): \($0.message)" }
         }
@@ -193,7 +193,7 @@ struct StreamDeliveries {
                 delivery.startRenewal { job.wakeup.signal() }
                 continue
             }
-            self.underWay[delivery.sink] = checkpoint
+            self.inProgress[delivery.sink] = checkpoint
             self.spans[delivery.sink] = span?.begin("deliver \(delivery.sink.rawValue)")
             let recorded = self.job.options.allowsDuplicates ? nil : try? self.recorded(delivery.sink)
             delivery.start(tokens, checkpoint: checkpoint, recorded: recorded ?? nil) { job.wakeup.signal() }
@@ -204,13 +204,13 @@ struct StreamDeliveries {
     mutating func check() throws(ConnectorError) {
         for delivery in self.deliveries where !delivery.isBusy {
             if self.renewing.remove(delivery.sink) != nil { try self.noteRenewal(by: delivery) }
-            guard let number = self.underWay[delivery.sink] else { continue }
+            guard let number = self.inProgress[delivery.sink] else { continue }
             self.spans.removeValue(forKey: delivery.sink)?.end(failure: delivery.failure?.message)
             if let failure = delivery.failure { throw failure }
             // If the disk is full, the delivery is recorded later. Until then, only the sink's marker shows it.
             guard try self.record(number, delivery.sink) else { continue }
             self.renewal.noteMove(of: delivery.sink, now: self.job.now)
-            self.underWay[delivery.sink] = nil
+            self.inProgress[delivery.sink] = nil
         }
     }
 
@@ -234,9 +234,9 @@ struct StreamDeliveries {
     /// Aborts the deliveries in progress after the stream has failed.
     mutating func abandon() {
         for delivery in self.deliveries { delivery.abandon() }
-        let end = self.job.now + Self.abandonPatience
+        let end = self.job.now + Self.abandonTimeout
         while self.deliveries.contains(where: \.isBusy), self.job.now < end {
-            self.job.wakeup.wait(milliseconds: Self.lookMilliseconds)
+            self.job.wakeup.wait(milliseconds: Self.pollMilliseconds)
         }
         for span in self.spans.values { span.end(failure: "the stream failed during the delivery") }
         self.spans = [:]

@@ -7,16 +7,16 @@ internal import WorkerService
 /// The one-time warnings about suspicious event times and keys in a stream's records.
 extension StreamJob {
     /// Logs the warnings that have not been logged yet.
-    func tellFindings() {
-        self.tellNilKeys()
+    func reportFindings() {
+        self.reportNilKeys()
         // Check the unit first, because a wrong unit also explains times in the future.
         guard
             let text = self.unitText ?? self.counters.findings.lazy.compactMap({ self.futureText($0) }).first
         else { return }
         let isNew = self.state.withLock { state in
-            guard !state.hasToldFindings else { return false }
-            state.hasToldFindings = true
-            state.figures.note = state.figures.note ?? text
+            guard !state.hasReportedFindings else { return false }
+            state.hasReportedFindings = true
+            state.metrics.note = state.metrics.note ?? text
             return true
         }
         if isNew { self.options.warn(text) }
@@ -34,12 +34,12 @@ extension StreamJob {
     /// Warns once about nil keys.
     ///
     /// A bounded stream warns at the end, when the count is final, and any other at the first such record.
-    private func tellNilKeys() {
+    private func reportNilKeys() {
         let isDue = self.state.withLock {
-            !$0.hasToldNilKeys && ($0.worker == nil || !self.endpoints.sources.areBounded)
+            !$0.hasReportedNilKeys && ($0.worker == nil || !self.endpoints.sources.areBounded)
         }
         guard isDue, let text = self.flowDiagnosis.nilKeys else { return }
-        self.state.withLock { $0.hasToldNilKeys = true }
+        self.state.withLock { $0.hasReportedNilKeys = true }
         self.options.warn(text)
     }
 

@@ -71,7 +71,7 @@ extension StreamJob {
             // If there was an earlier failure, it is the reason why the workers ended.
             if state.failure == nil { state.hasLostWorker = true }
         }
-        let advice = self.canBeginAgain ? "" : "; with --state DIR the stream would resume from its newest checkpoint"
+        let advice = self.canRestart ? "" : "; with --state DIR the stream would resume from its newest checkpoint"
         self.fail(JobFailure(.transient, message: reason + advice))
     }
 
@@ -82,8 +82,8 @@ extension StreamJob {
     }
 
     /// Whether the stream has a checkpoint store from which it can resume.
-    package var canBeginAgain: Bool { self.options.store != nil }
+    package var canRestart: Bool { self.options.store != nil }
 
     /// Whether the stream has completed a checkpoint.
-    package var hasProgressed: Bool { self.state.withLock { $0.figures.completedCheckpoints > 0 } }
+    package var hasProgressed: Bool { self.state.withLock { $0.metrics.completedCheckpoints > 0 } }
 }

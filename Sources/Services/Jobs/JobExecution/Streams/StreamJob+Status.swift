@@ -15,7 +15,7 @@ extension StreamJob {
     ///
     /// It is called on every tick.
     func sample() {
-        self.tellFindings()
+        self.reportFindings()
         let now = self.now
         let blocked = self.counters.blockedCounts
         let parallelism = Double(self.stream.parallelism)
@@ -27,8 +27,8 @@ extension StreamJob {
             watermark: self.counters.watermark,
             blockedSources: Double(blocked.sources) / parallelism,
             blockedWriters: Double(blocked.writers) / parallelism,
-            operators: operators.map { figures, blockedCount in
-                .init(busyNanoseconds: figures.busyNanoseconds, blocked: Double(blockedCount) / parallelism)
+            operators: operators.map { metrics, blockedCount in
+                .init(busyNanoseconds: metrics.busyNanoseconds, blocked: Double(blockedCount) / parallelism)
             }
         )
         self.state.withLock { state in
@@ -39,19 +39,19 @@ extension StreamJob {
     }
 
     /// The metrics and status that are displayed for the stream.
-    var figures: StreamFigures {
+    var metrics: StreamMetrics {
         let now = self.now
         let wall = SystemWallClock().millisecondsSince1970
         return self.state.withLock { state in
-            var figures = state.figures
-            figures.status = self.status(state, now: now, wall: wall)
-            figures.firings = self.counters.firings
-            figures.lateCause = self.lateCause
+            var metrics = state.metrics
+            metrics.status = self.status(state, now: now, wall: wall)
+            metrics.firings = self.counters.firings
+            metrics.lateCause = self.lateCause
             let kept = self.counters.state
-            figures.stateBytes = Int64(kept.bytes)
-            figures.stateDiskBytes = kept.diskBytes
-            figures.stateKeys = Int64(kept.keyCount)
-            return figures
+            metrics.stateBytes = Int64(kept.bytes)
+            metrics.stateDiskBytes = kept.diskBytes
+            metrics.stateKeys = Int64(kept.keyCount)
+            return metrics
         }
     }
 
@@ -107,18 +107,18 @@ extension StreamJob {
 
     private func operators(_ monitor: StreamMonitor, _ loads: SubtaskLoads) -> [OperatorStatus] {
         zip(self.counters.operators, self.counters.subtasks).enumerated().map { place, work in
-            let (figures, subtasks) = work
+            let (metrics, subtasks) = work
             let load = monitor.load(ofOperator: place, subtaskCount: self.stream.parallelism)
-            let hasTime = ![WatermarkTracker.none, WatermarkTracker.end].contains(figures.watermark)
+            let hasTime = ![WatermarkTracker.none, WatermarkTracker.end].contains(metrics.watermark)
             var status = OperatorStatus(
                 name: place == 0 ? "read" : self.stream.operatorID(of: place - 1) ?? "stage-\(place)",
-                records: figures.records,
-                bytes: figures.bytes,
+                records: metrics.records,
+                bytes: metrics.bytes,
                 busyPercent: Int64(load.busy),
                 pressurePercent: Int64(load.pressure),
-                watermark: hasTime ? figures.watermark : nil
+                watermark: hasTime ? metrics.watermark : nil
             )
-            status.tell(
+            status.notify(
                 of: subtasks.enumerated().map { index, work in
                     SubtaskStatus(
                         number: Int64(index),
@@ -137,6 +137,6 @@ extension StreamJob {
     /// Errors are ignored, because the file is rewritten periodically.
     func writeStatus() {
         guard let directory = self.options.stateDirectory else { return }
-        try? StatusFile(disk: LocalDisk(), directory: directory).write(self.figures.status)
+        try? StatusFile(disk: LocalDisk(), directory: directory).write(self.metrics.status)
     }
 }

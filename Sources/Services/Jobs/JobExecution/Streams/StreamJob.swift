@@ -23,8 +23,8 @@ package final class StreamJob: Sendable {
         var disorder: TimedPlace?
 
         /// Whether the warning about suspicious event times has been logged.
-        var hasToldFindings = false
-        var hasToldNilKeys = false
+        var hasReportedFindings = false
+        var hasReportedNilKeys = false
 
         /// The warning that the restored state was computed with other parameters or definitions.
         var changedDefinitions: String?
@@ -45,7 +45,7 @@ package final class StreamJob: Sendable {
         var events: [StreamEvent] = []
         var splits: [SplitProgress] = []
         var rejected = RejectedExamples()
-        var figures = StreamFigures()
+        var metrics = StreamMetrics()
         var monitor = StreamMonitor()
         var loads = SubtaskLoads()
         var spans = StreamSpans()
@@ -112,7 +112,7 @@ package final class StreamJob: Sendable {
         // Break the reference cycle with the worker, which reports to this job.
         self.state.withLock { $0.worker = nil }
         self.endProcesses()
-        self.tellFindings()
+        self.reportFindings()
         let summary = self.summary()
         self.state.withLock { $0.spans.end(summary) }
         return summary
@@ -139,17 +139,17 @@ package final class StreamJob: Sendable {
             spilledBytes: self.counters.spilledBytes,
             progress: .none,
             elapsed: SystemMonotonicClock().now - self.started,
-            stream: self.figures
+            stream: self.metrics
         )
     }
 
     private var sight: RecordExcerpt { RecordExcerpt(self.endpoints.sources.parts.map(\.source)) }
 
     private func summary() -> JobSummary {
-        var figures = self.figures
-        figures.note = figures.note ?? figures.status.warning
+        var metrics = self.metrics
+        metrics.note = metrics.note ?? metrics.status.warning
         // For an unbounded stream, the earlier warning had only the count at the first such record.
-        if !self.endpoints.sources.areBounded { figures.note = figures.note ?? figures.status.nilKeys }
+        if !self.endpoints.sources.areBounded { metrics.note = metrics.note ?? metrics.status.nilKeys }
         let (phase, failure, rejected) = self.state.withLock { ($0.phase, $0.failure, $0.rejected) }
         return JobSummary(
             id: self.id,
@@ -172,7 +172,7 @@ package final class StreamJob: Sendable {
             rejectedRecords: self.counters.rejectedRecords,
             rejectedExamples: rejected.records.map { FailureText.text(of: $0, self.sight) },
             elapsed: SystemMonotonicClock().now - self.started,
-            stream: figures
+            stream: metrics
         )
     }
 }

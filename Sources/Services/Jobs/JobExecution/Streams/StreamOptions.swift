@@ -44,7 +44,7 @@ package struct StreamOptions: Sendable {
 }
 
 /// The metrics of a running stream, in addition to those that every job has.
-package struct StreamFigures: Hashable, Sendable {
+package struct StreamMetrics: Hashable, Sendable {
     package var status = StreamStatus()
 
     /// The number of window results emitted, one for each key of a window.

@@ -52,11 +52,11 @@ extension StreamRunner {
         self.worker.settle(number, isStored: false)
         self.writer?.remove(number)
         self.job.state.withLock { state in
-            state.figures.abandonedCheckpoints += 1
+            state.metrics.abandonedCheckpoints += 1
             state.spans.end(checkpoint: number, failure: "the checkpoint was abandoned: \(reason.rawValue)")
             guard reason == .timeout else { return }
             let problem = "checkpoint \(number) did not complete in time (--checkpoint-timeout)"
-            state.figures.checkpointProblem = problem
+            state.metrics.checkpointProblem = problem
             state.checkpointProblem = problem
         }
     }
@@ -65,7 +65,7 @@ extension StreamRunner {
     /// not hang.
     private func failStop() {
         let problem = self.job.state.withLock { $0.checkpointProblem } ?? "it cannot be written"
-        let seconds = CheckpointCoordinator.stopPatience / 1_000
+        let seconds = CheckpointCoordinator.stopTimeout / 1_000
         let message =
             "the final checkpoint did not complete within \(seconds) s: \(problem); --resume will reprocess the input "
             + "after the newest complete checkpoint"
@@ -90,14 +90,14 @@ extension StreamRunner {
             self.job.state.withLock { state in
                 state.checkpoint = (number, now - began, bytes, now)
                 state.checkpointProblem = nil
-                state.figures.completedCheckpoints += 1
+                state.metrics.completedCheckpoints += 1
             }
             self.perform(self.coordinator.step(.stored(number, now: now)))
         case .failure(let error):
             // The job continues, because the previous checkpoint still exists and the next one may succeed.
             self.job.state.withLock { state in
-                state.figures.checkpointProblem = "checkpoint \(number): \(error)"
-                state.checkpointProblem = state.figures.checkpointProblem
+                state.metrics.checkpointProblem = "checkpoint \(number): \(error)"
+                state.checkpointProblem = state.metrics.checkpointProblem
             }
             self.perform(self.coordinator.step(.storeFailed(number, now: now)))
         }
@@ -126,7 +126,7 @@ extension StreamRunner {
         let now = self.job.now
         self.job.state.withLock { state in
             state.checkpoint = (number, now - began, 0, now)
-            state.figures.completedCheckpoints += 1
+            state.metrics.completedCheckpoints += 1
         }
         self.deliver(outputs, checkpoint: number)
         try self.deliveries.finish()

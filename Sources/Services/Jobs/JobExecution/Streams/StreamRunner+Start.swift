@@ -10,12 +10,12 @@ internal import WorkerService
 /// The startup of a stream, which may wait for external systems.
 extension StreamRunner {
     /// The interval at which the status file is rewritten while the stream waits.
-    private static let lookMilliseconds: Int64 = 500
+    private static let pollMilliseconds: Int64 = 500
 
     /// The grace period after a stop request.
     ///
     /// If the external system responds within it, the stream starts and then stops normally.
-    private static let patienceMilliseconds: Int64 = 500
+    private static let graceMilliseconds: Int64 = 500
 
     /// Prepares the sinks for a new or resumed run.
     func prepare() throws(ConnectorError) {
@@ -54,9 +54,9 @@ extension StreamRunner {
             throw ConnectorError(.external, retry: .never, "\(error)")
         }
         var stoppedAt: Int64?
-        while stoppedAt.map({ self.job.now - $0 < Self.patienceMilliseconds }) ?? true {
+        while stoppedAt.map({ self.job.now - $0 < Self.graceMilliseconds }) ?? true {
             if let result = outcome.result { return try result.get() }
-            self.job.wakeup.wait(milliseconds: Self.lookMilliseconds)
+            self.job.wakeup.wait(milliseconds: Self.pollMilliseconds)
             if stoppedAt == nil, self.job.state.withLock({ $0.isStopping }) { stoppedAt = self.job.now }
             if outcome.result == nil { self.showStart() }
         }
@@ -72,7 +72,7 @@ extension StreamRunner {
     func noteFailedStart(_ error: ConnectorError) {
         self.job.state.withLock { state in
             guard !state.isStopping else {
-                state.figures.note = "the stream was stopped before it started to read"
+                state.metrics.note = "the stream was stopped before it started to read"
                 state.phase = .cancelled
                 return
             }

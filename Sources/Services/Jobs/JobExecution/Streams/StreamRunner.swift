@@ -63,7 +63,7 @@ struct StreamRunner {
         self.silence = job.options.untilIdle.map { SilenceWatch(limit: $0) }
         job.state.withLock { state in
             state.worker = self.worker
-            state.figures.note = self.recovery.note ?? job.options.note
+            state.metrics.note = self.recovery.note ?? job.options.note
             state.changedDefinitions = self.recovery.changedDefinitions
         }
         if let warning = self.recovery.changedDefinitions { job.options.warn(warning) }
@@ -87,7 +87,7 @@ struct StreamRunner {
             try self.startThreads(tables, splits)
             self.job.state.withLock { $0.phase = .running }
             self.assign(splits)
-            self.fixBeginning()
+            self.checkpointStartPositions()
         } catch {
             // Release the sinks, so that a restarted stream can use them.
             if isPrepared { for (_, sink) in self.sinks { sink.abortStream() } }
@@ -166,7 +166,7 @@ struct StreamRunner {
             "none of the inputs that the checkpoint recorded, such as "
             + "'\(self.job.endpoints.sources.title(ofSplit: known))', was found under the same name, so all input "
             + "was read as new; use the earlier names to resume from the recorded positions"
-        self.job.state.withLock { $0.figures.note = $0.figures.note ?? note }
+        self.job.state.withLock { $0.metrics.note = $0.metrics.note ?? note }
     }
 
     /// Returns a split with the position at which it resumes or starts.
@@ -182,7 +182,7 @@ struct StreamRunner {
 
     /// Requests a first checkpoint immediately, because a source that starts at its end would start elsewhere after a
     /// crash.
-    private mutating func fixBeginning() {
+    private mutating func checkpointStartPositions() {
         let options = self.job.options
         guard options.store != nil, options.checkpoints.interval != nil, self.recovery.manifest == nil,
             !self.job.endpoints.sources.areBounded
@@ -334,7 +334,7 @@ struct StreamRunner {
     }
 
     private var unansweredError: ConnectorError {
-        let seconds = SilenceWatch.answerLimit / 1_000
+        let seconds = SilenceWatch.responseTimeout / 1_000
         let reason = self.job.counters.warning.map { " (\($0))" } ?? ""
         let message =
             "cannot determine for --until-idle whether any input is left: the source did not respond for \(seconds) "

@@ -15,7 +15,7 @@ package struct JobsClient: Sendable {
         self.node = node
     }
 
-    private static let lookMilliseconds: Int64 = 250
+    private static let pollMilliseconds: Int64 = 250
 
     /// Whether all nodes can replace a running stream, and run streams together with actors.
     package var supportsHandover: Bool {
@@ -76,14 +76,14 @@ package struct JobsClient: Sendable {
             repeat {
                 let left = Int64((end - clock.now) / .milliseconds(1))
                 guard left > 0, !job.state.isTerminal, !Task.isCancelled else { return job }
-                await self.node.waitForChange(of: JobCatalog.group, milliseconds: min(left, Self.lookMilliseconds))
+                await self.node.waitForChange(of: JobCatalog.group, milliseconds: min(left, Self.pollMilliseconds))
             } while await self.seemsOpen(id) && clock.now < end
         }
     }
 
     private func jobs(_ query: [UInt8]) async throws(ClusterError) -> [JobCatalog.Job] {
-        let answer = try await self.node.call(.query(query), group: JobCatalog.group)
-        guard let jobs = JobCatalog.jobs(from: answer) else {
+        let reply = try await self.node.call(.query(query), group: JobCatalog.group)
+        guard let jobs = JobCatalog.jobs(from: reply) else {
             throw .node("cannot decode the response: the nodes run different versions")
         }
         return jobs
@@ -91,7 +91,7 @@ package struct JobsClient: Sendable {
 
     /// Returns whether this node's own copy of the catalog shows a job as not ended.
     private func seemsOpen(_ id: UInt64) async -> Bool {
-        let answer = await self.node.knownAnswer(to: JobCatalog.query(id), in: JobCatalog.group)
-        return answer.flatMap { JobCatalog.jobs(from: $0)?.first }.map { !$0.state.isTerminal } ?? false
+        let reply = await self.node.localReply(to: JobCatalog.query(id), in: JobCatalog.group)
+        return reply.flatMap { JobCatalog.jobs(from: $0)?.first }.map { !$0.state.isTerminal } ?? false
     }
 }

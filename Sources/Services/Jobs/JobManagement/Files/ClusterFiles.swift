@@ -29,7 +29,7 @@ struct ClusterFiles: SpreadSource {
     private static let settledSites = 64
 
     /// The number of attempts to get the same fingerprints from all nodes, because a file may be changing.
-    private static let lookTries = 3
+    private static let comparisonTries = 3
 
     init(
         _ input: FilePatterns,
@@ -102,7 +102,7 @@ struct ClusterFiles: SpreadSource {
         let foreign = input.sites.indices.filter { site in
             self.outputs.isEmpty
                 || input.splits(of: site).contains { split in
-                    !self.outputs.contains { FilePatterns.lies(split.resource, in: $0) }
+                    !self.outputs.contains { FilePatterns.isInside(split.resource, in: $0) }
                 }
         }
         // Files that all nodes see may be on a shared file system, which nodes that join later also see.
@@ -186,7 +186,7 @@ struct ClusterFiles: SpreadSource {
         {
             // A node that sees none of the input has nothing to list.
             guard let input else { continue }
-            let order = ListOrder(listing: listing.of(input), number: SystemEntropy().next())
+            let order = ListCommand(listing: listing.of(input), number: SystemEntropy().next())
             var others = group
             if input == self.input, let own = group.firstIndex(of: self.workers.ownNode) {
                 let splits = try self.listHere(order.listing, noting: note)
@@ -195,11 +195,11 @@ struct ClusterFiles: SpreadSource {
             }
             let digests = self.survey.digests(of: order, among: others)
             for node in others {
-                guard let answer = digests[node] else {
+                guard let reply = digests[node] else {
                     gone.append(node)
                     continue
                 }
-                let digest = try Self.value(of: answer, from: node)
+                let digest = try Self.value(of: reply, from: node)
                 if lists[digest] == nil, let splits = try self.take(order, from: node) {
                     lists[digest] = UnitedFiles.List(nodes: [], splits: splits)
                 }
@@ -216,13 +216,13 @@ struct ClusterFiles: SpreadSource {
     }
 
     /// Returns the splits as a node lists them, or nil if it does not respond.
-    private func take(_ order: ListOrder, from node: ReplicaID) throws(ConnectorError) -> [Split]? {
+    private func take(_ order: ListCommand, from node: ReplicaID) throws(ConnectorError) -> [Split]? {
         guard let result = self.survey.list(order, on: node) else { return nil }
         return try Self.value(of: result, from: node)
     }
 
     private static func value<Value>(
-        of result: Result<Value, FileBlindness>,
+        of result: Result<Value, FileVisibilityError>,
         from node: ReplicaID
     ) throws(ConnectorError) -> Value {
         switch result {
@@ -259,7 +259,7 @@ struct ClusterFiles: SpreadSource {
     /// gone.
     ///
     /// Throws an error if the files differ or a node does not respond.
-    private func look(
+    private func inspect(
         at splits: [Split],
         _ listing: FileListing,
         on nodes: Set<ReplicaID>,
@@ -280,7 +280,7 @@ struct ClusterFiles: SpreadSource {
             guard let other else { return (locality, contents) }
             // The file may have been written to between the reads.
             tries += 1
-            if tries <= Self.lookTries { continue }
+            if tries <= Self.comparisonTries { continue }
             let index = zip(contents, other.value).enumerated().first { $1.0 != $1.1 }?.offset ?? 0
             throw Self.isAmbiguous(
                 "'\(splits[index].resource)' differs between node \(other.key) and node \(reference)"
@@ -300,7 +300,7 @@ struct ClusterFiles: SpreadSource {
         for (sides, doubts) in Dictionary(grouping: input.doubts, by: \.sides) {
             let splits = doubts.prefix(FileViewer.pageCount).map(\.split)
             guard let reference = sides.larger.min(),
-                let (locality, _) = try self.look(at: splits, listing, on: sides.smaller, as: reference)
+                let (locality, _) = try self.inspect(at: splits, listing, on: sides.smaller, as: reference)
             else { continue }
             guard let other = locality.blind.min(by: { $0.key < $1.key }) else { continue }
             // The first part of the reason names the file.
@@ -322,7 +322,7 @@ struct ClusterFiles: SpreadSource {
         for site in input.sites.indices.prefix(Self.settledSites) {
             let own = input.sites[site]
             let splits = FileSurvey.sample(of: input.splits(of: site))
-            guard let reference = own.min(), let found = try self.look(at: splits, listing, on: own, as: reference)
+            guard let reference = own.min(), let found = try self.inspect(at: splits, listing, on: own, as: reference)
             else {
                 continue
             }

@@ -9,7 +9,7 @@ internal import WireFormat
 internal import WorkerService
 
 /// A request for a node to scan splits of CSV files in advance, for a job that infers types.
-struct InspectionOrder: Hashable, Sendable {
+struct InspectionCommand: Hashable, Sendable {
     /// A random number chosen by the sender.
     ///
     /// A repeated request has the same number.
@@ -26,7 +26,7 @@ struct InspectionOrder: Hashable, Sendable {
     }
 }
 
-extension InspectionOrder {
+extension InspectionCommand {
     init(from reader: inout MessageReader) throws(MessageError) {
         self.init(
             number: try reader.read(),
@@ -41,7 +41,7 @@ extension InspectionOrder {
 ///
 /// Isolation: any thread. It reads on its own thread.
 final class FileInspector: Sendable {
-    private struct Order {
+    private struct PendingInspection {
         var askedAt: Duration
         var reply = NodeReply.working
     }
@@ -49,7 +49,7 @@ final class FileInspector: Sendable {
     /// The maximum number of open requests.
     ///
     /// Further ones are accepted when earlier ones have expired.
-    private static let orderLimit = 256
+    private static let requestLimit = 256
 
     /// The time after which a request that is not repeated is abandoned.
     ///
@@ -59,7 +59,7 @@ final class FileInspector: Sendable {
     private let connectors: any ConnectorResolver
     private let thread: WorkThread
     private let clock = SystemMonotonicClock()
-    private let orders = Mutex<[UInt64: Order]>([:])
+    private let commands = Mutex<[UInt64: PendingInspection]>([:])
 
     init(_ connectors: any ConnectorResolver) throws(EnvironmentError) {
         self.connectors = connectors
@@ -67,35 +67,35 @@ final class FileInspector: Sendable {
     }
 
     func close() {
-        self.orders.withLock { $0.removeAll() }
+        self.commands.withLock { $0.removeAll() }
         self.thread.close()
     }
 
     /// Replies with the encoded ``TableEvidence``.
     ///
     /// A repeated request gets ``NodeReply/working`` until that is ready.
-    func inspect(_ order: InspectionOrder, _ give: @escaping @Sendable (NodeReply) -> Void) {
+    func inspect(_ order: InspectionCommand, _ give: @escaping @Sendable (NodeReply) -> Void) {
         let now = self.clock.now
-        let known = self.orders.withLock { orders -> NodeReply? in
-            orders = orders.filter { now - $0.value.askedAt <= Self.expiry }
-            let reply = orders[order.number]?.reply
-            guard reply != nil || orders.count < Self.orderLimit else { return .working }
-            orders[order.number, default: Order(askedAt: now)].askedAt = now
+        let known = self.commands.withLock { commands -> NodeReply? in
+            commands = commands.filter { now - $0.value.askedAt <= Self.expiry }
+            let reply = commands[order.number]?.reply
+            guard reply != nil || commands.count < Self.requestLimit else { return .working }
+            commands[order.number, default: PendingInspection(askedAt: now)].askedAt = now
             return reply
         }
         if let known { return give(known) }
         self.thread.post {
             let reply = self.reply(to: order)
-            self.orders.withLock { $0[order.number]?.reply = reply }
+            self.commands.withLock { $0[order.number]?.reply = reply }
             give(reply)
         }
     }
 
-    private func reply(to order: InspectionOrder) -> NodeReply {
+    private func reply(to order: InspectionCommand) -> NodeReply {
         do throws(ConnectorError) {
             let source = try self.connectors.makeSource(order.request.applied(to: order.listing.input.settings))
             let scan = TableScan(source, order.request.inspection, threadCount: 1) { [number = order.number] in
-                self.orders.withLock { $0[number].map { self.clock.now - $0.askedAt > Self.expiry } ?? true }
+                self.commands.withLock { $0[number].map { self.clock.now - $0.askedAt > Self.expiry } ?? true }
             }
             return .bytes(try scan.evidence(of: order.splits).bytes)
         } catch {
@@ -126,7 +126,7 @@ struct SpreadInspection {
                 continue
             }
             for start in stride(from: 0, to: splits.count, by: FileViewer.pageCount) {
-                let order = InspectionOrder(
+                let order = InspectionCommand(
                     number: SystemEntropy().next(),
                     listing: FileListing(input: self.input, framing: .stream, targetBytes: .max),
                     request: request,
@@ -148,7 +148,7 @@ struct SpreadInspection {
     /// Tries each node in turn, and returns nil if the nodes that reply do not support the request.
     private func ask(
         _ nodes: [ReplicaID],
-        _ order: InspectionOrder,
+        _ order: InspectionCommand,
         isCancelled: @escaping @Sendable () -> Bool
     ) throws(ConnectorError) -> TableEvidence? {
         var hasOldNode = false

@@ -17,7 +17,7 @@ extension FileListing {
 }
 
 /// A request for a node to list files.
-struct ListOrder: Hashable, Sendable {
+struct ListCommand: Hashable, Sendable {
     let listing: FileListing
 
     /// A random number for each listing, so that a repeated request refers to the same listing and not to a newer one.

@@ -50,7 +50,7 @@ struct FileLocality: Hashable, Sendable {
     /// The nodes that cannot see the files, with the reasons.
     private(set) var blind: [ReplicaID: String] = [:]
 
-    /// Collects the replies of the nodes that responded to ``NodeQuestion/check(_:_:)``.
+    /// Collects the replies of the nodes that responded to ``NodeRequest/check(_:_:)``.
     init(_ replies: [ReplicaID: NodeReply]) {
         for (node, reply) in replies {
             switch reply {
@@ -97,7 +97,7 @@ package struct InputLocality: Sendable {
     /// The nodes that have not responded.
     let silent: [ReplicaID]
 
-    /// Collects the replies to ``NodeQuestion/find(_:)``.
+    /// Collects the replies to ``NodeRequest/find(_:)``.
     ///
     /// A node that sends any other reply is too old and is assumed to see the inputs.
     init(_ inputs: [FilePatterns], nodes: [ReplicaID], replies: [ReplicaID: NodeReply]) {

@@ -15,7 +15,7 @@ package struct FileSurvey: Sendable {
     private let clock = SystemMonotonicClock()
 
     /// The timeout for requests that a node can serve without listing many files.
-    private static let lookMilliseconds: Int64 = 2_000
+    private static let quickMilliseconds: Int64 = 2_000
 
     /// The timeout for essential requests, which is longer than the time until a frozen node is considered down.
     private static let listMilliseconds: Int64 = 60_000
@@ -49,7 +49,7 @@ package struct FileSurvey: Sendable {
     // MARK: Blocking calls
 
     /// The replies received so far.
-    private final class Answers: Sendable {
+    private final class Replies: Sendable {
         let replies = Mutex<[ReplicaID: NodeReply]>([:])
 
         /// The time at which each node last reported that it is still working.
@@ -59,16 +59,16 @@ package struct FileSurvey: Sendable {
 
     /// Repeats a request until every node has replied, is gone, or has been silent for `milliseconds`.
     private func ask(
-        _ question: NodeQuestion,
+        _ request: NodeRequest,
         of nodes: [ReplicaID],
-        milliseconds: Int64 = Self.lookMilliseconds
+        milliseconds: Int64 = Self.quickMilliseconds
     ) -> [ReplicaID: NodeReply] {
-        let (answers, bytes) = (Answers(), question.bytes)
+        let (responses, bytes) = (Replies(), request.bytes)
         let start = self.clock.now
         var (askAt, pause) = (start, Self.firstPause)
         while true {
             let now = self.clock.now
-            let (replies, workingAt) = (answers.replies.withLock { $0 }, answers.workingAt.withLock { $0 })
+            let (replies, workingAt) = (responses.replies.withLock { $0 }, responses.workingAt.withLock { $0 })
             let left = nodes.filter { node in
                 replies[node] == nil && now - (workingAt[node] ?? start) < .milliseconds(milliseconds)
                     && self.isAwaited(node)
@@ -77,23 +77,23 @@ package struct FileSurvey: Sendable {
             if now >= askAt {
                 // A reply to an earlier copy of the request is just as good. The backoff avoids overloading a slow
                 // node.
-                self.post(bytes, to: left, milliseconds: milliseconds, answers)
+                self.post(bytes, to: left, milliseconds: milliseconds, responses)
                 askAt = now + pause
                 pause = min(pause * Self.pauseFactor, Self.longestPause)
             }
-            answers.wakeup.wait(milliseconds: Self.tickMilliseconds)
+            responses.wakeup.wait(milliseconds: Self.tickMilliseconds)
         }
     }
 
-    private func post(_ question: [UInt8], to nodes: [ReplicaID], milliseconds: Int64, _ answers: Answers) {
+    private func post(_ request: [UInt8], to nodes: [ReplicaID], milliseconds: Int64, _ replies: Replies) {
         self.node.post { own in
             for node in nodes {
-                own.ask(question, of: node, .jobs, milliseconds: milliseconds) { result in
+                own.ask(request, of: node, .jobs, milliseconds: milliseconds) { result in
                     guard let bytes = try? result.get() else { return }
                     let reply = (try? NodeReply(bytes)) ?? .problem("it sent an unexpected response")
-                    guard reply != .working else { return answers.workingAt.withLock { $0[node] = self.clock.now } }
-                    answers.replies.withLock { $0[node] = reply }
-                    answers.wakeup.signal()
+                    guard reply != .working else { return replies.workingAt.withLock { $0[node] = self.clock.now } }
+                    replies.replies.withLock { $0[node] = reply }
+                    replies.wakeup.signal()
                 }
             }
         }
@@ -103,7 +103,7 @@ package struct FileSurvey: Sendable {
     ///
     /// If `isVital` is true, the timeout is longer.
     func locality(of inputs: [FilePatterns], among nodes: [ReplicaID], isVital: Bool = false) -> InputLocality {
-        let limit = isVital ? Self.listMilliseconds : Self.lookMilliseconds
+        let limit = isVital ? Self.listMilliseconds : Self.quickMilliseconds
         let replies = inputs.isEmpty ? [:] : self.ask(.find(inputs), of: nodes, milliseconds: limit)
         return InputLocality(inputs, nodes: nodes, replies: replies)
     }
@@ -117,23 +117,23 @@ package struct FileSurvey: Sendable {
         among nodes: [ReplicaID],
         isVital: Bool = false
     ) -> FileLocality {
-        let limit = isVital ? Self.listMilliseconds : Self.lookMilliseconds
+        let limit = isVital ? Self.listMilliseconds : Self.quickMilliseconds
         return FileLocality(self.ask(.check(splits, listing), of: nodes, milliseconds: limit))
     }
 
     /// Returns the digest of each node's listing, omitting nodes that do not respond.
-    func digests(of order: ListOrder, among nodes: [ReplicaID]) -> [ReplicaID: Result<UInt64, FileBlindness>] {
+    func digests(of order: ListCommand, among nodes: [ReplicaID]) -> [ReplicaID: Result<UInt64, FileVisibilityError>] {
         self.ask(.files(order, from: .max), of: nodes, milliseconds: Self.listMilliseconds).mapValues { reply in
             switch reply {
             case .splits(_, _, let digest): .success(digest)
-            case .unseen(let reason), .problem(let reason): .failure(FileBlindness(reason: reason))
-            default: .failure(FileBlindness(reason: "it sent an unexpected response"))
+            case .unseen(let reason), .problem(let reason): .failure(FileVisibilityError(reason: reason))
+            default: .failure(FileVisibilityError(reason: "it sent an unexpected response"))
             }
         }
     }
 
     /// Returns the splits of an input as a node lists them, or nil if the node does not respond.
-    func list(_ order: ListOrder, on node: ReplicaID) -> Result<[Split], FileBlindness>? {
+    func list(_ order: ListCommand, on node: ReplicaID) -> Result<[Split], FileVisibilityError>? {
         for _ in 0..<Self.listTries {
             if let result = self.take(order, from: node) { return result }
             if !self.isAwaited(node) { return nil }
@@ -143,7 +143,7 @@ package struct FileSurvey: Sendable {
 
     /// Has a node scan splits for type inference, and returns nil if it does not reply.
     func inspect(
-        _ order: InspectionOrder,
+        _ order: InspectionCommand,
         on node: ReplicaID,
         isCancelled: @escaping @Sendable () -> Bool
     ) -> NodeReply? {
@@ -164,13 +164,13 @@ package struct FileSurvey: Sendable {
 
     /// Fetches all pages of a node's list, or returns nil if the list was replaced in the meantime or the node did not
     /// respond.
-    private func take(_ order: ListOrder, from node: ReplicaID) -> Result<[Split], FileBlindness>? {
+    private func take(_ order: ListCommand, from node: ReplicaID) -> Result<[Split], FileVisibilityError>? {
         var splits: [Split] = []
         var digest: UInt64?
         while true {
-            let question = NodeQuestion.files(order, from: splits.count)
-            let reply = self.ask(question, of: [node], milliseconds: Self.listMilliseconds)[node]
-            if case .unseen(let reason) = reply { return .failure(FileBlindness(reason: reason)) }
+            let request = NodeRequest.files(order, from: splits.count)
+            let reply = self.ask(request, of: [node], milliseconds: Self.listMilliseconds)[node]
+            if case .unseen(let reason) = reply { return .failure(FileVisibilityError(reason: reason)) }
             guard case .splits(let page, let count, let list) = reply, digest == nil || digest == list,
                 !page.isEmpty || count == splits.count
             else { return nil }
@@ -197,9 +197,9 @@ package struct FileSurvey: Sendable {
     package func locality(of program: ProgramReview, among nodes: [ReplicaID]) async -> InputLocality {
         let inputs = program.inputs
         guard !inputs.isEmpty else { return InputLocality([], nodes: nodes, replies: [:]) }
-        let question = NodeQuestion.find(inputs).bytes
-        let answers = await self.node.ask(question, of: nodes, .jobs, milliseconds: Self.lookMilliseconds)
-        return InputLocality(inputs, nodes: nodes, replies: answers.compactMapValues { try? NodeReply($0) })
+        let request = NodeRequest.find(inputs).bytes
+        let replies = await self.node.ask(request, of: nodes, .jobs, milliseconds: Self.quickMilliseconds)
+        return InputLocality(inputs, nodes: nodes, replies: replies.compactMapValues { try? NodeReply($0) })
     }
 
     /// The result of requesting a job's output.
@@ -221,11 +221,11 @@ package struct FileSurvey: Sendable {
         holding byteCount: Int64?,
         from place: JobOutput.Place
     ) async -> Results {
-        let question = NodeQuestion.results(directory, holding: byteCount, from: place).bytes
+        let request = NodeRequest.results(directory, holding: byteCount, from: place).bytes
         var results = Results.silence
         for target in [byteCount == nil ? job.workers.first : nil, job.manager].compactMap(\.self) {
-            let answer = try? await self.node.ask(question, of: target, .jobs, milliseconds: Self.lookMilliseconds)
-            switch answer.flatMap({ try? NodeReply($0) }) {
+            let reply = try? await self.node.ask(request, of: target, .jobs, milliseconds: Self.quickMilliseconds)
+            switch reply.flatMap({ try? NodeReply($0) }) {
             case .page(let lines, let next):
                 if let next = JobOutput.Place(next) { return .page(JobOutput.Page(lines: lines, next: next)) }
             case .unseen(let reason): results = .missing("node \(target) reports: \(reason)")
@@ -237,6 +237,6 @@ package struct FileSurvey: Sendable {
 }
 
 /// The reason why a node cannot see an input.
-struct FileBlindness: Error, Hashable {
+struct FileVisibilityError: Error, Hashable {
     let reason: String
 }

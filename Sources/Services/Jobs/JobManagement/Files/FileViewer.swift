@@ -12,7 +12,7 @@ internal import WorkerService
 final class FileViewer: Sendable {
     /// A cached listing, which another node may fetch page by page.
     private struct List {
-        let order: ListOrder
+        let order: ListCommand
 
         /// A digest of the splits.
         let digest: UInt64
@@ -25,11 +25,11 @@ final class FileViewer: Sendable {
         var lists: [List] = []
 
         /// The listings that are in progress or queued.
-        var making: Set<ListOrder> = []
+        var making: Set<ListCommand> = []
 
         /// The reason and time of each failed listing, kept because the requester may have timed out and will ask
         /// again.
-        var failures: [ListOrder: (reason: String, at: Duration)] = [:]
+        var failures: [ListCommand: (reason: String, at: Duration)] = [:]
     }
 
     private let connectors: any ConnectorResolver
@@ -39,7 +39,7 @@ final class FileViewer: Sendable {
     private let lister: WorkThread
 
     /// The thread for quick requests.
-    private let looker: WorkThread
+    private let quickThread: WorkThread
 
     private let state = Mutex(State())
     private let clock = SystemMonotonicClock()
@@ -63,18 +63,18 @@ final class FileViewer: Sendable {
         self.connectors = connectors
         self.inspector = try FileInspector(connectors)
         self.lister = try WorkThread(name: "weir-lists")
-        self.looker = try WorkThread(name: "weir-looks")
+        self.quickThread = try WorkThread(name: "weir-looks")
     }
 
     func close() {
         self.inspector.close()
         self.lister.close()
-        self.looker.close()
+        self.quickThread.close()
     }
 
     /// Checks in the background whether this node can see the inputs.
     func find(_ inputs: [FilePatterns], _ give: @escaping @Sendable (NodeReply) -> Void) {
-        self.looker.post {
+        self.quickThread.post {
             let locality = inputs.map { input in
                 do throws(ConnectorError) {
                     let reason = try self.connectors.makeSource(input.settings).missingInput()
@@ -89,14 +89,14 @@ final class FileViewer: Sendable {
 
     /// Checks in the background whether this node can see a directory.
     func find(directory: String, _ give: @escaping @Sendable (NodeReply) -> Void) {
-        self.looker.post {
+        self.quickThread.post {
             give((try? LocalDisk().list(directory)) == nil ? .unseen("the directory does not exist") : .done)
         }
     }
 
     /// Checks whether this node can read splits that another node has listed, and replies with their fingerprints.
     func check(_ splits: [Split], of listing: FileListing, _ give: @escaping @Sendable (NodeReply) -> Void) {
-        self.looker.post {
+        self.quickThread.post {
             do throws(ConnectorError) {
                 let source = try self.connectors.makeSource(listing.input.settings)
                 var contents: [UInt64] = []
@@ -137,7 +137,7 @@ final class FileViewer: Sendable {
         from place: JobOutput.Place,
         _ give: @escaping @Sendable (NodeReply) -> Void
     ) {
-        self.looker.post {
+        self.quickThread.post {
             do throws(EnvironmentError) {
                 let output = JobOutput(directory: directory)
                 if let byteCount, !output.holds(bytes: byteCount) {
@@ -154,14 +154,14 @@ final class FileViewer: Sendable {
     /// Replies with a page of an input's splits, starting at an index.
     ///
     /// A repeated request gets ``NodeReply/working`` while the listing is in progress.
-    func list(_ order: ListOrder, from start: Int, _ give: @escaping @Sendable (NodeReply) -> Void) {
+    func list(_ order: ListCommand, from start: Int, _ give: @escaping @Sendable (NodeReply) -> Void) {
         let (failure, isKnown, isNew) = self.state.withLock { state in
             let failure = state.failures[order]?.reason
             let isKnown = state.lists.contains { $0.order == order }
             return (failure, isKnown, failure == nil && !isKnown && state.making.insert(order).inserted)
         }
         if let failure { return give(.unseen(failure)) }
-        if isKnown { return self.looker.post { give(self.page(of: order, from: start) ?? .working) } }
+        if isKnown { return self.quickThread.post { give(self.page(of: order, from: start) ?? .working) } }
         guard isNew else { return give(.working) }
         self.lister.post {
             let made = Result { () throws(ConnectorError) in try self.makeList(order) }
@@ -180,7 +180,7 @@ final class FileViewer: Sendable {
     }
 
     /// Returns a page of a cached listing, or nil if the listing has expired.
-    private func page(of order: ListOrder, from start: Int) -> NodeReply? {
+    private func page(of order: ListCommand, from start: Int) -> NodeReply? {
         self.state.withLock { state in
             guard let index = state.lists.firstIndex(where: { $0.order == order }) else { return nil }
             var list = state.lists.remove(at: index)
@@ -191,7 +191,7 @@ final class FileViewer: Sendable {
         }
     }
 
-    private func makeList(_ order: ListOrder) throws(ConnectorError) -> List {
+    private func makeList(_ order: ListCommand) throws(ConnectorError) -> List {
         let source = try self.connectors.makeSource(order.listing.input.settings)
         let listing = order.listing
         let splits = try source.enumerateSplits(framing: listing.framing, targetBytes: listing.targetBytes)

@@ -16,22 +16,22 @@ struct PeerDisk: ReadOnlyDisk {
     private static let tries = 3
 
     /// Sends a request, with retries, and returns its reply.
-    func ask(_ question: NodeQuestion, _ attempt: String) throws(EnvironmentError) -> NodeReply {
-        try self.ask([question], attempt)[0]
+    func ask(_ request: NodeRequest, _ attempt: String) throws(EnvironmentError) -> NodeReply {
+        try self.ask([request], attempt)[0]
     }
 
     /// Sends several requests concurrently, with retries, and returns their replies.
-    func ask(_ questions: [NodeQuestion], _ attempt: String) throws(EnvironmentError) -> [NodeReply] {
+    func ask(_ queries: [NodeRequest], _ attempt: String) throws(EnvironmentError) -> [NodeReply] {
         var replies: [Int: NodeReply] = [:]
         var problem = ""
-        for _ in 0..<Self.tries where replies.count < questions.count {
+        for _ in 0..<Self.tries where replies.count < queries.count {
             guard self.isWanted() else { throw self.failure(attempt, .other(code: 0), "this node is stopping") }
-            let open = questions.indices.filter { replies[$0] == nil }
-            let requests = open.map { questions[$0].bytes }
-            let answers = self.node.askAndWait(requests, of: self.peer, .jobs, milliseconds: Self.timeout)
-            for (index, answer) in zip(open, answers) {
+            let open = queries.indices.filter { replies[$0] == nil }
+            let requests = open.map { queries[$0].bytes }
+            let responses = self.node.askAndWait(requests, of: self.peer, .jobs, milliseconds: Self.timeout)
+            for (index, reply) in zip(open, responses) {
                 do {
-                    replies[index] = try self.checked(try NodeReply(answer.get()), attempt)
+                    replies[index] = try self.checked(try NodeReply(reply.get()), attempt)
                 } catch let error as EnvironmentError {
                     throw error
                 } catch {
@@ -39,8 +39,8 @@ struct PeerDisk: ReadOnlyDisk {
                 }
             }
         }
-        let all = questions.indices.compactMap { replies[$0] }
-        guard all.count == questions.count else { throw self.failure(attempt, .other(code: 0), problem) }
+        let all = queries.indices.compactMap { replies[$0] }
+        guard all.count == queries.count else { throw self.failure(attempt, .other(code: 0), problem) }
         return all
     }
 
@@ -88,20 +88,20 @@ private final class PeerFile: ReadOnlyFile {
     }
 
     /// The maximum number of concurrent requests, each for a part of a read.
-    private static let questionsLimit = 4
+    private static let requestsLimit = 4
 
     func read(at offset: Int64, into buffer: UnsafeMutableRawBufferPointer) throws(EnvironmentError) -> Int {
         // A small file may have been replaced by a longer one since it was opened.
         let expected = max(1, Int(clamping: self.size - offset))
-        let parts = stride(from: 0, to: min(expected, buffer.count), by: NodeQuestion.bytesLimit)
-            .map { $0..<min($0 + NodeQuestion.bytesLimit, buffer.count) }
+        let parts = stride(from: 0, to: min(expected, buffer.count), by: NodeRequest.bytesLimit)
+            .map { $0..<min($0 + NodeRequest.bytesLimit, buffer.count) }
         var filled = 0
-        for first in stride(from: 0, to: parts.count, by: Self.questionsLimit) {
-            let group = parts[first..<min(first + Self.questionsLimit, parts.count)]
-            let questions = group.map { part in
-                NodeQuestion.read(self.path, offset: offset + Int64(part.lowerBound), count: part.count)
+        for first in stride(from: 0, to: parts.count, by: Self.requestsLimit) {
+            let group = parts[first..<min(first + Self.requestsLimit, parts.count)]
+            let requests = group.map { part in
+                NodeRequest.read(self.path, offset: offset + Int64(part.lowerBound), count: part.count)
             }
-            for (part, reply) in zip(group, try self.disk.ask(questions, "read '\(self.path)'")) {
+            for (part, reply) in zip(group, try self.disk.ask(requests, "read '\(self.path)'")) {
                 guard case .bytes(let bytes) = reply, bytes.count <= part.count else {
                     let detail = "the node sent an unexpected response"
                     throw EnvironmentError("read '\(self.path)'", reason: .other(code: 0), detail: detail)

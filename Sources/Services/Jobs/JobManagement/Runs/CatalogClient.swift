@@ -74,7 +74,7 @@ package struct CatalogClient {
 
     private static func reason(ofTakingOver last: ReplicaID?, by manager: ReplicaID) -> String {
         if last == JobCatalog.resumed { return "the job that was to replace it did not start" }
-        guard let last, last != JobCatalog.nobody else { return "the node that managed it was stopped" }
+        guard let last, last != JobCatalog.noManager else { return "the node that managed it was stopped" }
         return "node \(last.node), which managed it, was \(last.node == manager.node ? "restarted" : "lost")"
     }
 
@@ -89,12 +89,12 @@ package struct CatalogClient {
     func read() -> JobCatalog.Job? {
         for _ in 0..<Self.tries {
             guard
-                let answer = try? self.node.callAndWait(
+                let reply = try? self.node.callAndWait(
                     .query(JobCatalog.query(self.job)),
                     group: JobCatalog.group
                 )
             else { continue }
-            return JobCatalog.jobs(from: answer)?.first
+            return JobCatalog.jobs(from: reply)?.first
         }
         return nil
     }

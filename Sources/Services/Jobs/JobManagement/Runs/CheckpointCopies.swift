@@ -9,9 +9,9 @@ internal import Synchronization
 /// Isolation: any thread.
 final class CheckpointCopies: Sendable {
     private struct OpenCopy {
-        let order: StreamSupervisor.CopyOrder
+        let order: StreamSupervisor.CopyCommand
         var isAsked = false
-        var answeredAt: Duration
+        var respondedAt: Duration
     }
 
     /// A callback that receives the number of a copy request and, if it failed, the reason.
@@ -28,32 +28,32 @@ final class CheckpointCopies: Sendable {
     /// The timeout of one request.
     ///
     /// A copy that takes longer is polled.
-    private static let questionMilliseconds: Int64 = 1_000
+    private static let requestMilliseconds: Int64 = 1_000
 
     init(node: ClusterNode, job: UInt64) {
         self.node = node
         self.job = job
     }
 
-    func add(_ order: StreamSupervisor.CopyOrder) {
-        self.copies.withLock { $0[order.number] = OpenCopy(order: order, answeredAt: self.clock.now) }
+    func add(_ order: StreamSupervisor.CopyCommand) {
+        self.copies.withLock { $0[order.number] = OpenCopy(order: order, respondedAt: self.clock.now) }
     }
 
     /// Polls every node that has an open copy request for its progress.
     func poll(epoch: UInt64, _ complete: @escaping Completion) {
         let now = self.clock.now
-        let (questions, lost) = self.copies.withLock { copies in
-            let lost = copies.values.filter { now - $0.answeredAt >= Self.silenceLimit }.map(\.order)
+        let (requests, lost) = self.copies.withLock { copies in
+            let lost = copies.values.filter { now - $0.respondedAt >= Self.silenceLimit }.map(\.order)
             for order in lost { copies[order.number] = nil }
             let due = copies.values.filter { !$0.isAsked }.map(\.order).sorted { $0.number < $1.number }
             for order in due { copies[order.number]?.isAsked = true }
             return (due, lost)
         }
         for order in lost { complete(order.number, "it does not respond") }
-        for order in questions {
-            let question = NodeQuestion.copy(order, job: self.job, epoch: epoch)
+        for order in requests {
+            let request = NodeRequest.copy(order, job: self.job, epoch: epoch)
             self.node.post { node in
-                node.ask(question.bytes, of: order.node, .jobs, milliseconds: Self.questionMilliseconds) { result in
+                node.ask(request.bytes, of: order.node, .jobs, milliseconds: Self.requestMilliseconds) { result in
                     self.note((try? result.get()).flatMap { try? NodeReply($0) }, of: order.number, complete)
                 }
             }
@@ -65,7 +65,7 @@ final class CheckpointCopies: Sendable {
             switch reply {
             case .done, .problem: return copies.removeValue(forKey: order) != nil
             case nil: break
-            default: copies[order]?.answeredAt = self.clock.now
+            default: copies[order]?.respondedAt = self.clock.now
             }
             copies[order]?.isAsked = false
             return false

@@ -9,7 +9,7 @@ package import Telemetry
 /// A service that runs a cluster's programs, and worker processes for the programs that other nodes run.
 ///
 /// Every node has one. ``JobScheduler`` decides which runs it starts and ends. The jobs of a lost node restart
-/// elsewhere. Each run has an epoch, and only the newest may commit. ``JobQuestions`` responds to other nodes.
+/// elsewhere. Each run has an epoch, and only the newest may commit. ``JobRequestResponder`` responds to other nodes.
 ///
 /// Isolation: any thread. Call ``stop()`` before the node is shut down.
 package final class JobManager: NodeService {
@@ -40,10 +40,10 @@ package final class JobManager: NodeService {
     private let runner: any ProgramRunner
     private let workers: ClusterWorkers
     private let openJobsChanged: @Sendable (Set<UInt64>) -> Void
-    private let places: RunPlaces
-    private let questions: JobQuestions
+    private let places: RunPlacements
+    private let requests: JobRequestResponder
     private let traces: NodeTraces
-    private let histories = FigureHistories()
+    private let histories = MetricHistories()
     private let state = Mutex(State())
     private let wakeup = Wakeup()
     private let clock = SystemMonotonicClock()
@@ -76,8 +76,8 @@ package final class JobManager: NodeService {
                 stateDirectory: keeper.directory,
                 logs: logs
             )
-            self.places = RunPlaces(node: node, workers: self.workers)
-            self.questions = JobQuestions(
+            self.places = RunPlacements(node: node, workers: self.workers)
+            self.requests = JobRequestResponder(
                 workers: self.workers,
                 keeper: keeper,
                 savepoints: try SavepointCopier(node: node),
@@ -88,7 +88,7 @@ package final class JobManager: NodeService {
             )
             try self.thread.withLock { thread throws(EnvironmentError) in
                 thread = try PinnedThreads(count: 1, name: "weir-jobs", isPinned: false) { [weak self] _ in
-                    while self?.look() == true {}
+                    while self?.inspect() == true {}
                 }
             }
         } catch {
@@ -110,7 +110,7 @@ package final class JobManager: NodeService {
         self.thread.withLock { $0 = nil }
         self.handOver(runs.compactMapValues(\.epoch))
         self.workers.endAll()
-        self.questions.close()
+        self.requests.close()
     }
 
     /// Records that these runs have no manager, so that other nodes restart the jobs without waiting to detect this
@@ -118,7 +118,7 @@ package final class JobManager: NodeService {
     private func handOver(_ epochs: [UInt64: UInt64]) {
         let left = Countdown(epochs.count)
         for (job, epoch) in epochs {
-            let command = JobCommand.manage(job, epoch: epoch, JobCatalog.nobody)
+            let command = JobCommand.manage(job, epoch: epoch, JobCatalog.noManager)
             self.node.post { node in
                 node.call(.command(command.encoded), group: JobCatalog.group) { _ in left.countDown() }
             }
@@ -136,9 +136,9 @@ package final class JobManager: NodeService {
     private static let slotInterval = Duration.seconds(10)
 
     /// Starts and cancels runs according to the catalog, and returns false once the manager has stopped.
-    private func look() -> Bool {
+    private func inspect() -> Bool {
         self.wakeup.wait(milliseconds: Self.repeatMilliseconds)
-        self.workers.carryOutOrders()
+        self.workers.executeCommands()
         let isDue = self.state.withLock { state in
             let now = self.clock.now
             guard state.repeatedAt.map({ now - $0 >= .milliseconds(Self.repeatMilliseconds) }) ?? true else {
@@ -148,8 +148,8 @@ package final class JobManager: NodeService {
             return true
         }
         if isDue {
-            self.workers.repeatOrders()
-            self.questions.files.dropOldLists()
+            self.workers.resendCommands()
+            self.requests.files.dropOldLists()
             self.askManagers()
             let runs = self.state.withLock { $0.runs }
             self.places.note(runs)
@@ -173,7 +173,7 @@ package final class JobManager: NodeService {
         for job in decision.cancelled { runs[job]?.cancel() }
         for job in decision.abandoned { runs[job]?.abandon() }
         for job in decision.beginning { self.begin(job) }
-        self.tellWhatToKeep()
+        self.broadcastRetainedJobs()
         return !isOver
     }
 
@@ -182,7 +182,7 @@ package final class JobManager: NodeService {
         let managers = self.state.withLock { $0.scheduler.otherManagers }
         for manager in managers {
             self.node.post { node in
-                node.ask(NodeQuestion.runs.bytes, of: manager, .jobs, milliseconds: Self.repeatMilliseconds) { result in
+                node.ask(NodeRequest.runs.bytes, of: manager, .jobs, milliseconds: Self.repeatMilliseconds) { result in
                     guard let bytes = try? result.get(), case .jobs(let jobs) = try? NodeReply(bytes) else { return }
                     self.state.withLock { $0.scheduler.heard(of: jobs, at: self.clock.now) }
                 }
@@ -246,19 +246,19 @@ package final class JobManager: NodeService {
     }
 
     /// Instructs all nodes to remove the state of jobs that is no longer needed.
-    private func tellWhatToKeep() {
+    private func broadcastRetainedJobs() {
         let nodes = self.workers.nodes.map(\.id)
-        let news = self.state.withLock { state -> (kept: KeptState, isNew: Bool)? in
+        let update = self.state.withLock { state -> (kept: KeptState, isNew: Bool)? in
             guard let catalog = state.scheduler.ledCatalog, let newest = catalog.jobs.last?.id else { return nil }
             let kept = KeptState(jobs: catalog.jobsWithState, newest: newest, nodes: nodes)
             defer { state.kept = kept }
             return (kept, state.kept != kept)
         }
-        guard let news, news.isNew else { return }
-        let question = NodeQuestion.keepOnly(news.kept.jobs, through: news.kept.newest)
+        guard let update, update.isNew else { return }
+        let request = NodeRequest.keepOnly(update.kept.jobs, through: update.kept.newest)
         // A node that misses this request gets another after the next change.
         for target in nodes {
-            self.node.post { $0.ask(question.bytes, of: target, .jobs, milliseconds: Self.repeatMilliseconds) { _ in } }
+            self.node.post { $0.ask(request.bytes, of: target, .jobs, milliseconds: Self.repeatMilliseconds) { _ in } }
         }
     }
 
@@ -284,7 +284,7 @@ package final class JobManager: NodeService {
         case .order(let order):
             self.workers.add(order, from: node)
             self.wakeup.signal()
-        case .news(let worker, let end): self.workers.heard(of: worker, end: end)
+        case .update(let worker, let end): self.workers.heard(of: worker, end: end)
         case nil: break
         }
     }
@@ -300,9 +300,9 @@ package final class JobManager: NodeService {
     package func asked(
         _ request: [UInt8],
         by node: ReplicaID,
-        answer: @escaping @Sendable ([UInt8]) -> Void
+        reply: @escaping @Sendable ([UInt8]) -> Void
     ) {
-        let managed = self.state.withLock { JobQuestions.Managed(runs: $0.runs, waiting: $0.scheduler.waiting) }
-        self.questions.answer(request, managed) { answer($0.bytes) }
+        let managed = self.state.withLock { JobRequestResponder.Managed(runs: $0.runs, waiting: $0.scheduler.waiting) }
+        self.requests.reply(request, managed) { reply($0.bytes) }
     }
 }

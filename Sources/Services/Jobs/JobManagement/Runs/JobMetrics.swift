@@ -24,17 +24,17 @@ extension NodeMetrics {
                 (labels: Self.labels([("job", JobName.text(of: run.id)), ("stream", status.job)]), status: status)
             }
         }
-        for figure in Self.countsOfStreams {
+        for metric in Self.streamCounters {
             let values = streams.compactMap { stream in
-                stream.status[keyPath: figure.path].map { (stream.labels, $0) }
+                stream.status[keyPath: metric.path].map { (stream.labels, $0) }
             }
-            self.add("stream_\(figure.name)", figure.help, figure.kind, values)
+            self.add("stream_\(metric.name)", metric.help, metric.kind, values)
         }
-        for figure in Self.timesOfStreams {
+        for metric in Self.streamDurations {
             let values = streams.compactMap { stream in
-                figure.milliseconds(stream.status).map { (stream.labels, Double($0) / 1_000) }
+                metric.milliseconds(stream.status).map { (stream.labels, Double($0) / 1_000) }
             }
-            self.add("stream_\(figure.name)_seconds", figure.help, .gauge, values)
+            self.add("stream_\(metric.name)_seconds", metric.help, .gauge, values)
         }
         let batches = runs.flatMap { run in
             (run.progress?.batches ?? []).sorted { $0.job < $1.job }.flatMap { batch in
@@ -59,20 +59,20 @@ extension NodeMetrics {
     private typealias Operator = (labels: String, status: OperatorStatus, now: Int64?)
 
     private mutating func add(_ operators: [Operator]) {
-        for figure in Self.countsOfOperators {
+        for metric in Self.operatorCounters {
             self.add(
-                "operator_\(figure.name)",
-                figure.help,
-                figure.kind,
-                operators.map { ($0.labels, $0.status[keyPath: figure.path]) }
+                "operator_\(metric.name)",
+                metric.help,
+                metric.kind,
+                operators.map { ($0.labels, $0.status[keyPath: metric.path]) }
             )
         }
         let subtasks = operators.flatMap { known in
             (known.status.subtasks ?? []).map { (known.labels + ",subtask=\"\($0.number)\"", $0) }
         }
-        for figure in Self.countsOfSubtasks {
-            let values = subtasks.map { ($0.0, $0.1[keyPath: figure.path]) }
-            self.add("subtask_\(figure.name)", figure.help, figure.kind, values)
+        for metric in Self.subtaskCounters {
+            let values = subtasks.map { ($0.0, $0.1[keyPath: metric.path]) }
+            self.add("subtask_\(metric.name)", metric.help, metric.kind, values)
         }
         let lags = operators.compactMap { known -> (String, Double)? in
             guard let now = known.now, let watermark = known.status.watermark else { return nil }
@@ -88,7 +88,7 @@ extension NodeMetrics {
 
     private typealias OperatorCount = (name: String, path: KeyPath<OperatorStatus, Int64>, kind: Kind, help: String)
 
-    private static var countsOfOperators: [OperatorCount] {
+    private static var operatorCounters: [OperatorCount] {
         [
             (
                 "records_total", \.records, .counter,
@@ -108,7 +108,7 @@ extension NodeMetrics {
 
     private typealias SubtaskCount = (name: String, path: KeyPath<SubtaskStatus, Int64>, kind: Kind, help: String)
 
-    private static var countsOfSubtasks: [SubtaskCount] {
+    private static var subtaskCounters: [SubtaskCount] {
         [
             (
                 "records_total", \.records, .counter,
@@ -121,7 +121,7 @@ extension NodeMetrics {
 
     private typealias Count = (name: String, path: KeyPath<StreamStatus, Int64?>, kind: Kind, help: String)
 
-    private static var countsOfStreams: [Count] {
+    private static var streamCounters: [Count] {
         [
             ("input_records_total", \.inputRecords, .counter, "Records read since the stream was last started."),
             ("output_records_total", \.outputRecords, .counter, "Results written since the stream was last started."),
@@ -145,7 +145,7 @@ extension NodeMetrics {
 
     private typealias Time = (name: String, help: String, milliseconds: (StreamStatus) -> Int64?)
 
-    private static var timesOfStreams: [Time] {
+    private static var streamDurations: [Time] {
         [
             ("watermark_lag", "How far event time lags behind the wall clock.", self.watermarkLag),
             ("checkpoint_age", "Time since the newest checkpoint.", { $0.checkpointAge }),

@@ -4,12 +4,12 @@ package import JobsCore
 
 extension JobSubmission {
     /// The suffixes of connector properties that hold a secret although their names do not suggest it.
-    private static let secretEnds = [".key.pem", ".oauthbearer.config"]
+    private static let secretSuffixes = [".key.pem", ".oauthbearer.config"]
 
     /// The submitted parameters that may be displayed, and the names of the parameters whose values are secret.
     package var visibleParameters: (values: [String: String], secrets: [String]) {
         let secrets = self.parameters.map(\.name).filter { name in
-            Secret.isSecret(name) || Self.secretEnds.contains { name.hasSuffix($0) }
+            Secret.isSecret(name) || Self.secretSuffixes.contains { name.hasSuffix($0) }
         }
         let visible = self.parameters.filter { !secrets.contains($0.name) }
         return (Dictionary(visible.map { ($0.name, $0.value) }) { $1 }, secrets)

@@ -237,7 +237,7 @@ final class ProgramRun: ManagedRun {
         } catch {
             return end(.failed, "\(error)")
         }
-        var patience = TakeoverPatience(isTakenOver: self.job.runCount > 0)
+        var retryPolicy = TakeoverRetryPolicy(isTakenOver: self.job.runCount > 0)
         while true {
             // Read the outputs from the log again: an earlier run may have been allowed to write until this one
             // started.
@@ -246,7 +246,7 @@ final class ProgramRun: ManagedRun {
             let outcome = self.run(program, attempt, report)
             guard self.state.withLock({ $0.end != .abandoned }) else { return "another node has taken over the job" }
             let (state, failure) = outcome.ending(of: source)
-            guard state == .failed, patience.failed(after: self.clock.now - startedAt), self.pause() else {
+            guard state == .failed, retryPolicy.failed(after: self.clock.now - startedAt), self.pause() else {
                 defer { self.runner.cleanUp(after: program, job: self.job.id) }
                 return end(JobCatalog.Job.State(state), failure)
             }
@@ -266,12 +266,12 @@ final class ProgramRun: ManagedRun {
 
     /// Waits before a retry, and returns false if the run has been cancelled or abandoned.
     private func pause() -> Bool {
-        self.wakeup.wait(milliseconds: TakeoverPatience.pauseMilliseconds)
+        self.wakeup.wait(milliseconds: TakeoverRetryPolicy.pauseMilliseconds)
         return self.state.withLock { $0.end == nil }
     }
 
     /// The interval between polls for available nodes.
-    private static let lookMilliseconds: Int64 = 500
+    private static let pollMilliseconds: Int64 = 500
 
     /// Waits until the nodes that hold the input of the previous run are up, because a run that takes over must read
     /// the same files.
@@ -280,7 +280,7 @@ final class ProgramRun: ManagedRun {
         while self.state.withLock({ $0.end == nil }),
             !self.inputSites.isComplete(among: self.workers.nodes.meeting(needs).map(\.id))
         {
-            self.wakeup.wait(milliseconds: Self.lookMilliseconds)
+            self.wakeup.wait(milliseconds: Self.pollMilliseconds)
         }
     }
 

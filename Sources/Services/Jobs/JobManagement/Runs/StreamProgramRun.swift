@@ -63,7 +63,7 @@ final class StreamProgramRun: ManagedRun {
 
     private static let tickMilliseconds: Int64 = 50
     private static let aliveMilliseconds: Int64 = 1_000
-    private static let lookInterval = Duration.seconds(5)
+    private static let surveyInterval = Duration.seconds(5)
 
     init(
         _ job: JobCatalog.Job,
@@ -90,7 +90,7 @@ final class StreamProgramRun: ManagedRun {
 
     var isOnTrial: Bool { self.state.withLock { $0.isOnTrial } }
 
-    func cancel() { self.leave(.stopRequested) }
+    func cancel() { self.enqueue(.stopRequested) }
 
     func abandon() {
         self.state.withLock { $0.isAbandoned = true }
@@ -109,7 +109,7 @@ final class StreamProgramRun: ManagedRun {
         return JobProgressReport(situation: situation, streams: streams, startup: startup)
     }
 
-    private func leave(_ input: StreamSupervisor.Input) {
+    private func enqueue(_ input: StreamSupervisor.Input) {
         self.state.withLock { $0.inputs.append(input) }
         self.wakeup.signal()
     }
@@ -120,7 +120,7 @@ final class StreamProgramRun: ManagedRun {
     // MARK: The run's thread
 
     /// The state that only the run's thread accesses.
-    private struct Life {
+    private struct RunState {
         let epoch: UInt64
         var supervisor: StreamSupervisor
         var nodes: [ReplicaID] = []
@@ -132,7 +132,7 @@ final class StreamProgramRun: ManagedRun {
         var places: [ReplicaID] = []
 
         /// The time at which to query the nodes again that have not reported which files they see.
-        var looksAgainAt: Duration?
+        var nextSurveyAt: Duration?
 
         /// The inputs of the streams that may differ between nodes.
         let inputs: [FilePatterns]
@@ -175,7 +175,7 @@ final class StreamProgramRun: ManagedRun {
         self.state.withLock { $0.epoch = epoch }
         // Read the job only now, when no earlier run can add checkpoints any more.
         guard let job = self.catalog.read() else { return }
-        var life = Life(
+        var runState = RunState(
             epoch: epoch,
             supervisor: StreamSupervisor(
                 job: self.id,
@@ -186,95 +186,95 @@ final class StreamProgramRun: ManagedRun {
             inputs: self.runner.files(of: job.program) { self.state.withLock { !$0.isAbandoned } }.inputs,
             spans: StreamRunSpans(self.traces.recorder.begin(run: job, epoch: epoch))
         )
-        if job.handover != nil { life.trial = ReplacementTrial() } else { self.endTrial(&life) }
-        life.supervisor.failsFast = job.handover == .starting
-        while !life.isOver, self.state.withLock({ !$0.isAbandoned }) {
+        if job.handover != nil { runState.trial = ReplacementTrial() } else { self.endTrial(&runState) }
+        runState.supervisor.failsFast = job.handover == .starting
+        while !runState.isOver, self.state.withLock({ !$0.isAbandoned }) {
             let now = Int64(self.clock.now / .milliseconds(1))
-            self.step(.tick(now: now), &life)
-            self.look(at: self.workers.nodes, &life)
+            self.step(.tick(now: now), &runState)
+            self.updateNodes(at: self.workers.nodes, &runState)
             let (inputs, report) = self.state.withLock { (exchange(&$0.inputs, with: []), $0.unreadReport.take()) }
-            if let report { self.judge(report, &life) }
-            for input in life.trial?.admit(inputs) ?? inputs { self.step(input, &life) }
-            self.sendRequests(&life)
+            if let report { self.judge(report, &runState) }
+            for input in runState.trial?.admit(inputs) ?? inputs { self.step(input, &runState) }
+            self.sendRequests(&runState)
             let refused = self.state.withLock { state in
                 defer { state.refused = [] }
                 return state.refused
             }
             for checkpoint in refused { self.log(checkpoint, epoch) }
-            self.copies.poll(epoch: epoch) { self.leave(.copied($0, problem: $1)) }
-            if now - life.aliveAt >= Self.aliveMilliseconds {
-                life.aliveAt = now
-                life.listener?.send(.alive)
+            self.copies.poll(epoch: epoch) { self.enqueue(.copied($0, problem: $1)) }
+            if now - runState.aliveAt >= Self.aliveMilliseconds {
+                runState.aliveAt = now
+                runState.listener?.send(.alive)
             }
-            self.state.withLock { $0.situation = life.supervisor.situation }
-            if !life.isOver { self.wakeup.wait(milliseconds: Self.tickMilliseconds) }
+            self.state.withLock { $0.situation = runState.supervisor.situation }
+            if !runState.isOver { self.wakeup.wait(milliseconds: Self.tickMilliseconds) }
         }
-        if let ending = life.ending { end(ending) }
+        if let ending = runState.ending { end(ending) }
         self.workers.placements.forget(self.id)
-        life.worker?.end()
+        runState.worker?.end()
         self.dismissAll()
-        life.listener?.close()
+        runState.listener?.close()
         self.endSpans(because: "the run ended")
-        life.spans.end()
+        runState.spans.end()
     }
 
     /// Reports to the supervisor which nodes are up and which of them cannot run the program.
-    private func look(at nodes: [WorkerNode], _ life: inout Life) {
+    private func updateNodes(at nodes: [WorkerNode], _ runState: inout RunState) {
         let ids = nodes.map(\.id)
         let labelled = nodes.with(self.program.labels).map(\.id)
         let now = self.clock.now
-        if ids != life.nodes || labelled != life.labelled || life.looksAgainAt.map({ now >= $0 }) ?? false {
-            life.labelled = labelled
+        if ids != runState.nodes || labelled != runState.labelled || runState.nextSurveyAt.map({ now >= $0 }) ?? false {
+            runState.labelled = labelled
             let locality = FileSurvey(self.node) { [workers] node in workers.nodes.contains { $0.id == node } }
-                .locality(of: life.inputs, among: labelled)
-            life.looksAgainAt = locality.silent.isEmpty ? nil : now + Self.lookInterval
+                .locality(of: runState.inputs, among: labelled)
+            runState.nextSurveyAt = locality.silent.isEmpty ? nil : now + Self.surveyInterval
             self.state.withLock { state in
                 // Assume that a node that did not reply still sees the same files.
                 let before = state.needs.seeing?.intersection(locality.silent) ?? []
-                state.needs.seeing = life.inputs.isEmpty ? nil : before.union(locality.seeingAll)
+                state.needs.seeing = runState.inputs.isEmpty ? nil : before.union(locality.seeingAll)
             }
         }
         let places = nodes.meeting(self.state.withLock { $0.needs }).map(\.id)
-        guard ids != life.nodes || places != life.places else { return }
-        life.nodes = ids
-        life.places = places
-        self.step(.present(ids, lacking: Set(ids).subtracting(places)), &life)
+        guard ids != runState.nodes || places != runState.places else { return }
+        runState.nodes = ids
+        runState.places = places
+        self.step(.present(ids, lacking: Set(ids).subtracting(places)), &runState)
     }
 
-    private func step(_ input: StreamSupervisor.Input, _ life: inout Life) {
-        life.spans.note(input)
-        if input == .heard(life: life.workerNumber) { life.sent = life.sent ?? [] }
-        if case .workerEnded(let number, let how, _) = input, life.spans.isNewest(number) {
+    private func step(_ input: StreamSupervisor.Input, _ runState: inout RunState) {
+        runState.spans.note(input)
+        if input == .heard(runState: runState.workerNumber) { runState.sent = runState.sent ?? [] }
+        if case .workerEnded(let number, let how, _) = input, runState.spans.isNewest(number) {
             self.endSpans(because: "its process \(how)")
         }
         let effects = self.workers.placements.choose(self.id) { freeSlots in
-            life.supervisor.freeSlots = freeSlots
-            return (life.supervisor.step(input), life.supervisor.place)
+            runState.supervisor.freeSlots = freeSlots
+            return (runState.supervisor.step(input), runState.supervisor.place)
         }
-        for effect in effects { self.perform(effect, &life) }
+        for effect in effects { self.perform(effect, &runState) }
     }
 
-    private func perform(_ effect: StreamSupervisor.Effect, _ life: inout Life) {
+    private func perform(_ effect: StreamSupervisor.Effect, _ runState: inout RunState) {
         switch effect {
         case .copy(let order): self.copies.add(order)
-        case .launch(let number, let node): self.launch(number, on: node, &life)
-        case .log(let checkpoint): self.log(checkpoint, life.epoch)
-        case .answer(let checkpoint, _):
-            life.spans.end(checkpoint)
-            self.endTrial(&life)
-            life.listener?.send(.stored(stream: checkpoint.stream, number: checkpoint.number))
-        case .stop: life.listener?.send(.stop)
-        case .endWorker: life.worker?.end()
-        case .end(let state, let detail): self.end(RunEnding(state: state, detail: detail), &life)
-        case .giveUp(let reason): self.end(RunEnding(.failed, failure: reason), &life)
-        case .abandon: life.isOver = true
-        case .restart(let restart): self.tell(restart, life.epoch)
+        case .launch(let number, let node): self.launch(number, on: node, &runState)
+        case .log(let checkpoint): self.log(checkpoint, runState.epoch)
+        case .reply(let checkpoint, _):
+            runState.spans.end(checkpoint)
+            self.endTrial(&runState)
+            runState.listener?.send(.stored(stream: checkpoint.stream, number: checkpoint.number))
+        case .stop: runState.listener?.send(.stop)
+        case .endWorker: runState.worker?.end()
+        case .end(let state, let detail): self.end(RunEnding(state: state, detail: detail), &runState)
+        case .giveUp(let reason): self.end(RunEnding(.failed, failure: reason), &runState)
+        case .abandon: runState.isOver = true
+        case .restart(let restart): self.recordRestart(restart, runState.epoch)
         case .note(let text): self.node.note("job-\(self.id) \(text)")
         }
     }
 
     /// Records the reason for a restart in this node's log and in the job catalog.
-    private func tell(_ restart: StreamSupervisor.Restart, _ epoch: UInt64) {
+    private func recordRestart(_ restart: StreamSupervisor.Restart, _ epoch: UInt64) {
         let failure = restart.detail.flatMap { ProgramResult(json: $0)?.failure }.map { ": \($0)" } ?? ""
         let reason = restart.reason + failure
         self.node.note("job-\(self.id) is restarting from its checkpoints: \(reason)")
@@ -282,10 +282,10 @@ final class StreamProgramRun: ManagedRun {
         self.catalog.note(restart.isFailure ? .failure : .move, because: reason, on: node, epoch)
     }
 
-    private func end(_ ending: RunEnding, _ life: inout Life) {
-        life.spans.endsAs = ending.state
-        life.ending = ending
-        life.isOver = true
+    private func end(_ ending: RunEnding, _ runState: inout RunState) {
+        runState.spans.endsAs = ending.state
+        runState.ending = ending
+        runState.isOver = true
     }
 
     private func log(_ checkpoint: StreamCheckpoint, _ epoch: UInt64) {
@@ -299,7 +299,7 @@ final class StreamProgramRun: ManagedRun {
                 default:
                     var isCommitted = false
                     if case .success(let bytes) = result, case .done = JobOutcome(bytes) { isCommitted = true }
-                    self.leave(.logged(checkpoint, isCommitted: isCommitted))
+                    self.enqueue(.logged(checkpoint, isCommitted: isCommitted))
                 }
             }
         }
@@ -308,76 +308,76 @@ final class StreamProgramRun: ManagedRun {
     // MARK: Replacing another job
 
     /// Confirms the handover if the streams run, and fails the worker if one of them has failed.
-    private func judge(_ report: [String], _ life: inout Life) {
-        guard life.trial != nil else { return }
+    private func judge(_ report: [String], _ runState: inout RunState) {
+        guard runState.trial != nil else { return }
         let statuses = report.compactMap { StreamStatus(parsing: $0) }
         let inherited = statuses.isEmpty ? nil : Set(self.job.checkpoints.map(\.stream))
-        switch life.trial?.observe(statuses, expected: self.delegated.map(\.expectedNames) ?? inherited) {
+        switch runState.trial?.observe(statuses, expected: self.delegated.map(\.expectedNames) ?? inherited) {
         case .started:
-            let answer = self.catalog.command(.confirm(self.id, epoch: life.epoch)) { false }
-            if answer != nil { self.endTrial(&life) }
+            let reply = self.catalog.command(.confirm(self.id, epoch: runState.epoch)) { false }
+            if reply != nil { self.endTrial(&runState) }
         case .failed(let reason):
             // The other streams must not take a final checkpoint, which would confirm the handover.
-            life.worker?.end()
+            runState.worker?.end()
             let detail = RunEnding(.failed, failure: reason).detail
-            self.step(.programEnded(life: life.workerNumber, .failed, detail: detail), &life)
+            self.step(.programEnded(runState: runState.workerNumber, .failed, detail: detail), &runState)
         case .undecided, nil: break
         }
     }
 
-    private func endTrial(_ life: inout Life) {
-        for input in life.trial.take()?.remainder ?? [] { self.leave(input) }
-        life.supervisor.failsFast = false
+    private func endTrial(_ runState: inout RunState) {
+        for input in runState.trial.take()?.remainder ?? [] { self.enqueue(input) }
+        runState.supervisor.failsFast = false
         self.state.withLock { $0.isOnTrial = false }
     }
 
     // MARK: Workers
 
-    private func sendRequests(_ life: inout Life) {
-        guard let sent = life.sent, let open = self.delegated?.open else { return }
-        for request in open where !sent.contains(request) { life.listener?.send(.stream(request)) }
-        life.sent = open
+    private func sendRequests(_ runState: inout RunState) {
+        guard let sent = runState.sent, let open = self.delegated?.open else { return }
+        for request in open where !sent.contains(request) { runState.listener?.send(.stream(request)) }
+        runState.sent = open
     }
 
-    private func launch(_ number: Int, on node: ReplicaID, _ life: inout Life) {
+    private func launch(_ number: Int, on node: ReplicaID, _ runState: inout RunState) {
         self.dismissAll()
-        life.listener?.close()
+        runState.listener?.close()
         // Discard the reports of the previous worker.
         self.state.withLock { state in
             (state.streams, state.unreadReport, state.hasReportedStreams) = ([], nil, false)
             state.home = node
         }
-        (life.workerNumber, life.sent) = (number, nil)
-        if life.trial != nil { life.trial = ReplacementTrial() }
+        (runState.workerNumber, runState.sent) = (number, nil)
+        if runState.trial != nil { runState.trial = ReplacementTrial() }
         let entropy = SystemEntropy()
         let token = JobToken(high: entropy.next(), low: entropy.next())
-        let trace = life.spans.launch(number, on: node)
-        var orders = [ProgramOrder.run(self.description)]
+        let trace = runState.spans.launch(number, on: node)
+        var commands = [ProgramCommand.run(self.description)]
         if self.workers.knowsTraces(node) {
-            orders.insert(.trace(trace, place: "job-\(self.id) on node \(node)"), at: 0)
+            commands.insert(.trace(trace, place: "job-\(self.id) on node \(node)"), at: 0)
         }
         do {
             let listener = ProgramListener(
                 token: token,
-                life: number,
-                firstOrders: orders,
+                runState: number,
+                firstCommands: commands,
                 security: try self.workers.security
-            ) { self.take($0, life: number, answer: $1) }
-            life.listener = listener
+            ) { self.take($0, runState: number, reply: $1) }
+            runState.listener = listener
             let port = try listener.listen(on: self.workers.host)
-            life.worker = self.workers.launchProgram(
+            runState.worker = self.workers.launchProgram(
                 self.id,
-                life: number,
+                runState: number,
                 on: node,
                 manager: ManagerAddress(host: self.workers.host, port: port, token: token)
             ) { end in
                 let isNodeLost = end == .stoppedWithNode || !self.workers.nodes.contains { $0.id == node }
-                self.leave(.workerEnded(life: number, how: end.text, isNodeLost: isNodeLost))
+                self.enqueue(.workerEnded(runState: number, how: end.text, isNodeLost: isNodeLost))
             }
         } catch {
-            self.leave(
+            self.enqueue(
                 .workerEnded(
-                    life: number,
+                    runState: number,
                     how: "could not be started because the manager cannot listen for it: \(error)",
                     isNodeLost: false
                 )
@@ -406,13 +406,13 @@ final class StreamProgramRun: ManagedRun {
     /// Handles an event from the program's process.
     ///
     /// Isolation: the transport's thread.
-    private func take(_ news: ProgramNews, life: Int, answer: @escaping @Sendable (ProgramOrder) -> Void) {
-        self.leave(.heard(life: life))
-        switch news {
+    private func take(_ event: ProgramEvent, runState: Int, reply: @escaping @Sendable (ProgramCommand) -> Void) {
+        self.enqueue(.heard(runState: runState))
+        switch event {
         case .join: break
         case .published(let stream, let number, let digest):
             let checkpoint = StreamCheckpoint(job: self.id, stream: stream, number: number, digest: digest)
-            self.leave(.published(checkpoint, life: life))
+            self.enqueue(.published(checkpoint, runState: runState))
         case .progress(let streams):
             self.state.withLock { state in
                 (state.streams, state.unreadReport) = (streams, streams)
@@ -420,9 +420,9 @@ final class StreamProgramRun: ManagedRun {
             }
         case .streamEnded(let number, let detail): self.delegated?.end(number, with: ProgramResult(json: detail))
         case .ended(let state, let detail):
-            self.leave(.programEnded(life: life, JobCatalog.Job.State(state), detail: detail))
+            self.enqueue(.programEnded(runState: runState, JobCatalog.Job.State(state), detail: detail))
         case .request(let number, let worker, let address, let token):
-            self.request(number, worker, ManagerAddress(host: address.host, port: address.port, token: token), answer)
+            self.request(number, worker, ManagerAddress(host: address.host, port: address.port, token: token), reply)
         case .release(let number): self.state.withLock { $0.requested.removeValue(forKey: number) }?.end()
         case .span(let span):
             self.state.withLock { $0.spans.note(span) }
@@ -440,7 +440,7 @@ final class StreamProgramRun: ManagedRun {
         _ number: UInt64,
         _ worker: WorkerID,
         _ manager: ManagerAddress,
-        _ answer: @escaping @Sendable (ProgramOrder) -> Void
+        _ reply: @escaping @Sendable (ProgramCommand) -> Void
     ) {
         let (home, needs) = self.state.withLock { ($0.home, $0.needs) }
         guard let home else { return }
@@ -452,7 +452,7 @@ final class StreamProgramRun: ManagedRun {
             manager: manager
         ) { end in
             self.state.withLock { $0.requested[number] = nil }
-            answer(.workerEnded(number, how: end.text))
+            reply(.workerEnded(number, how: end.text))
         }
         self.state.withLock { $0.requested[number] = requested }
     }

@@ -7,7 +7,7 @@ internal import Telemetry
 struct StreamRunSpans {
     private let run: OpenSpan
     private var worker: OpenSpan?
-    private var life = 0
+    private var incarnation = 0
     private var checkpoints: [String: OpenSpan] = [:]
 
     /// The final state of the run, or nil if another node takes it over.
@@ -16,10 +16,10 @@ struct StreamRunSpans {
     init(_ run: OpenSpan) { self.run = run }
 
     /// Starts the span of a worker process, and returns the parent context for the process's own spans.
-    mutating func launch(_ life: Int, on node: ReplicaID) -> TraceContext {
+    mutating func launch(_ incarnation: Int, on node: ReplicaID) -> TraceContext {
         self.endWorker(failure: "it was replaced by another worker")
-        self.life = life
-        let worker = self.run.begin("worker on node \(node)", ["weir.life": .number(Int64(life))])
+        self.incarnation = incarnation
+        let worker = self.run.begin("worker on node \(node)", ["weir.life": .number(Int64(incarnation))])
         self.worker = worker
         return worker.traceContext
     }
@@ -27,7 +27,7 @@ struct StreamRunSpans {
     /// Whether this is the most recently launched worker.
     ///
     /// Late reports from earlier workers must not end any span.
-    func isNewest(_ life: Int) -> Bool { life == self.life }
+    func isNewest(_ incarnation: Int) -> Bool { incarnation == self.incarnation }
 
     mutating func note(_ input: StreamSupervisor.Input) {
         switch input {
@@ -35,8 +35,8 @@ struct StreamRunSpans {
             self.checkpoints[Self.name(checkpoint)] = self.worker?.begin(
                 "keep checkpoint \(checkpoint.number) of \(checkpoint.stream)"
             )
-        case .workerEnded(let life, let how, _) where self.isNewest(life): self.endWorker(failure: "it \(how)")
-        case .programEnded(let life, let state, _) where self.isNewest(life):
+        case .workerEnded(let incarnation, let how, _) where self.isNewest(incarnation): self.endWorker(failure: "it \(how)")
+        case .programEnded(let incarnation, let state, _) where self.isNewest(incarnation):
             self.endWorker(failure: state == .failed ? "the program failed" : nil)
         default: break
         }

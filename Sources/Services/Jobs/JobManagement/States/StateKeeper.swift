@@ -23,7 +23,7 @@ final class StateKeeper: Sendable {
         var copies = RememberedReplies<CopyKey>(limit: 1_024)
 
         /// The newest copy commands of each job that this node knows.
-        var orders: [UInt64: NewestOrders] = [:]
+        var commands: [UInt64: NewestCopyCommands] = [:]
     }
 
     private let node: ClusterNode
@@ -65,13 +65,13 @@ final class StateKeeper: Sendable {
     // MARK: Reading
 
     /// Handles a file request asynchronously.
-    func answer(_ question: NodeQuestion, _ give: @escaping @Sendable (NodeReply) -> Void) {
-        self.reader.post { give(self.read(question)) }
+    func reply(_ request: NodeRequest, _ give: @escaping @Sendable (NodeReply) -> Void) {
+        self.reader.post { give(self.read(request)) }
     }
 
-    private func read(_ question: NodeQuestion) -> NodeReply {
+    private func read(_ request: NodeRequest) -> NodeReply {
         do throws(EnvironmentError) {
-            switch question {
+            switch request {
             case .list(let path): return .names(try self.disk.list(try self.path(path)))
             case .size(let path): return .size(try self.disk.openFile(try self.path(path)).size)
             case .read(let path, let offset, let count):
@@ -114,7 +114,7 @@ final class StateKeeper: Sendable {
     ///
     /// `isFree` returns whether all workers of the job on this node have exited.
     func copy(
-        _ order: StreamSupervisor.CopyOrder,
+        _ order: StreamSupervisor.CopyCommand,
         job: UInt64,
         epoch: UInt64,
         isFree: @escaping @Sendable () -> Bool,
@@ -123,7 +123,7 @@ final class StateKeeper: Sendable {
         let key = CopyKey(job: job, epoch: epoch, order: order.number)
         let known = self.state.withLock { state -> NodeReply? in
             if let known = state.copies[key] { return known }
-            guard state.orders[job, default: NewestOrders(epoch: epoch)].admit(order, epoch: epoch) else {
+            guard state.commands[job, default: NewestCopyCommands(epoch: epoch)].admit(order, epoch: epoch) else {
                 return Self.overtaken
             }
             state.copies.begin(key)
@@ -132,7 +132,7 @@ final class StateKeeper: Sendable {
         if let known { return give(known) }
         self.copier(of: job).post {
             // A newer command may have arrived while this one was queued.
-            let isNewest = self.state.withLock { $0.orders[job]?.admit(order, epoch: epoch) ?? true }
+            let isNewest = self.state.withLock { $0.commands[job]?.admit(order, epoch: epoch) ?? true }
             let reply = isNewest ? self.carryOut(order, job: job, isFree: isFree) : Self.overtaken
             self.state.withLock { $0.copies.end(key, with: reply) }
             give(reply)
@@ -144,7 +144,7 @@ final class StateKeeper: Sendable {
     /// The time in milliseconds that a terminated worker may take to exit.
     private static let endTimeout: Int64 = 10_000
 
-    private func carryOut(_ order: StreamSupervisor.CopyOrder, job: UInt64, isFree: () -> Bool) -> NodeReply {
+    private func carryOut(_ order: StreamSupervisor.CopyCommand, job: UInt64, isFree: () -> Bool) -> NodeReply {
         let folder = "\(self.directory)/\(Self.folder(of: job))"
         do {
             // A node that receives a copy does not run the job's current worker, so any worker here belongs to an
@@ -209,7 +209,7 @@ final class StateKeeper: Sendable {
     func keepOnly(_ jobs: [UInt64], through newest: UInt64) {
         let kept = Set(jobs)
         self.state.withLock { state in
-            state.orders = state.orders.filter { $0.key > newest || kept.contains($0.key) }
+            state.commands = state.commands.filter { $0.key > newest || kept.contains($0.key) }
         }
         self.reader.post {
             for name in (try? self.disk.list(self.directory)) ?? [] {

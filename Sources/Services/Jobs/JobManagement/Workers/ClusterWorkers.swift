@@ -26,13 +26,13 @@ final class ClusterWorkers: Sendable {
         var lastNumber = SystemEntropy().next() >> 1
 
         /// The workers that this node has requested, by number.
-        var ordered: [UInt64: OrderedWorker] = [:]
+        var ordered: [UInt64: CommandedWorker] = [:]
 
         /// The commands from managers that have not been executed yet.
-        var orders: [(order: WorkerOrder, manager: ReplicaID)] = []
+        var commands: [(order: WorkerProcessCommand, manager: ReplicaID)] = []
 
         /// The workers that run on this node, keyed by the requesting node and its command number.
-        var running: [RunningWorker: (worker: any LaunchedWorker, order: WorkerOrder)] = [:]
+        var running: [RunningWorker: (worker: any LaunchedWorker, order: WorkerProcessCommand)] = [:]
 
         /// The exit status of the most recent workers on this node, retained because their commands may be repeated.
         var ended: [(worker: RunningWorker, end: ProcessEnd)] = []
@@ -41,9 +41,9 @@ final class ClusterWorkers: Sendable {
         var isStopping = false
     }
 
-    private struct OrderedWorker {
+    private struct CommandedWorker {
         /// The command that starts the process or, after cancellation, ends it.
-        var order: WorkerOrder
+        var order: WorkerProcessCommand
 
         /// The requirements for the nodes on which the worker may run.
         var needs: NodeNeeds
@@ -132,11 +132,11 @@ final class ClusterWorkers: Sendable {
 
     /// Requests the slot count of every node, since it may change when a node restarts.
     ///
-    /// `onNews` is called when a node reports a different count.
-    func askForSlots(onNews: @escaping @Sendable () -> Void) {
+    /// `onEvent` is called when a node reports a different count.
+    func askForSlots(onEvent: @escaping @Sendable () -> Void) {
         for target in self.nodes.map(\.id) {
             self.node.post { node in
-                node.ask(NodeQuestion.slots.bytes, of: target, .jobs, milliseconds: Self.slotMilliseconds) { result in
+                node.ask(NodeRequest.slots.bytes, of: target, .jobs, milliseconds: Self.slotMilliseconds) { result in
                     guard let bytes = try? result.get() else { return }
                     var count: Int?
                     if case .size(let size) = try? NodeReply(bytes) { count = Int(clamping: size) }
@@ -144,7 +144,7 @@ final class ClusterWorkers: Sendable {
                         defer { state.slots[target] = .some(count) }
                         return state.slots[target] != .some(count)
                     }
-                    if isNew { onNews() }
+                    if isNew { onEvent() }
                 }
             }
         }
@@ -243,7 +243,7 @@ final class ClusterWorkers: Sendable {
                 state.ordered[number]?.needs.seeing?.formUnion(nodes)
             }
         }
-        self.repeatOrders()
+        self.resendCommands()
     }
 
     /// Starts the worker that runs an entire program with streams.
@@ -251,13 +251,13 @@ final class ClusterWorkers: Sendable {
     /// For `onEnd`, see ``WorkerLauncher/launch(_:manager:onEnd:)``.
     func launchProgram(
         _ job: UInt64,
-        life: Int,
+        incarnation: Int,
         on target: ReplicaID,
         manager: ManagerAddress,
         onEnd: @escaping @Sendable (ProcessEnd) -> Void
     ) -> any LaunchedWorker {
         self.order(
-            WorkerID(place: 0, life: life),
+            WorkerID(place: 0, incarnation: incarnation),
             of: job,
             on: target,
             NodeNeeds(),
@@ -278,25 +278,25 @@ final class ClusterWorkers: Sendable {
     ) -> any LaunchedWorker {
         let number = self.state.withLock { state in
             state.lastNumber += 1
-            var order = WorkerOrder(number: state.lastNumber)
+            var order = WorkerProcessCommand(number: state.lastNumber)
             order.place = worker.place
-            order.life = worker.life
+            order.incarnation = worker.incarnation
             order.host = manager.host
             order.port = manager.port
             order.token = manager.token.text
             order.job = job
             order.isProgram = isProgram
-            state.ordered[order.number] = OrderedWorker(order: order, needs: needs, node: target, onEnd: onEnd)
+            state.ordered[order.number] = CommandedWorker(order: order, needs: needs, node: target, onEnd: onEnd)
             return order.number
         }
-        self.repeatOrders(only: number)
+        self.resendCommands(only: number)
         return RemoteWorker(workers: self, target: target, needs: needs, number: number)
     }
 
     /// Resends unconfirmed commands, since the target node may have been starting, and places workers that have no node
     /// yet.
-    func repeatOrders(only number: UInt64? = nil) {
-        let orders = self.state.withLock { state in
+    func resendCommands(only number: UInt64? = nil) {
+        let commands = self.state.withLock { state in
             for (number, worker) in state.ordered where worker.node == nil {
                 let nodes = state.nodes.meeting(worker.needs)
                 guard !nodes.isEmpty else { continue }
@@ -304,9 +304,9 @@ final class ClusterWorkers: Sendable {
             }
             return state.ordered.filter { !$0.value.isConfirmed && (number ?? $0.key) == $0.key }
         }
-        for (_, worker) in orders.sorted(by: { $0.key < $1.key }) {
+        for (_, worker) in commands.sorted(by: { $0.key < $1.key }) {
             guard let target = worker.node else { continue }
-            self.node.post { $0.tell(.order(worker.order), to: target) }
+            self.node.post { $0.notify(.order(worker.order), to: target) }
         }
     }
 
@@ -314,7 +314,7 @@ final class ClusterWorkers: Sendable {
     ///
     /// `target` is the node that was chosen when the worker was requested.
     fileprivate func end(_ number: UInt64, on target: ReplicaID?) {
-        let (isOrdered, unplaced) = self.state.withLock { state -> (Bool, OrderedWorker?) in
+        let (isOrdered, unplaced) = self.state.withLock { state -> (Bool, CommandedWorker?) in
             guard let worker = state.ordered[number] else { return (false, nil) }
             guard worker.node != nil else { return (true, state.ordered.removeValue(forKey: number)) }
             state.ordered[number]?.order.isEnd = true
@@ -324,17 +324,17 @@ final class ClusterWorkers: Sendable {
         if let unplaced {
             self.node.post { _ in unplaced.onEnd(.other("was never started: it waited for \(unplaced.needs.summary)")) }
         } else if isOrdered {
-            self.repeatOrders(only: number)
+            self.resendCommands(only: number)
         } else if let target {
             // The worker was considered lost with its node, but that node may still be running.
-            var order = WorkerOrder(number: number)
+            var order = WorkerProcessCommand(number: number)
             order.isEnd = true
-            self.node.post { [order] in $0.tell(.order(order), to: target) }
+            self.node.post { [order] in $0.notify(.order(order), to: target) }
         }
     }
 
     func heard(of number: UInt64, end: ProcessEnd?) {
-        let ended = self.state.withLock { state -> OrderedWorker? in
+        let ended = self.state.withLock { state -> CommandedWorker? in
             guard end == nil else { return state.ordered.removeValue(forKey: number) }
             if state.ordered[number]?.order.isEnd == false { state.ordered[number]?.isConfirmed = true }
             return nil
@@ -345,32 +345,32 @@ final class ClusterWorkers: Sendable {
     // MARK: Remotely managed jobs
 
     /// Enqueues a command without blocking.
-    func add(_ order: WorkerOrder, from manager: ReplicaID) {
-        self.state.withLock { $0.orders.append((order, manager)) }
+    func add(_ order: WorkerProcessCommand, from manager: ReplicaID) {
+        self.state.withLock { $0.commands.append((order, manager)) }
     }
 
     /// Executes the queued commands, which start and end processes.
-    func carryOutOrders() {
-        let orders = self.state.withLock { state in
-            defer { state.orders = [] }
-            return state.orders
+    func executeCommands() {
+        let commands = self.state.withLock { state in
+            defer { state.commands = [] }
+            return state.commands
         }
-        for (order, manager) in orders { self.carryOut(order, for: manager) }
+        for (order, manager) in commands { self.carryOut(order, for: manager) }
     }
 
-    private func carryOut(_ order: WorkerOrder, for manager: ReplicaID) {
+    private func carryOut(_ order: WorkerProcessCommand, for manager: ReplicaID) {
         let worker = RunningWorker(manager: manager, number: order.number)
-        let tell: @Sendable (ProcessEnd?) -> Void = { end in
-            self.node.post { $0.tell(.news(of: order.number, end: end), to: manager) }
+        let notify: @Sendable (ProcessEnd?) -> Void = { end in
+            self.node.post { $0.notify(.event(of: order.number, end: end), to: manager) }
         }
         let known = self.state.withLock { state in
             (isRunning: state.running[worker] != nil, end: state.ended.last { $0.worker == worker }?.end)
         }
-        guard !order.isEnd else { return self.end(worker, tell) }
-        guard !known.isRunning, known.end == nil else { return tell(known.end) }
+        guard !order.isEnd else { return self.end(worker, notify) }
+        guard !known.isRunning, known.end == nil else { return notify(known.end) }
         guard let token = JobToken(order.token) else { return }
         let address = ManagerAddress(host: order.host, port: order.port, token: token)
-        let id = WorkerID(place: order.place, life: order.life)
+        let id = WorkerID(place: order.place, incarnation: order.incarnation)
         let folder = "\(self.stateDirectory)/\(StateKeeper.folder(of: order.job))"
         let name = Self.name(of: order)
         let launcher = ChildWorkerLauncher(
@@ -388,23 +388,23 @@ final class ClusterWorkers: Sendable {
                     let end = self.state.withLock { $0.isStopping } ? .stoppedWithNode : end
                     self.logs.note("\(name), \(end.text)", of: order.job)
                     self.noteEnd(of: worker, end)
-                    tell(end)
+                    notify(end)
                 }
                 self.logs.note("\(name), started as \(process.summary)", of: order.job)
                 state.running[worker] = (process, order)
             }
-            tell(nil)
+            notify(nil)
         } catch {
             let end = ProcessEnd.other("could not be started: \(error)")
             self.noteEnd(of: worker, end)
-            tell(end)
+            notify(end)
         }
     }
 
     /// Ends a worker.
     ///
     /// The manager repeats the command until it gets a reply, so only the first one signals the process.
-    private func end(_ worker: RunningWorker, _ tell: (ProcessEnd?) -> Void) {
+    private func end(_ worker: RunningWorker, _ notify: (ProcessEnd?) -> Void) {
         let (running, knownEnd) = self.state.withLock { state in
             defer { state.running[worker]?.order.isEnd = true }
             return (state.running[worker], state.ended.last { $0.worker == worker }?.end)
@@ -415,11 +415,11 @@ final class ClusterWorkers: Sendable {
             // The start command may still arrive.
             let end = knownEnd ?? .other("was cancelled before it started")
             if knownEnd == nil { self.noteEnd(of: worker, end) }
-            tell(end)
+            notify(end)
         }
     }
 
-    private static func name(of order: WorkerOrder) -> String { "worker \(order.place), incarnation \(order.life)" }
+    private static func name(of order: WorkerProcessCommand) -> String { "worker \(order.place), incarnation \(order.incarnation)" }
 
     private func noteEnd(of worker: RunningWorker, _ end: ProcessEnd) {
         self.state.withLock { state in
@@ -437,16 +437,16 @@ final class ClusterWorkers: Sendable {
             return state.running.values.map(\.worker)
         }
         for worker in running { worker.end() }
-        for _ in 0..<Self.endLooks where self.runningCount > 0 {
-            self.wakeup.wait(milliseconds: Self.endLookMilliseconds)
+        for _ in 0..<Self.endPollCount where self.runningCount > 0 {
+            self.wakeup.wait(milliseconds: Self.endPollMilliseconds)
         }
     }
 
     /// The number of polls, five seconds in total.
     ///
     /// A worker that hangs in disk I/O is not awaited any longer.
-    private static let endLooks = 50
-    private static let endLookMilliseconds: Int64 = 100
+    private static let endPollCount = 50
+    private static let endPollMilliseconds: Int64 = 100
 
     /// Ends any process on this node that runs the job's program for an earlier run, and returns true if none is left.
     func endProgram(_ job: UInt64) -> Bool {

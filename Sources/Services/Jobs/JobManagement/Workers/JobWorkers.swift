@@ -9,7 +9,7 @@ internal import WorkerService
 
 /// A launcher for the workers that run the subtasks of one job.
 final class JobWorkers: WorkerLauncher {
-    typealias Look = @Sendable (_ nodes: [ReplicaID]) -> FileLocality
+    typealias Survey = @Sendable (_ nodes: [ReplicaID]) -> FileLocality
 
     private struct State {
         let needs: NodeNeeds
@@ -19,12 +19,12 @@ final class JobWorkers: WorkerLauncher {
         var plan: SitePlan?
 
         /// A function that asks nodes whether they see all of the files.
-        var look: Look?
+        var survey: Survey?
 
         /// The file locality of nodes that joined later or did not reply earlier.
         var locality = FileLocality([:])
         var asked: Set<ReplicaID> = []
-        var lookedAt: Duration?
+        var surveyedAt: Duration?
 
         /// The token by which the job identifies its workers, or nil before the first launch.
         var token: JobToken?
@@ -77,8 +77,8 @@ final class JobWorkers: WorkerLauncher {
     /// Restricts the workers to nodes that have input to read, and returns the shortage if the workers cannot cover all
     /// of the input.
     ///
-    /// `look` asks nodes that join later whether they see all of the input.
-    func keep(to input: UnitedFiles, _ look: @escaping Look) -> Shortage? {
+    /// `survey` asks nodes that join later whether they see all of the input.
+    func keep(to input: UnitedFiles, _ survey: @escaping Survey) -> Shortage? {
         guard !input.sites.isEmpty else { return nil }
         let plan = SitePlan(
             input.sites,
@@ -90,7 +90,7 @@ final class JobWorkers: WorkerLauncher {
             return Shortage(neededCount: plan.neededCount, isOfWorkers: self.readerCount == self.workerCount)
         }
         self.state.withLock { state in
-            (state.input, state.plan, state.look) = (input, plan, look)
+            (state.input, state.plan, state.survey) = (input, plan, survey)
             state.asked = input.sites.reduce(into: []) { $0.formUnion($1) }
         }
         return nil
@@ -131,14 +131,14 @@ final class JobWorkers: WorkerLauncher {
     }
 
     /// The interval between queries while a worker is waiting for a node.
-    private static let lookInterval = Duration.seconds(5)
+    private static let surveyInterval = Duration.seconds(5)
 
     /// Queries the nodes again if a worker is waiting for one, since nodes may have joined or may see more files now.
-    func lookAgain() {
+    func retryPlacement() {
         let now = self.clock.now
         let isDue = self.state.withLock { state in
-            guard state.plan != nil, state.lookedAt.map({ now - $0 >= Self.lookInterval }) ?? true else { return false }
-            state.lookedAt = now
+            guard state.plan != nil, state.surveyedAt.map({ now - $0 >= Self.surveyInterval }) ?? true else { return false }
+            state.surveyedAt = now
             return true
         }
         guard isDue, let token = self.state.withLock({ $0.token }), self.workers.hasWaiting(token) else { return }
@@ -151,10 +151,10 @@ final class JobWorkers: WorkerLauncher {
     }
 
     private func askNewNodes() {
-        let (look, asked) = self.state.withLock { ($0.look, $0.asked) }
+        let (survey, asked) = self.state.withLock { ($0.survey, $0.asked) }
         let new = self.candidates.filter { !asked.contains($0) }
-        guard let look, !new.isEmpty else { return }
-        let found = look(new)
+        guard let survey, !new.isEmpty else { return }
+        let found = survey(new)
         self.state.withLock { state in
             state.locality.add(found)
             state.asked.formUnion(new.filter { found.knows($0) })

@@ -27,9 +27,9 @@ enum CheckpointBlob {
     fileprivate static func frame(_ content: ArraySlice<UInt8>, _ codec: inout ZstdBlockCompressor) throws -> [UInt8] {
         let start = Self.headerBytes
         var frame = [UInt8](repeating: 0, count: start + ZstdBlockCompressor.bound(content.count))
-        let length = try unsafe frame.withUnsafeMutableBytes { room in
+        let length = try unsafe frame.withUnsafeMutableBytes { storage in
             try unsafe content.withUnsafeBytes { bytes in
-                try unsafe codec.compress(bytes, into: UnsafeMutableRawBufferPointer(rebasing: room[start...]))
+                try unsafe codec.compress(bytes, into: UnsafeMutableRawBufferPointer(rebasing: storage[start...]))
             }
         }
         frame.removeLast(frame.count - start - length)
@@ -42,7 +42,7 @@ enum CheckpointBlob {
 
     fileprivate static func checksum(_ lengths: ArraySlice<UInt8>, _ frame: ArraySlice<UInt8>) -> UInt32 {
         let former = unsafe lengths.withUnsafeBytes { unsafe CRC32.checksum($0) }
-        return unsafe frame.withUnsafeBytes { unsafe CRC32.checksum($0, behind: former) }
+        return unsafe frame.withUnsafeBytes { unsafe CRC32.checksum($0, after: former) }
     }
 
     fileprivate static func append(_ bytes: [UInt8], to file: any DiskFile) throws(EnvironmentError) {
@@ -73,8 +73,8 @@ enum CheckpointBlob {
         count: Int,
         _ codec: inout ZstdBlockDecompressor
     ) throws -> [UInt8] {
-        let content = try unsafe [UInt8](unsafeUninitializedCapacity: count) { room, found in
-            let target = unsafe UnsafeMutableRawBufferPointer(rebasing: UnsafeMutableRawBufferPointer(room)[..<count])
+        let content = try unsafe [UInt8](unsafeUninitializedCapacity: count) { storage, found in
+            let target = unsafe UnsafeMutableRawBufferPointer(rebasing: UnsafeMutableRawBufferPointer(storage)[..<count])
             found = try unsafe frame.withUnsafeBytes { bytes in try unsafe codec.decompress(bytes, into: target) }
         }
         guard content.count == count else { throw CompressionError.corrupt(offset: 0, reason: "a frame is too short") }
@@ -231,8 +231,8 @@ final class BlobFrames {
     private func bytes(_ count: Int) throws -> [UInt8] {
         let file = self.file
         let offset = self.offset
-        let bytes = try unsafe [UInt8](unsafeUninitializedCapacity: count) { room, found in
-            let target = unsafe UnsafeMutableRawBufferPointer(rebasing: UnsafeMutableRawBufferPointer(room)[..<count])
+        let bytes = try unsafe [UInt8](unsafeUninitializedCapacity: count) { storage, found in
+            let target = unsafe UnsafeMutableRawBufferPointer(rebasing: UnsafeMutableRawBufferPointer(storage)[..<count])
             found = try unsafe file.read(at: offset, into: target)
         }
         guard bytes.count == count else { throw CheckpointError.damaged(self.path, "it is truncated") }

@@ -62,7 +62,7 @@ package struct CheckpointManifest: Hashable, Sendable {
 
     /// Output that becomes visible once this checkpoint is complete.
     package struct Delivery: Hashable, Sendable {
-        /// The job's sink: `output`, `alerts`, `late` or `dead-letters`.
+        /// The job's sink: `output`, `alerts`, `late` or `dead-deadLetters`.
         package let sink: String
         package let subtask: Int
 

@@ -211,13 +211,13 @@ package struct DiskCheckpointStore: CheckpointStore {
     func copy(_ source: String, to target: String, of disk: any Disk) throws(EnvironmentError) {
         let from = try self.disk.openFile(source)
         let into = try disk.createFile(target)
-        let room = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.copyBytes, alignment: 16)
-        defer { unsafe room.deallocate() }
+        let copyBuffer = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.copyBytes, alignment: 16)
+        defer { unsafe copyBuffer.deallocate() }
         var offset: Int64 = 0
         while true {
-            let count = try unsafe from.read(at: offset, into: room)
+            let count = try unsafe from.read(at: offset, into: copyBuffer)
             if count == 0 { break }
-            try unsafe into.append(UnsafeRawBufferPointer(rebasing: room[..<count]))
+            try unsafe into.append(UnsafeRawBufferPointer(rebasing: copyBuffer[..<count]))
             offset += Int64(count)
         }
         try into.synchronize()

@@ -67,8 +67,8 @@ package struct SHA256 {
         }
         for index in 16..<64 {
             let (early, late) = unsafe (words[index - 15], words[index - 2])
-            let first = Self.turn(early, 7) ^ Self.turn(early, 18) ^ early >> 3
-            let second = Self.turn(late, 17) ^ Self.turn(late, 19) ^ late >> 10
+            let first = Self.rotateRight(early, 7) ^ Self.rotateRight(early, 18) ^ early >> 3
+            let second = Self.rotateRight(late, 17) ^ Self.rotateRight(late, 19) ^ late >> 10
             unsafe words[index] = words[index - 16] &+ first &+ words[index - 7] &+ second
         }
     }
@@ -77,10 +77,10 @@ package struct SHA256 {
         var (a, b, c, d) = (self.state[0], self.state[1], self.state[2], self.state[3])
         var (e, f, g, h) = (self.state[4], self.state[5], self.state[6], self.state[7])
         for round in 0..<64 {
-            let upper = Self.turn(e, 6) ^ Self.turn(e, 11) ^ Self.turn(e, 25)
+            let upper = Self.rotateRight(e, 6) ^ Self.rotateRight(e, 11) ^ Self.rotateRight(e, 25)
             let choice = (e & f) ^ (~e & g)
             let first = unsafe h &+ upper &+ choice &+ Self.constants[round] &+ words[round]
-            let lower = Self.turn(a, 2) ^ Self.turn(a, 13) ^ Self.turn(a, 22)
+            let lower = Self.rotateRight(a, 2) ^ Self.rotateRight(a, 13) ^ Self.rotateRight(a, 22)
             let majority = (a & b) ^ (a & c) ^ (b & c)
             (h, g, f, e, d, c, b, a) = (g, f, e, d &+ first, c, b, a, first &+ lower &+ majority)
         }
@@ -88,7 +88,7 @@ package struct SHA256 {
     }
 
     @inline(__always)
-    private static func turn(_ word: UInt32, _ count: UInt32) -> UInt32 {
+    private static func rotateRight(_ word: UInt32, _ count: UInt32) -> UInt32 {
         word &>> count | word &<< (32 &- count)
     }
 

@@ -116,7 +116,7 @@ final class RocksTable: ColdTable, @unchecked Sendable {
         return unsafe RocksSnapshot(self, snapshot)
     }
 
-    var figures: (memoryBytes: Int, storedBytes: Int64) {
+    var metrics: (memoryBytes: Int, storedBytes: Int64) {
         let memory = [
             "rocksdb.cur-size-all-mem-tables", "rocksdb.block-cache-usage", "rocksdb.estimate-table-readers-mem",
         ]
@@ -195,7 +195,7 @@ final class RocksCursor: ColdCursor {
         self.value = .nothing
         let first = range.first.map { CChar(bitPattern: $0) }
         unsafe functions.iter_seek(iterator, first, first.count)
-        try self.look()
+        try self.loadEntry()
     }
 
     deinit {
@@ -207,10 +207,10 @@ final class RocksCursor: ColdCursor {
 
     func advance() throws(SpillError) {
         unsafe self.table.library.functions.iter_next(self.iterator)
-        try self.look()
+        try self.loadEntry()
     }
 
-    private func look() throws(SpillError) {
+    private func loadEntry() throws(SpillError) {
         let functions = self.table.library.functions
         guard unsafe functions.iter_valid(self.iterator) != 0 else {
             self.isAtEnd = true

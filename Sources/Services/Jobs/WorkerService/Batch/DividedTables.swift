@@ -62,7 +62,7 @@ private final class TablePartReader: SourceReader {
             return self.finish(block)
         }
         guard let cut = self.split.end, block.position + Int64(block.count) > cut else { return .block }
-        let end = try self.starts.first(atOrBehind: cut, in: self.split.resource)
+        let end = try self.starts.first(atOrAfter: cut, in: self.split.resource)
         guard block.position + Int64(block.count) >= end else { return .block }
         self.end = end
         block.count = Int(max(end - block.position, 0))
@@ -72,17 +72,17 @@ private final class TablePartReader: SourceReader {
     /// Returns the offset of the part's first record, or nil if no record starts in it.
     private func open() throws(ConnectorError) -> Int64? {
         guard self.split.start > 0 else { return 0 }
-        let start = try self.starts.first(atOrBehind: self.split.start, in: self.split.resource)
+        let start = try self.starts.first(atOrAfter: self.split.start, in: self.split.resource)
         return start < self.split.end ?? .max ? start : nil
     }
 
     private func readHead(into block: SourceBlock) throws(ConnectorError) -> SourcePoll {
         let reader = try self.source.makeReader(for: self.split.beginning(at: 0), framing: .stream)
         defer { reader.close() }
-        let answer = try reader.poll(into: block)
+        let reply = try reader.poll(into: block)
         // These bytes are counted by the part that contains them.
         block.consumedBytes = 0
-        return answer
+        return reply
     }
 
     private func finish(_ block: SourceBlock) -> SourcePoll {
@@ -120,7 +120,7 @@ private final class RecordStarts: Sendable {
     }
 
     /// Returns the offset of the first record that starts at or after `edge`, or `Int64.max` if there is none.
-    func first(atOrBehind edge: Int64, in resource: String) throws(ConnectorError) -> Int64 {
+    func first(atOrAfter edge: Int64, in resource: String) throws(ConnectorError) -> Int64 {
         try self.tables.withLock { tables throws(ConnectorError) in
             var table: Table
             if let known = tables[resource] { table = known } else { table = try self.table(resource) }

@@ -77,8 +77,8 @@ final class Inbox: BatchTarget {
     func offer(_ batch: RecordBatch, producer: Wakeup) -> Bool {
         let item = Batch(batch: batch)
         let isTaken = self.state.withLock { state in
-            let hasRoom = state.offeredCount == 0 || state.bytes + batch.count <= self.bytesLimit
-            guard state.offeredCount < self.countLimit, hasRoom else {
+            let hasCapacity = state.offeredCount == 0 || state.bytes + batch.count <= self.bytesLimit
+            guard state.offeredCount < self.countLimit, hasCapacity else {
                 if !state.waiting.contains(where: { $0 === producer }) { state.waiting.append(producer) }
                 return false
             }

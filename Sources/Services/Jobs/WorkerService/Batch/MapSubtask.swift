@@ -31,13 +31,13 @@ final class MapSubtask: Subtask {
     private var isFinishing = false
     private var hasStarted = false
     private var hasOpenBlock = false
-    private var counted = MapFigures()
+    private var counted = MapMetrics()
 
     /// The splits finished since the last output was stored.
     ///
-    /// `storedFigures` holds the metrics as of that output.
+    /// `storedMetrics` holds the metrics as of that output.
     private var readSplits: [SplitID] = []
-    private var storedFigures = WorkFigures()
+    private var storedMetrics = WorkMetrics()
     private var isStoring = false
     private let isCancelled: @Sendable () -> Bool
 
@@ -72,7 +72,7 @@ final class MapSubtask: Subtask {
                 self.report.report(.subtaskStarted(self.attempt))
             }
             self.readMail()
-            guard try self.sendOutbox() else { return self.waitForRoom() }
+            guard try self.sendOutbox() else { return self.waitForCapacity() }
             if self.isStoring { return try self.storeOutput() }
             if self.isFinishing { return self.end() }
             if self.hasOpenBlock { return try self.stepBlock() }
@@ -168,18 +168,18 @@ final class MapSubtask: Subtask {
     }
 
     private func publish(bytes: Int64) {
-        let figures = self.stage.figures
+        let metrics = self.stage.metrics
         self.counters.addInput(
             bytes: bytes,
-            records: Int64(figures.records - self.counted.records),
-            pairs: Int64(figures.pairs - self.counted.pairs),
-            rejected: Int64(figures.rejected - self.counted.rejected)
+            records: Int64(metrics.records - self.counted.records),
+            pairs: Int64(metrics.pairs - self.counted.pairs),
+            rejected: Int64(metrics.rejected - self.counted.rejected)
         )
         self.counters.addShuffled(
-            rows: Int64(figures.shuffledRows - self.counted.shuffledRows),
-            bytes: Int64(figures.shuffledBytes - self.counted.shuffledBytes)
+            rows: Int64(metrics.shuffledRows - self.counted.shuffledRows),
+            bytes: Int64(metrics.shuffledBytes - self.counted.shuffledBytes)
         )
-        self.counted = figures
+        self.counted = metrics
     }
 
     /// Sends the pending batches.
@@ -222,13 +222,13 @@ final class MapSubtask: Subtask {
         self.outbox += self.stage.takeReady()
         try self.writeOutbox()
         self.publish(bytes: 0)
-        let figures = self.counters.figures
+        let metrics = self.counters.metrics
         let stored: StoredOutput
         do throws(SpillError) {
             let writer = try self.openWriter()
             stored = StoredOutput(
                 ShuffleOutput(id: writer.id, splits: self.readSplits),
-                figures: figures.since(self.storedFigures)
+                metrics: metrics.since(self.storedMetrics)
             )
             try writer.finish(stored)
         } catch {
@@ -236,7 +236,7 @@ final class MapSubtask: Subtask {
         }
         self.writer = nil
         self.readSplits = []
-        self.storedFigures = figures
+        self.storedMetrics = metrics
         self.isStoring = false
         self.hasRequested = false
         self.report.store(stored, of: self.attempt)
@@ -244,7 +244,7 @@ final class MapSubtask: Subtask {
     }
 
     /// Waits for space, or fails if the target of the next batch has failed.
-    private func waitForRoom() -> SubtaskStep {
+    private func waitForCapacity() -> SubtaskStep {
         guard let next = self.outbox.first, let failure = self.targets[next.destination].failure else {
             return .waiting
         }
@@ -261,7 +261,7 @@ final class MapSubtask: Subtask {
         }
         self.publish(bytes: 0)
         if self.targets.isEmpty, self.store == nil {
-            self.counters.addOutput(keys: 0, records: Int64(self.stage.figures.pairs))
+            self.counters.addOutput(keys: 0, records: Int64(self.stage.metrics.pairs))
         }
         var output = SubtaskOutput()
         output.parts = self.stage.parts

@@ -98,15 +98,15 @@ private struct RecordTable: Sendable {
         _ source: any StreamSource,
         into builder: inout LookupTableBuilder
     ) throws(ConnectorError) {
-        let bell = Wakeup()
-        let reader = try source.makeStreamReader { bell.signal() }
+        let wakeup = Wakeup()
+        let reader = try source.makeStreamReader { wakeup.signal() }
         defer { reader.close() }
         let splits = try source.discoverLaterSplits()
         try reader.add(splits)
         var progress = TopicProgress(splits)
         let block = MessageBlock(capacity: Self.blockMessages)
         let clock = SystemMonotonicClock()
-        var heard = clock.now
+        var lastMessageAt = clock.now
         while !progress.isComplete(reader) {
             try reader.poll(into: block)
             for index in 0..<block.count {
@@ -117,11 +117,11 @@ private struct RecordTable: Sendable {
                 }
             }
             guard block.count == 0, !progress.isComplete(reader) else {
-                heard = clock.now
+                lastMessageAt = clock.now
                 continue
             }
-            guard clock.now - heard < Self.patience else { throw self.silence(reader) }
-            bell.wait(milliseconds: Self.pauseMilliseconds)
+            guard clock.now - lastMessageAt < Self.silenceTimeout else { throw self.silence(reader) }
+            wakeup.wait(milliseconds: Self.pauseMilliseconds)
         }
     }
 
@@ -129,7 +129,7 @@ private struct RecordTable: Sendable {
         let reason = reader.warning.map { " (\($0))" } ?? ""
         let message =
             "cannot read \(self.source.summary) to its end for a table: no data arrived for "
-            + "\(Self.patience.components.seconds) s\(reason); check that it is reachable, and run the job again"
+            + "\(Self.silenceTimeout.components.seconds) s\(reason); check that it is reachable, and run the job again"
         return ConnectorError(.external, retry: .never, message)
     }
 
@@ -138,7 +138,7 @@ private struct RecordTable: Sendable {
     /// The time for which a topic may be silent before its end is reached.
     ///
     /// `pauseMilliseconds` is the polling interval while no message arrives.
-    private static let patience = Duration.seconds(60)
+    private static let silenceTimeout = Duration.seconds(60)
     private static let pauseMilliseconds: Int64 = 200
 
     private func add(

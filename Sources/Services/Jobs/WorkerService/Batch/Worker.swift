@@ -275,7 +275,7 @@ extension Worker {
     /// The destinations of batches, sorted by the index of the receiving subtask.
     private var targets: [(channel: Int, target: any BatchTarget)] {
         let own = self.inboxes.map { (channel: $0.key, target: $0.value as any BatchTarget) }
-        return (own + self.share.ways).sorted { $0.channel < $1.channel }
+        return (own + self.share.routes).sorted { $0.channel < $1.channel }
     }
 
     /// Returns a server for a thread's share of the stored output, or nil if that share is empty.
@@ -300,7 +300,7 @@ struct WorkerShare {
     let attempts: [SubtaskAttempt]
 
     /// The routes to the remote subtasks that receive records, by subtask index.
-    var ways: [(channel: Int, target: any BatchTarget)] = []
+    var routes: [(channel: Int, target: any BatchTarget)] = []
 
     /// The number of other processes that send records to this one.
     var remoteProducerCount = 0

@@ -46,12 +46,12 @@ package final class WorkerCounters: Sendable {
     package var spilledBytes: Int64 { self.spilled.load(ordering: .relaxed) }
     package var spilledRuns: Int64 { self.runs.load(ordering: .relaxed) }
 
-    /// The number of records that were rejected under the policies `skip` and `dead-letter`.
+    /// The number of records that were rejected under the policies `skip` and `dead-message`.
     package var rejectedRecords: Int64 { self.rejected.load(ordering: .relaxed) }
 
     /// An approximate snapshot of all counters.
-    package var figures: WorkFigures {
-        WorkFigures(
+    package var metrics: WorkMetrics {
+        WorkMetrics(
             inputBytes: self.inputBytes,
             inputRecords: self.inputRecords,
             mappedPairs: self.mappedPairs,
@@ -111,7 +111,7 @@ package final class WorkerCounters: Sendable {
 }
 
 /// A snapshot of ``WorkerCounters``, with the same property names.
-package struct WorkFigures: Hashable, Sendable {
+package struct WorkMetrics: Hashable, Sendable {
     package var inputBytes: Int64 = 0
     package var inputRecords: Int64 = 0
     package var mappedPairs: Int64 = 0
@@ -133,23 +133,23 @@ package struct WorkFigures: Hashable, Sendable {
     package var mapNanoseconds: Int64 = 0
     package var reduceNanoseconds: Int64 = 0
 
-    static let fields: [any WritableKeyPath<WorkFigures, Int64> & Sendable] = [
+    static let fields: [any WritableKeyPath<WorkMetrics, Int64> & Sendable] = [
         \.inputBytes, \.inputRecords, \.mappedPairs, \.shuffledRows, \.shuffledBytes, \.reducedKeys, \.outputRecords,
         \.spilledBytes, \.spilledRuns, \.rejectedRecords, \.receivedRows, \.receivedBytes, \.mapNanoseconds,
         \.reduceNanoseconds,
     ]
 
     /// Returns the difference from an `earlier` snapshot.
-    func since(_ earlier: WorkFigures) -> WorkFigures {
+    func since(_ earlier: WorkMetrics) -> WorkMetrics {
         var rest = self
         for field in Self.fields { rest[keyPath: field] &-= earlier[keyPath: field] }
         return rest
     }
 
     /// Returns the sum of the metrics of several subtasks.
-    package static func sum(of figures: some Sequence<WorkFigures>) -> WorkFigures {
-        var sum = WorkFigures()
-        for part in figures {
+    package static func sum(of metrics: some Sequence<WorkMetrics>) -> WorkMetrics {
+        var sum = WorkMetrics()
+        for part in metrics {
             for field in self.fields { sum[keyPath: field] &+= part[keyPath: field] }
         }
         return sum

@@ -16,7 +16,7 @@ protocol ExchangeEnd: AnyObject, Sendable {
 }
 
 /// The route to a subtask in another process.
-protocol ExchangeWay: AnyObject, Sendable {
+protocol ExchangeRoute: AnyObject, Sendable {
     /// The channel number in the route's frames.
     var channel: Int { get }
 
@@ -41,17 +41,17 @@ protocol ExchangeWay: AnyObject, Sendable {
 final class ExchangeOutput: ConnectionEnd {
     private let end: any ExchangeEnd
     private let peer: Int
-    private let ways: [Int: any ExchangeWay]
+    private let routes: [Int: any ExchangeRoute]
     let token: JobToken
 
     /// Zero, because no batches arrive in this direction.
     let batchBytesLimit = 0
 
     /// Creates a handler for the routes that lead to the worker `peer`.
-    init(_ end: any ExchangeEnd, peer: Int, ways: [any ExchangeWay], token: JobToken) {
+    init(_ end: any ExchangeEnd, peer: Int, routes: [any ExchangeRoute], token: JobToken) {
         self.end = end
         self.peer = peer
-        self.ways = Dictionary(uniqueKeysWithValues: ways.map { ($0.channel, $0) })
+        self.routes = Dictionary(uniqueKeysWithValues: routes.map { ($0.channel, $0) })
         self.token = token
     }
 
@@ -60,18 +60,18 @@ final class ExchangeOutput: ConnectionEnd {
         self.end.add(connection)
         let sender = ExchangeSender(connection, region: self.end.region, place: self.end.place, token: self.token)
         sender.sendJoin()
-        for way in self.ways.values { way.attach(sender) }
+        for route in self.routes.values { route.attach(sender) }
     }
 
     func check(_ frame: ExchangeFrame) {}
 
     func take(_ frame: ExchangeFrame, _ batch: RecordBatch?) throws(ExchangeError) {
         guard frame.region == self.end.region else { throw .unknownRegion(frame.region) }
-        guard let way = self.ways[frame.channel] else { throw .unknownChannel(frame.channel) }
+        guard let route = self.routes[frame.channel] else { throw .unknownChannel(frame.channel) }
         switch frame.kind {
-        case .window: way.promise(ExchangeWindow(byteCount: frame.payloadBytes))
+        case .window: route.promise(ExchangeWindow(byteCount: frame.payloadBytes))
         case .taken:
-            guard way.take(byteCount: frame.payloadBytes) else {
+            guard route.take(byteCount: frame.payloadBytes) else {
                 throw .windowExceeded(byteCount: frame.payloadBytes)
             }
         case .join, .batch, .end, .slice, .timed, .watermark, .idle, .tick, .barrier: throw .unexpected(frame.kind)
@@ -82,6 +82,6 @@ final class ExchangeOutput: ConnectionEnd {
         let reason = error.map { "\($0)" } ?? "the peer closed it"
         let message = "the connection to worker \(self.peer) was lost: \(reason)"
         self.end.lose(self.peer, reason)
-        for way in self.ways.values { way.fail(JobFailure(.transient, message: message)) }
+        for route in self.routes.values { route.fail(JobFailure(.transient, message: message)) }
     }
 }

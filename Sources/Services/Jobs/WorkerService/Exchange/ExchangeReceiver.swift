@@ -7,7 +7,7 @@ internal import WireFormat
 /// Isolation: see ``ConnectionEnd``.
 final class ExchangeReceiver: ConnectionEnd {
     /// The context that a worker provides to its incoming connections.
-    struct Surroundings: Sendable {
+    struct Context: Sendable {
         let token: JobToken
         /// A function that returns the maximum batch size.
         ///
@@ -19,17 +19,17 @@ final class ExchangeReceiver: ConnectionEnd {
         let note: @Sendable (String) -> Void
     }
 
-    private let surroundings: Surroundings
+    private let context: Context
     private var connection: (any ExchangeConnection)?
     private var receiver: (any FrameReceiver)?
 
-    init(_ surroundings: Surroundings) {
-        self.surroundings = surroundings
+    init(_ context: Context) {
+        self.context = context
     }
 
-    var token: JobToken { self.surroundings.token }
+    var token: JobToken { self.context.token }
 
-    var batchBytesLimit: Int { self.surroundings.batchBytesLimit() }
+    var batchBytesLimit: Int { self.context.batchBytesLimit() }
 
     func open(_ connection: any ExchangeConnection) { self.connection = connection }
 
@@ -41,12 +41,12 @@ final class ExchangeReceiver: ConnectionEnd {
     func take(_ frame: ExchangeFrame, _ batch: RecordBatch?) throws(ExchangeError) {
         if let receiver = self.receiver { return try receiver.take(frame, batch) }
         guard let connection = self.connection else { throw .unexpected(frame.kind) }
-        self.receiver = try self.surroundings.join(frame, connection)
+        self.receiver = try self.context.join(frame, connection)
     }
 
     func lose(_ error: ExchangeError?) {
         if let error, !error.isBreak, let peer = self.connection?.peer {
-            self.surroundings.note("dropped a connection from \(peer): \(error)")
+            self.context.note("dropped a connection from \(peer): \(error)")
         }
         self.receiver?.lose(error.map { "\($0)" } ?? "the peer closed it")
         self.receiver = nil

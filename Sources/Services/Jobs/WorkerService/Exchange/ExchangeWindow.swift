@@ -14,7 +14,7 @@ struct ExchangeWindow: Hashable, Sendable {
     /// Whether `byteCount` more bytes may be sent.
     ///
     /// They must fit in the window, or be sent alone if they exceed it.
-    func hasRoom(for byteCount: Int, besides sentBytes: Int) -> Bool {
+    func hasCapacity(for byteCount: Int, besides sentBytes: Int) -> Bool {
         sentBytes < self.returnedBytes || sentBytes + byteCount <= self.byteCount
     }
 }

@@ -31,7 +31,7 @@ final class SocketConnection: ExchangeConnection, ByteSource {
             try self.writer.withLock { writer throws(EnvironmentError) in
                 if writer == nil {
                     writer = try WorkThread(name: "weir-send")
-                    self.socket.waitsForInput(nil)
+                    self.socket.setReadTimeout(nil)
                 }
                 writer?.post(work)
             }
@@ -108,7 +108,7 @@ final class SocketThreads: Sendable {
             let detail = "the limit of \(Self.limit) connections has been reached, or the job is ending"
             return fail(EnvironmentError("accept a connection", reason: .other(code: 0), detail: detail))
         }
-        if isServer { socket.waitsForInput(Self.firstMilliseconds) }
+        if isServer { socket.setReadTimeout(Self.firstMilliseconds) }
         do {
             try reader.thread.withLock { thread throws(EnvironmentError) in
                 thread = try PinnedThreads(count: 1, name: "weir-receive", isPinned: false) { _ in

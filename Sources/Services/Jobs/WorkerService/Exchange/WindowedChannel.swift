@@ -20,7 +20,7 @@ struct WindowedChannel {
     ///
     /// If there is no space, registers `producer` as waiting and returns nil.
     mutating func sender(for byteCount: Int, producer: Wakeup) -> ExchangeSender? {
-        guard let sender, let window, window.hasRoom(for: byteCount, besides: self.sentBytes) else {
+        guard let sender, let window, window.hasCapacity(for: byteCount, besides: self.sentBytes) else {
             if !self.waiting.contains(where: { $0 === producer }) { self.waiting.append(producer) }
             return nil
         }

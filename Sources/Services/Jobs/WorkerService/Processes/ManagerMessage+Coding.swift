@@ -66,7 +66,7 @@ extension ManagerMessage {
                 try reader.readArray { reader throws(MessageError) in try SubtaskAttempt(from: &reader) }
             )
         case .removeOutputs: self = .removeOutputs
-        case .stream: self = .stream(try StreamOrder(from: &reader))
+        case .stream: self = .stream(try StreamWorkerCommand(from: &reader))
         case nil: throw .invalid("the kind of message", offset: 0)
         }
         try reader.end()

@@ -40,7 +40,7 @@ final class MessageLink: Sendable {
     var host: String { self.channel.remoteAddress?.ipAddress ?? "127.0.0.1" }
 }
 
-extension MessageLink: ManagerWay {
+extension MessageLink: ManagerRoute {
     func send(_ message: WorkerMessage) { self.send(message.bytes) }
 
     func sendAndWait(_ message: WorkerMessage) { _ = self.sendAndWait(message.bytes) }

@@ -7,7 +7,7 @@ protocol RegionHost {
     /// Creates the worker's end of a region without connecting it.
     ///
     /// The list of routes is empty if the worker sends nothing.
-    func makeLinks(_ plan: ExchangePlan, _ ways: [Links.Way], of worker: Worker) -> Links
+    func makeLinks(_ plan: ExchangePlan, _ routes: [Links.Route], of worker: Worker) -> Links
 
     /// Connects to the other workers of a region, all of which have opened it.
     func connect(_ links: Links)
@@ -18,14 +18,14 @@ protocol RegionHost {
 
 /// A worker's end of the links between the workers of one region.
 protocol RegionLinks: Sendable {
-    associatedtype Way: RegionWay
+    associatedtype Route: RegionRoute
 
     /// Closes the links when the run has ended.
     func close()
 }
 
 /// The route to a subtask of another worker.
-protocol RegionWay: BatchTarget {
+protocol RegionRoute: BatchTarget {
     /// The index of the receiving subtask.
     var channel: Int { get }
 
@@ -35,7 +35,7 @@ protocol RegionWay: BatchTarget {
 /// The route from a worker to the manager of its job.
 ///
 /// Messages arrive in the order in which they are sent.
-protocol ManagerWay: Sendable {
+protocol ManagerRoute: Sendable {
     /// Sends a message without blocking.
     func send(_ message: WorkerMessage)
 
@@ -44,7 +44,7 @@ protocol ManagerWay: Sendable {
     func sendAndWait(_ message: WorkerMessage)
 }
 
-extension Outlet: RegionWay {}
+extension Outlet: RegionRoute {}
 extension Exchange: RegionLinks {
-    typealias Way = Outlet
+    typealias Route = Outlet
 }

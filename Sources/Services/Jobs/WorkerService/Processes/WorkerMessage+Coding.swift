@@ -11,7 +11,7 @@ extension WorkerMessage {
 
     private enum Tag: UInt8 {
         case join = 1
-        case ready, refused, opened, report, output, figures, note, piece, reading, stream, stored, lost
+        case ready, refused, opened, report, output, metrics, note, piece, reading, stream, stored, lost
     }
 
     package var bytes: [UInt8] {
@@ -23,7 +23,7 @@ extension WorkerMessage {
             writer.write(token.high)
             writer.write(token.low)
             writer.write(Int64(worker.place))
-            writer.write(Int64(worker.life))
+            writer.write(Int64(worker.incarnation))
             writer.write(host)
             writer.write(UInt16(port))
         case .ready(let found):
@@ -42,11 +42,11 @@ extension WorkerMessage {
             writer.write(Tag.output.rawValue)
             attempt.write(to: &writer)
             result.write(to: &writer)
-        case .figures(let figures):
-            writer.write(Tag.figures.rawValue)
-            writer.write(figures) { part, writer in
+        case .metrics(let metrics):
+            writer.write(Tag.metrics.rawValue)
+            writer.write(metrics) { part, writer in
                 part.attempt.write(to: &writer)
-                part.figures.write(to: &writer)
+                part.metrics.write(to: &writer)
             }
         case .stored(let stored, let attempt):
             writer.write(Tag.stored.rawValue)
@@ -66,9 +66,9 @@ extension WorkerMessage {
         case .note(let text):
             writer.write(Tag.note.rawValue)
             writer.write(text)
-        case .stream(let news):
+        case .stream(let event):
             writer.write(Tag.stream.rawValue)
-            news.write(to: &writer)
+            event.write(to: &writer)
         }
         return writer.bytes
     }
@@ -83,19 +83,19 @@ extension WorkerMessage {
         case .opened: self = .opened(RegionNumber(rawValue: try reader.readCount()))
         case .report: self = .report(try BatchCoordinator.Input(from: &reader))
         case .output: self = .output(try SubtaskAttempt(from: &reader), try SubtaskResult(from: &reader))
-        case .figures:
-            self = .figures(
+        case .metrics:
+            self = .metrics(
                 try reader.readArray { reader throws(MessageError) in
-                    SubtaskFigures(
+                    SubtaskMetrics(
                         attempt: try SubtaskAttempt(from: &reader),
-                        figures: try WorkFigures(from: &reader)
+                        metrics: try WorkMetrics(from: &reader)
                     )
                 }
             )
         case .stored: self = .stored(try StoredOutput(from: &reader), by: try SubtaskAttempt(from: &reader))
         case .lost: self = .lost(ShuffleOutput.ID(rawValue: try reader.read()), try JobFailure(from: &reader))
         case .note: self = .note(try reader.readText())
-        case .stream: self = .stream(try StreamNews(from: &reader))
+        case .stream: self = .stream(try StreamWorkerEvent(from: &reader))
         case .reading: self = .reading(SplitID(rawValue: try reader.readCount()), from: try reader.read())
         case .piece: self = .piece(try RelayedPiece(from: &reader))
         case nil: throw .invalid("the kind of message", offset: 0)
@@ -107,7 +107,7 @@ extension WorkerMessage {
         guard try reader.read(UInt16.self) == self.version else { throw .invalid("the protocol's version", offset: 1) }
         return .join(
             token: JobToken(high: try reader.read(), low: try reader.read()),
-            worker: WorkerID(place: try reader.readCount(), life: try reader.readCount()),
+            worker: WorkerID(place: try reader.readCount(), incarnation: try reader.readCount()),
             host: try reader.readText(),
             port: Int(try reader.read(UInt16.self))
         )

@@ -73,7 +73,7 @@ package enum ManagerMessage: Hashable, Sendable {
     /// Remove all stored output, which the job no longer needs.
     case removeOutputs
     /// A command for a worker that runs subtasks of a stream.
-    case stream(StreamOrder)
+    case stream(StreamWorkerCommand)
 }
 
 /// A message from a worker to its job's manager.
@@ -99,21 +99,21 @@ package enum WorkerMessage: Hashable, Sendable {
     /// Records for a sink that only the manager can write to.
     case piece(RelayedPiece)
     /// The metrics of the attempts whose metrics have changed.
-    case figures([SubtaskFigures])
+    case metrics([SubtaskMetrics])
     /// A human-readable log message.
     case note(String)
     /// An event from a worker that runs subtasks of a stream.
-    case stream(StreamNews)
+    case stream(StreamWorkerEvent)
 }
 
 /// The current metrics of an attempt.
-package struct SubtaskFigures: Hashable, Sendable {
+package struct SubtaskMetrics: Hashable, Sendable {
     package let attempt: SubtaskAttempt
-    package let figures: WorkFigures
+    package let metrics: WorkMetrics
 
-    package init(attempt: SubtaskAttempt, figures: WorkFigures) {
+    package init(attempt: SubtaskAttempt, metrics: WorkMetrics) {
         self.attempt = attempt
-        self.figures = figures
+        self.metrics = metrics
     }
 }
 

@@ -28,10 +28,10 @@ final class WorkerRegions<Links: RegionLinks>: Sendable {
         var regions: [RegionNumber: Region] = [:]
         var splits: [SplitID: Split] = [:]
         var counters: [SubtaskAttempt: WorkerCounters] = [:]
-        var reported: [SubtaskAttempt: WorkFigures] = [:]
+        var reported: [SubtaskAttempt: WorkMetrics] = [:]
 
         /// The metrics of the work for stored outputs, which were reported with those outputs.
-        var stored: [SubtaskAttempt: WorkFigures] = [:]
+        var stored: [SubtaskAttempt: WorkMetrics] = [:]
 
         /// The splits on which a worker was lost.
         var watched: Set<SplitID> = []
@@ -39,10 +39,10 @@ final class WorkerRegions<Links: RegionLinks>: Sendable {
 
     let prepared: PreparedJob
     private let threadCount: Int
-    private let manager: any ManagerWay
+    private let manager: any ManagerRoute
     private let state = Mutex(State())
 
-    init(_ prepared: PreparedJob, threadCount: Int, manager: any ManagerWay) {
+    init(_ prepared: PreparedJob, threadCount: Int, manager: any ManagerRoute) {
         self.prepared = prepared
         self.threadCount = threadCount
         self.manager = manager
@@ -67,16 +67,16 @@ final class WorkerRegions<Links: RegionLinks>: Sendable {
     }
 
     /// Sends the metrics that have changed since the last report.
-    func sendFigures() {
+    func sendMetrics() {
         self.state.withLock { state in
-            var changed: [SubtaskFigures] = []
+            var changed: [SubtaskMetrics] = []
             for (attempt, counters) in state.counters {
-                let figures = counters.figures.since(state.stored[attempt] ?? WorkFigures())
-                guard state.reported.updateValue(figures, forKey: attempt) != figures else { continue }
-                changed.append(SubtaskFigures(attempt: attempt, figures: figures))
+                let metrics = counters.metrics.since(state.stored[attempt] ?? WorkMetrics())
+                guard state.reported.updateValue(metrics, forKey: attempt) != metrics else { continue }
+                changed.append(SubtaskMetrics(attempt: attempt, metrics: metrics))
             }
             // Send under the lock, so that older metrics never follow newer ones.
-            if !changed.isEmpty { self.manager.send(.figures(changed)) }
+            if !changed.isEmpty { self.manager.send(.metrics(changed)) }
         }
     }
 }
@@ -127,8 +127,8 @@ extension WorkerRegions {
         if !plan.consumers.isEmpty { self.closeRuns() }
         var share = WorkerShare(attempts, plan, storing: consumerCount > 0 ? self.prepared.outputs : nil)
         let producerCount = share.producerCount(threadCount: self.threadCount)
-        let ways = plan.remoteConsumers.map { Links.Way(channel: $0, producerCount: producerCount) }
-        share.ways = ways.map { ($0.channel, $0) }
+        let routes = plan.remoteConsumers.map { Links.Route(channel: $0, producerCount: producerCount) }
+        share.routes = routes.map { ($0.channel, $0) }
         let worker = Worker(
             job: self.prepared.job,
             endpoints: self.prepared.endpoints,
@@ -137,7 +137,7 @@ extension WorkerRegions {
             counters: { self.counters(of: $0) },
             report: self
         )
-        let links = host.makeLinks(plan, producerCount > 0 ? ways : [], of: worker)
+        let links = host.makeLinks(plan, producerCount > 0 ? routes : [], of: worker)
         let region = Region(plan: plan, attempts: attempts, worker: worker, links: links)
         self.state.withLock { $0.regions[plan.region] = region }
         self.manager.send(.opened(plan.region))
@@ -210,7 +210,7 @@ extension WorkerRegions {
 extension WorkerRegions: WorkerReport {
     func report(_ input: BatchCoordinator.Input) {
         // The manager must have a subtask's final metrics before it learns that the subtask has finished.
-        if case .subtaskFinished = input { self.sendFigures() }
+        if case .subtaskFinished = input { self.sendMetrics() }
         self.manager.send(.report(input))
     }
 
@@ -222,9 +222,9 @@ extension WorkerRegions: WorkerReport {
 
     func store(_ output: StoredOutput, of attempt: SubtaskAttempt) {
         self.state.withLock { state in
-            state.stored[attempt] = WorkFigures.sum(of: [state.stored[attempt] ?? WorkFigures(), output.figures])
+            state.stored[attempt] = WorkMetrics.sum(of: [state.stored[attempt] ?? WorkMetrics(), output.metrics])
             // Send under the lock, so that no later report repeats metrics that this output already includes.
-            state.reported[attempt] = WorkFigures()
+            state.reported[attempt] = WorkMetrics()
             self.manager.send(.stored(output, by: attempt))
         }
     }

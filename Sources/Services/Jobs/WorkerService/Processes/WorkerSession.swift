@@ -91,7 +91,7 @@ package final class WorkerSession: Sendable {
     private let wakeup = Wakeup()
 
     /// The interval between metrics reports.
-    private static let figuresPeriodMilliseconds: Int64 = 100
+    private static let metricsPeriodMilliseconds: Int64 = 100
 
     /// The time within which the other workers of a region must connect to this one.
     private static let connectMilliseconds: Int64 = 20_000
@@ -158,13 +158,13 @@ package final class WorkerSession: Sendable {
 
     /// Starts accepting connections from other workers and returns the port.
     private func listen() throws(EnvironmentError) -> Int {
-        let surroundings = ExchangeReceiver.Surroundings(
+        let context = ExchangeReceiver.Context(
             token: self.token,
             batchBytesLimit: { self.batchBytesLimit },
             join: { frame, connection throws(ExchangeError) in try self.join(frame, connection) },
             note: { self.send(.note($0)) }
         )
-        return try self.transport.listen(on: self.host) { ExchangeReceiver(surroundings) }
+        return try self.transport.listen(on: self.host) { ExchangeReceiver(context) }
     }
 
     /// Accepts a connection from another worker.
@@ -222,7 +222,7 @@ package final class WorkerSession: Sendable {
                 let member = try self.makeMember(prepared)
                 self.state.withLock { $0.member = member }
             }
-            self.transport.every(milliseconds: Self.figuresPeriodMilliseconds) { self.sendFigures() }
+            self.transport.every(milliseconds: Self.metricsPeriodMilliseconds) { self.sendMetrics() }
             self.send(.ready(found))
         } catch {
             self.send(.refused(error.reason))
@@ -282,10 +282,10 @@ package final class WorkerSession: Sendable {
 
     private func send(_ message: WorkerMessage) { self.state.withLock { $0.link }?.send(message.bytes) }
 
-    private func sendFigures() {
+    private func sendMetrics() {
         let (regions, member) = self.state.withLock { ($0.regions, $0.member) }
-        member?.sendFigures()
-        regions?.sendFigures()
+        member?.sendMetrics()
+        regions?.sendMetrics()
     }
 
     private func take(_ message: ManagerMessage) throws {
@@ -295,7 +295,7 @@ package final class WorkerSession: Sendable {
             self.state.withLock { $0.description = description }
             self.wakeup.signal()
         case .stream(let order):
-            guard let member else { throw StreamOrderError.otherStream }
+            guard let member else { throw StreamWorkerCommandError.otherStream }
             try member.take(order)
         case .open(let plan, _) where regions == nil: throw ExchangeError.unknownRegion(plan.region)
         case .open, .begin, .assign, .noMoreSplits, .store, .cancel, .removeOutputs:
@@ -305,11 +305,11 @@ package final class WorkerSession: Sendable {
 }
 
 extension WorkerSession: RegionHost {
-    func makeLinks(_ plan: ExchangePlan, _ ways: [Outlet], of worker: Worker) -> Exchange {
+    func makeLinks(_ plan: ExchangePlan, _ routes: [Outlet], of worker: Worker) -> Exchange {
         Exchange(
             plan,
             token: self.token,
-            outlets: ways,
+            outlets: routes,
             inboxes: worker.inboxes,
             windowBytes: worker.windowBytes(producerCount: plan.producers.count)
         )

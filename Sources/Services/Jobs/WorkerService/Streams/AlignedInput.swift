@@ -56,7 +56,7 @@ struct AlignedInput {
     var hasEnded: Bool { self.ended.allSatisfy { $0 } }
 
     /// Whether no channel holds event time back.
-    var isIdle: Bool { self.clock.isWhollyIdle }
+    var isIdle: Bool { self.clock.isFullyIdle }
 
     /// Returns the next element, polling the channels in turn, or nil if none is available.
     mutating func next() -> Arrival? {
@@ -97,7 +97,7 @@ struct AlignedInput {
     }
 
     private func pass(_ watermark: Int64) -> Arrival {
-        self.meter.set(watermark: self.clock.isWhollyIdle ? WatermarkTracker.end : watermark)
+        self.meter.set(watermark: self.clock.isFullyIdle ? WatermarkTracker.end : watermark)
         return .time(watermark)
     }
 

@@ -83,7 +83,7 @@ final class StageOutput: KeyedOutput {
     func pushAll() { self.channels.pushAll() }
 
     var flow: StepFlow { self.stage.flow }
-    var rejectedCount: Int { self.stage.figures.rejected }
+    var rejectedCount: Int { self.stage.metrics.rejected }
     var rejectedExamples: [RejectedRecord] { self.stage.rejectedExamples }
 }
 

@@ -141,7 +141,7 @@ struct RestoringKeys {
 }
 
 /// The pieces of one owner in a checkpoint that is read while the stage is already running.
-struct AwaitedPieces: AwaitedState {
+struct AwaitedPieces: LazilyRestoredState {
     /// The pieces in the order in which they are restored.
     let pieces: [StatePiece]
     private var reader: CheckpointReader

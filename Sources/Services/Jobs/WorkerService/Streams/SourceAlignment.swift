@@ -7,37 +7,37 @@ internal import Synchronization
 final class SourceAlignment: Sendable {
     /// The milliseconds by which a split may be ahead of the slowest split.
     let limit: Int64
-    private let leasts: Mutex<[Int64]>
+    private let minimumTimes: Mutex<[Int64]>
 
     init(limit: Int64, subtaskCount: Int) {
         self.limit = limit
-        self.leasts = Mutex(Array(repeating: WatermarkTracker.end, count: subtaskCount))
+        self.minimumTimes = Mutex(Array(repeating: WatermarkTracker.end, count: subtaskCount))
     }
 
     /// Records the lowest event time of a subtask's active splits, or nil if it has none, and returns the lowest time
     /// of all subtasks.
     func exchange(_ least: Int64?, of subtask: Int) -> Int64 {
-        self.leasts.withLock { leasts in
-            leasts[subtask] = least ?? WatermarkTracker.end
-            return leasts.min() ?? WatermarkTracker.end
+        self.minimumTimes.withLock { minimumTimes in
+            minimumTimes[subtask] = least ?? WatermarkTracker.end
+            return minimumTimes.min() ?? WatermarkTracker.end
         }
     }
 
     /// The lowest event time of each subtask.
-    var all: [Int64] { self.leasts.withLock { $0 } }
+    var all: [Int64] { self.minimumTimes.withLock { $0 } }
 
     /// Records the times that another process reports for its subtasks.
     func note(_ leastTimes: [Int: Int64]) {
-        self.leasts.withLock { known in
+        self.minimumTimes.withLock { known in
             for (subtask, least) in leastTimes where known.indices.contains(subtask) { known[subtask] = least }
         }
     }
 
     /// Records the times of all subtasks except the local ones.
-    func note(_ leasts: [Int64], besides own: Range<Int>) {
-        self.leasts.withLock { known in
-            for subtask in known.indices where !own.contains(subtask) && leasts.indices.contains(subtask) {
-                known[subtask] = leasts[subtask]
+    func note(_ minimumTimes: [Int64], besides own: Range<Int>) {
+        self.minimumTimes.withLock { known in
+            for subtask in known.indices where !own.contains(subtask) && minimumTimes.indices.contains(subtask) {
+                known[subtask] = minimumTimes[subtask]
             }
         }
     }

@@ -3,17 +3,17 @@ internal import CoreTypes
 /// Counts of the splits about which the external system has responded, and of those that have been read to their end at
 /// least once.
 struct SplitAdvances: Hashable, Sendable {
-    var answeredCount = 0
+    var replyCount = 0
     var caughtUpCount = 0
 
     mutating func add(_ advance: SplitAdvance) {
-        if advance != .unanswered { self.answeredCount += 1 }
+        if advance != .unanswered { self.replyCount += 1 }
         if advance == .caughtUp { self.caughtUpCount += 1 }
     }
 
     static func + (left: Self, right: Self) -> Self {
         Self(
-            answeredCount: left.answeredCount + right.answeredCount,
+            replyCount: left.replyCount + right.replyCount,
             caughtUpCount: left.caughtUpCount + right.caughtUpCount
         )
     }

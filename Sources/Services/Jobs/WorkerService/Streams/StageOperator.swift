@@ -42,7 +42,7 @@ protocol StageOperator: ~Copyable {
     /// Releases the snapshot of a checkpoint, which is no longer being read.
     mutating func settle(_ checkpoint: Int64, isStored: Bool)
 
-    var figures: StageFigures { get }
+    var metrics: StageMetrics { get }
     var rejectedExamples: [RejectedRecord] { get }
 }
 
@@ -67,8 +67,8 @@ extension WindowStage: StageOperator {
     /// Finishes firing first, because a checkpoint cannot overtake a window that is being fired.
     mutating func stepToBoundary() throws(EngineError) -> Bool { try !self.step() }
 
-    var figures: StageFigures {
-        StageFigures(
+    var metrics: StageMetrics {
+        StageMetrics(
             firings: self.firingCount,
             late: self.lateCount,
             rejected: self.rejectedCount,
@@ -175,12 +175,12 @@ struct KeyedOperator: StageOperator, ~Copyable {
 
     mutating func settle(_ checkpoint: Int64, isStored: Bool) { self.stage.settle(checkpoint, isStored: isStored) }
 
-    var figures: StageFigures {
+    var metrics: StageMetrics {
         var findings = OperatorFindings()
         findings.takenCount = Int64(self.stage.takenCount)
         findings.nilKeyCount = Int64(self.stage.nilKeyCount)
         findings.steps = self.output.flow
-        return StageFigures(
+        return StageMetrics(
             firings: self.stage.firingCount,
             late: self.stage.lateCount,
             rejected: self.stage.rejectedCount + self.output.rejectedCount,

@@ -1,7 +1,7 @@
 internal import Engine
 
 /// The metrics of a stateful stage: its work since its subtask started, and the size of its state.
-struct StageFigures {
+struct StageMetrics {
     var firings = 0
     var late = 0
     var rejected = 0
@@ -20,7 +20,7 @@ struct StageFigures {
 
 /// A publisher that adds to a stream's counters the work that a stage has done since the previous update.
 struct StageProgress {
-    private var told = StageFigures()
+    private var published = StageMetrics()
 
     /// The slot for the stage's state metrics.
     private let slot: Int
@@ -29,16 +29,16 @@ struct StageProgress {
         self.slot = slot
     }
 
-    mutating func tell(_ counters: StreamCounters, _ now: StageFigures) {
+    mutating func notify(_ counters: StreamCounters, _ now: StageMetrics) {
         counters.addOutput(
-            firings: now.firings - self.told.firings,
+            firings: now.firings - self.published.firings,
             records: 0,
-            late: now.late - self.told.late,
-            rejected: now.rejected - self.told.rejected
+            late: now.late - self.published.late,
+            rejected: now.rejected - self.published.rejected
         )
-        counters.addSpills(now.spills.tables - self.told.spills.tables, now.spills.bytes - self.told.spills.bytes)
+        counters.addSpills(now.spills.tables - self.published.spills.tables, now.spills.bytes - self.published.spills.bytes)
         counters.setState(self.slot, bytes: now.bytes, keyCount: now.keyCount, nextOpenEnd: now.nextOpenEnd)
         if let findings = now.findings { counters.setFindings(findings, slot: self.slot) }
-        self.told = now
+        self.published = now
     }
 }

@@ -24,7 +24,7 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
     private var lastNumber: Int64
 
     /// Whether the end of the output has been sent to the next stage.
-    private var saidEnd = false
+    private var hasSentEnd = false
 
     /// Whether a sink is rejecting the subtask's output.
     private var isBlocked = false
@@ -32,7 +32,7 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
     /// The number of steps since the metrics were last published.
     ///
     /// Publishing is batched because it may sum hundreds of slices.
-    private var untoldSteps = 0
+    private var unpublishedSteps = 0
     private static var stepsPerPublication: Int { 64 }
 
     /// Creates a subtask whose state metrics are published in `slot`.
@@ -92,13 +92,13 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
         }
         // The stage may have produced output in the step in which it ran out of work.
         _ = try self.write()
-        if self.untoldSteps > 0 { self.publish() }
+        if self.unpublishedSteps > 0 { self.publish() }
         return hasTidied ? .progressed : .waiting
     }
 
     private func progressed() -> SubtaskStep {
-        self.untoldSteps += 1
-        if self.untoldSteps >= Self.stepsPerPublication { self.publish() }
+        self.unpublishedSteps += 1
+        if self.unpublishedSteps >= Self.stepsPerPublication { self.publish() }
         return .progressed
     }
 
@@ -106,7 +106,7 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
     ///
     /// Returns nil if its barrier has not arrived on every channel.
     private func unalign(_ checkpoint: Int64) throws(EngineError) -> SubtaskStep? {
-        guard !self.saidEnd else {
+        guard !self.hasSentEnd else {
             self.next?.pushAll()
             return nil
         }
@@ -140,9 +140,9 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
     }
 
     private func end() throws(EngineError) -> SubtaskStep {
-        guard self.saidEnd else {
+        guard self.hasSentEnd else {
             self.next?.end()
-            self.saidEnd = true
+            self.hasSentEnd = true
             return .progressed
         }
         guard try self.write(), try self.outlets.flush() else { return .waiting }
@@ -172,8 +172,8 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
     }
 
     private func publish() {
-        self.untoldSteps = 0
-        self.progress.tell(self.counters, self.stage.figures)
+        self.unpublishedSteps = 0
+        self.progress.notify(self.counters, self.stage.metrics)
     }
 
     func cancel() { self.outlets.close() }

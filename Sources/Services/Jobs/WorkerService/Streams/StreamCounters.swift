@@ -41,7 +41,7 @@ package final class StreamCounters: Sendable {
     }
 
     struct PerSubtask: Hashable, Sendable {
-        var source = SourceFigures()
+        var source = SourceMetrics()
         var warning: String?
 
         /// The watermark that was reached, even if no split holds event time back.
@@ -51,7 +51,7 @@ package final class StreamCounters: Sendable {
         /// The data that the subtask has gathered but not sent, and its silent splits.
         ///
         /// Neither is known for subtasks in other processes.
-        var gathered = GatheredFigures()
+        var gathered = GatheredMetrics()
         var silent = SilentSplits()
     }
 
@@ -90,7 +90,7 @@ package final class StreamCounters: Sendable {
     package var subtasks: [[OperatorWork]] {
         let parallelism = self.perSubtask.withLock { $0.count }
         return stride(from: 0, to: self.meters.count, by: parallelism).map { first in
-            self.meters[first..<first + parallelism].map(\.figures)
+            self.meters[first..<first + parallelism].map(\.metrics)
         }
     }
 
@@ -202,7 +202,7 @@ package final class StreamCounters: Sendable {
     /// Returns the progress of a source with `splitCount` assigned splits, which is that of its slowest split.
     package func advance(ofSplits splitCount: Int) -> SplitAdvance {
         let advances = self.perSubtask.withLock { $0.reduce(SplitAdvances()) { $0 + $1.source.advances } }
-        if advances.answeredCount < splitCount { return .unanswered }
+        if advances.replyCount < splitCount { return .unanswered }
         return advances.caughtUpCount < splitCount ? .reading : .caughtUp
     }
 
@@ -222,11 +222,11 @@ package final class StreamCounters: Sendable {
 
     func addOutputBytes(_ count: Int) { self.writtenBytes.wrappingAdd(Int64(count), ordering: .relaxed) }
 
-    func setSource(_ subtask: Int, _ figures: SourceFigures) {
-        self.perSubtask.withLock { $0[subtask].source = figures }
+    func setSource(_ subtask: Int, _ metrics: SourceMetrics) {
+        self.perSubtask.withLock { $0[subtask].source = metrics }
     }
 
-    func setWaiting(_ subtask: Int, _ gathered: GatheredFigures, _ silent: SilentSplits) {
+    func setWaiting(_ subtask: Int, _ gathered: GatheredMetrics, _ silent: SilentSplits) {
         self.perSubtask.withLock { subtasks in
             subtasks[subtask].gathered = gathered
             subtasks[subtask].silent = silent
@@ -304,7 +304,7 @@ package final class StreamCounters: Sendable {
 }
 
 /// The metrics that a source subtask reports about itself.
-struct SourceFigures: Hashable, Sendable {
+struct SourceMetrics: Hashable, Sendable {
     /// The subtask's watermark, or ``WatermarkTracker/end`` if none of its splits holds event time back.
     var watermark = WatermarkTracker.none
 

@@ -64,8 +64,8 @@ final class StreamInbox: Sendable {
         let bytes = element.byteCount
         let isTaken = self.channels.withLock { channels in
             let waiting = channels[channel].waitingCount
-            let hasRoom = waiting == 0 || channels[channel].bytes + bytes <= self.bytesLimit
-            guard waiting < self.countLimit, hasRoom else {
+            let hasCapacity = waiting == 0 || channels[channel].bytes + bytes <= self.bytesLimit
+            guard waiting < self.countLimit, hasCapacity else {
                 channels[channel].isProducerWaiting = true
                 return false
             }

@@ -173,7 +173,7 @@ final class FileStreamInput: StreamInput {
 
     func poll(_ stage: inout StreamMapStage) throws(EngineError) -> InputPoll {
         if let last, !last.isFinished { self.times[last.place] = Self.turn(at: stage.clock.latest(of: last.number)) }
-        guard let place = self.times.placeOfSmallest else { return .finished }
+        guard let place = self.times.indexOfSmallest else { return .finished }
         let next = self.splits[place]
         self.last = next
         // All other splits are even further ahead.
@@ -260,7 +260,7 @@ final class FileStreamInput: StreamInput {
         let position =
             switch self.framing {
             case .lines: stage.positionOfNextLine(of: split.number)
-            case .stream, .whole: stage.positionBehindLastRecord(of: split.number)
+            case .stream, .whole: stage.positionAfterLastRecord(of: split.number)
             }
         // If reading restarted before the resume position, the records up to that position are still being skipped.
         return max(position, split.position)
@@ -282,7 +282,7 @@ final class FileStreamInput: StreamInput {
 
     /// All splits count as caught up, because files respond immediately and a stream of files ends by itself.
     var advances: SplitAdvances {
-        SplitAdvances(answeredCount: self.splits.count, caughtUpCount: self.splits.count)
+        SplitAdvances(replyCount: self.splits.count, caughtUpCount: self.splits.count)
     }
 
     func progress(_ stage: borrowing StreamMapStage) -> [SplitProgress] {
@@ -333,7 +333,7 @@ final class MessageStreamInput: StreamInput {
     /// The time of the last scan of all splits.
     ///
     /// Scans are limited to an average of `splitsPerMillisecond`, so that many silent splits cost little.
-    private var lookedAt: Int64?
+    private var lastScanAt: Int64?
     private static let splitsPerMillisecond = 100
 
     /// The maximum number of messages per poll.
@@ -354,7 +354,7 @@ final class MessageStreamInput: StreamInput {
         } catch {
             throw .connector(error)
         }
-        self.lookedAt = nil
+        self.lastScanAt = nil
         for item in assigned {
             let message = MessageOrigin(split: item.localName)
             let place = self.fileReader?.place(of: self.splits.count)
@@ -414,8 +414,8 @@ final class MessageStreamInput: StreamInput {
 
     /// Marks splits as idle if they are read to their end and have had no records for `idleAfter` milliseconds.
     func findIdle(_ stage: inout StreamMapStage, now: Int64, idleAfter: Int64) {
-        if let last = self.lookedAt, now - last < Int64(self.splits.count / Self.splitsPerMillisecond) { return }
-        self.lookedAt = now
+        if let last = self.lastScanAt, now - last < Int64(self.splits.count / Self.splitsPerMillisecond) { return }
+        self.lastScanAt = now
         var lag: Int64 = 0
         var silent = SilentSplits()
         var advances = SplitAdvances()

@@ -91,7 +91,7 @@ final class StreamSourceSubtask: StreamSubtask {
     private var snapshots: [Int64: [SplitProgress]] = [:]
     private var stop: (isAsked: Bool, fires: Bool) = (false, false)
     private var hasEnded = false
-    private var counted = StreamMapFigures()
+    private var counted = StreamMapMetrics()
     private var outlets: SinkWriters
 
     init(
@@ -305,18 +305,18 @@ final class StreamSourceSubtask: StreamSubtask {
     }
 
     private func publish() {
-        let figures = self.stage.figures
-        let (records, bytes) = (figures.records - self.counted.records, self.input.takeBytes())
+        let metrics = self.stage.metrics
+        let (records, bytes) = (metrics.records - self.counted.records, self.input.takeBytes())
         let meter = self.counters.meters[self.id.index]
         meter.add(records: records, bytes: bytes)
-        meter.set(watermark: self.stage.clock.isWhollyIdle ? WatermarkTracker.end : self.stage.clock.current)
+        meter.set(watermark: self.stage.clock.isFullyIdle ? WatermarkTracker.end : self.stage.clock.current)
         self.counters.addInput(
             records: records,
             bytes: bytes,
-            pairs: figures.pairs - self.counted.pairs,
-            rejected: figures.rejected - self.counted.rejected
+            pairs: metrics.pairs - self.counted.pairs,
+            rejected: metrics.rejected - self.counted.rejected
         )
-        self.counted = figures
+        self.counted = metrics
         self.counters.setWarning(self.id.index, self.input.warning)
         self.counters.setTimes(self.id.index, reached: self.stage.clock.current, self.stage.clock.findings)
         self.counters.setFlow(self.id.index, self.stage.flow)
@@ -324,8 +324,8 @@ final class StreamSourceSubtask: StreamSubtask {
         let slowest = self.stage.clock.slowest
         self.counters.setSource(
             self.id.index,
-            SourceFigures(
-                watermark: self.stage.clock.isWhollyIdle ? WatermarkTracker.end : self.stage.clock.current,
+            SourceMetrics(
+                watermark: self.stage.clock.isFullyIdle ? WatermarkTracker.end : self.stage.clock.current,
                 slowest: slowest.map { self.stage.splitName($0) },
                 splitCount: self.stage.clock.splitCount,
                 idleCount: self.stage.clock.idleCount,

@@ -90,17 +90,17 @@ extension StreamSources {
     /// `known` holds the split positions from the checkpoint. A source that has no splits in the checkpoint was added
     /// later, so it starts as it would in a new job, regardless of the other sources.
     ///
-    /// `tell` receives a description of anything that a source is waiting for.
+    /// `notify` receives a description of anything that a source is waiting for.
     ///
     /// Throws if a source is unavailable or two splits have the same name.
     package func findSplits(
         framing: Framing,
         known: [String: Int64],
-        tell: @escaping @Sendable (String) -> Void = { _ in }
+        notify: @escaping @Sendable (String) -> Void = { _ in }
     ) throws(ConnectorError) -> [FoundSplit] {
         var found: [FoundSplit] = []
         for index in self.parts.indices {
-            found += try self.splits(of: index, framing: framing, known: known, tell)
+            found += try self.splits(of: index, framing: framing, known: known, notify)
         }
         try Self.checkNames(found)
         return found
@@ -127,16 +127,16 @@ extension StreamSources {
         of index: Int,
         framing: Framing,
         known: [String: Int64],
-        _ tell: @escaping @Sendable (String) -> Void
+        _ notify: @escaping @Sendable (String) -> Void
     ) throws(ConnectorError) -> [FoundSplit] {
         let part = self.parts[index]
-        guard let source = (part.source as? any StreamSource)?.telling(tell) else {
+        guard let source = (part.source as? any StreamSource)?.telling(notify) else {
             return try part.source.enumerateSplits(framing: framing, targetBytes: Self.splitBytes).map { split in
                 let name = "\(split.resource)@\(split.start)"
                 return FoundSplit(index, of: part.name, name, position: split.start, split: split)
             }
         }
-        if known.isEmpty { return try self.beginnings(of: index, source) }
+        if known.isEmpty { return try self.initialSplits(of: index, source) }
         let prefix = part.name.isEmpty ? "" : "\(part.name):"
         source.recall(
             known.compactMap { name, position in
@@ -148,11 +148,11 @@ extension StreamSources {
             FoundSplit(index, of: part.name, split.name, position: split.position, split: nil)
         }
         if later.contains(where: { known[$0.name] != nil }) { return later }
-        return try self.beginnings(of: index, source)
+        return try self.initialSplits(of: index, source)
     }
 
     /// Returns the splits of a source with the positions at which a new job starts to read them.
-    private func beginnings(of index: Int, _ source: any StreamSource) throws(ConnectorError) -> [FoundSplit] {
+    private func initialSplits(of index: Int, _ source: any StreamSource) throws(ConnectorError) -> [FoundSplit] {
         let name = self.parts[index].name
         return try source.discoverSplits().map { split in
             FoundSplit(index, of: name, split.name, position: split.position, split: nil)

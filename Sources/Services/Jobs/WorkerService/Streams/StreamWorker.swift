@@ -317,14 +317,14 @@ package final class StreamWorker: StreamExecution {
             cold: self.endpoints.cold
         )
         let restoring = try self.restore(&stage, number, index)
-        let letters = stage.deadLetters
+        let deadLetters = stage.deadLetters
         var outlets = SinkWriters(self.wakeup(index))
         let output: any KeyedOutput
         do {
             if self.stream.alerts(in: number) { try self.addAlerts(stage.alerts, of: number, index, to: &outlets) }
-            try self.addDeadLetters(letters, of: number, index, to: &outlets)
+            try self.addDeadLetters(deadLetters, of: number, index, to: &outlets)
             if number + 1 == self.stream.stageCount {
-                let sink = self.stream.makeSinkStage(form: form, tables: tables, deadLetters: letters)
+                let sink = self.stream.makeSinkStage(form: form, tables: tables, deadLetters: deadLetters)
                 try outlets.add(
                     .output,
                     to: self.endpoints.sink,
@@ -334,7 +334,7 @@ package final class StreamWorker: StreamExecution {
                 )
                 output = SinkOutput(sink)
             } else {
-                var map = self.stream.makeMapStage(behind: number, tables: tables, deadLetters: letters)
+                var map = self.stream.makeMapStage(after: number, tables: tables, deadLetters: deadLetters)
                 map.restore(sentWatermark: self.sentWatermark(to: number + 1))
                 if self.channels.areAllHere { map.handOverTables() }
                 output = StageOutput(map, self.outgoing(to: number + 1, from: index))

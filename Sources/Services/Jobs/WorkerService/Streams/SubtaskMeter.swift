@@ -32,7 +32,7 @@ final class SubtaskMeter: Sendable {
 
     func set(watermark: Int64) { self.watermark.store(watermark, ordering: .relaxed) }
 
-    var figures: OperatorWork {
+    var metrics: OperatorWork {
         OperatorWork(
             records: self.records.load(ordering: .relaxed),
             bytes: self.bytes.load(ordering: .relaxed),
@@ -42,10 +42,10 @@ final class SubtaskMeter: Sendable {
     }
 
     /// Stores the counts reported by another process.
-    func store(_ figures: OperatorWork) {
-        self.records.store(figures.records, ordering: .relaxed)
-        self.bytes.store(figures.bytes, ordering: .relaxed)
-        self.busyNanoseconds.store(figures.busyNanoseconds, ordering: .relaxed)
-        self.watermark.store(figures.watermark, ordering: .relaxed)
+    func store(_ metrics: OperatorWork) {
+        self.records.store(metrics.records, ordering: .relaxed)
+        self.bytes.store(metrics.bytes, ordering: .relaxed)
+        self.busyNanoseconds.store(metrics.busyNanoseconds, ordering: .relaxed)
+        self.watermark.store(metrics.watermark, ordering: .relaxed)
     }
 }

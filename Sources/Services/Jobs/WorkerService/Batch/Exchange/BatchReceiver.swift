@@ -35,7 +35,7 @@ final class BatchReceiver: FrameReceiver {
         guard frame.region == self.region, frame.sender == self.peer else { throw .unknownRegion(frame.region) }
         guard frame.kind == .batch else { return }
         guard let channel = self.channels[frame.channel] else { throw .unknownChannel(frame.channel) }
-        guard channel.hasRoom(for: frame.payloadBytes) else { throw .windowExceeded(byteCount: frame.payloadBytes) }
+        guard channel.hasCapacity(for: frame.payloadBytes) else { throw .windowExceeded(byteCount: frame.payloadBytes) }
     }
 
     func take(_ frame: ExchangeFrame, _ batch: RecordBatch?) throws(ExchangeError) {
@@ -77,8 +77,8 @@ private final class InputChannel: BatchOrigin {
     }
 
     /// Whether a batch fits in the window, calculated as the sender's ``Outlet`` does.
-    func hasRoom(for byteCount: Int) -> Bool {
-        self.window.hasRoom(for: byteCount, besides: self.waitingBytes.load(ordering: .acquiring))
+    func hasCapacity(for byteCount: Int) -> Bool {
+        self.window.hasCapacity(for: byteCount, besides: self.waitingBytes.load(ordering: .acquiring))
     }
 
     func deliver(_ batch: RecordBatch) {

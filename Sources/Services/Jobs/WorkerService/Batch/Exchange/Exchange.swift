@@ -87,7 +87,7 @@ final class Exchange: ExchangeEnd {
             }
             transport.connect(
                 to: address,
-                makeEnd: { ExchangeOutput(self, peer: place, ways: outlets, token: self.token) }
+                makeEnd: { ExchangeOutput(self, peer: place, routes: outlets, token: self.token) }
             ) { error in
                 let message = "cannot connect to worker \(place) at \(address.host):\(address.port): \(error)"
                 for outlet in outlets { outlet.fail(JobFailure(.transient, message: message)) }

@@ -12,7 +12,7 @@ internal import WireFormat
 /// Call either ``receive(clock:announce:)`` or ``send(byteCount:to:)``, once.
 package struct ExchangeTrial {
     /// The measurements of the receiving end.
-    package struct Figures: Hashable, Sendable {
+    package struct Metrics: Hashable, Sendable {
         package var byteCount = 0
 
         /// The time from the first batch to the last.
@@ -56,7 +56,7 @@ package struct ExchangeTrial {
     /// Receives batches until the other end has sent all of them.
     ///
     /// `announce` is called with the listening port.
-    package func receive(clock: some MonotonicClock, announce: (Int) throws -> Void) throws -> Figures {
+    package func receive(clock: some MonotonicClock, announce: (Int) throws -> Void) throws -> Metrics {
         defer { self.transport.close() }
         let wakeup = Wakeup()
         let inbox = Inbox(producerCount: 1, countLimit: 1, bytesLimit: Self.windowBytes, consumer: wakeup)
@@ -67,14 +67,14 @@ package struct ExchangeTrial {
             inboxes: [0: inbox],
             windowBytes: Self.windowBytes
         )
-        let surroundings = ExchangeReceiver.Surroundings(
+        let context = ExchangeReceiver.Context(
             token: Self.token,
             batchBytesLimit: { Self.windowBytes },
             join: { frame, connection throws(ExchangeError) in try exchange.join(frame, connection) },
             note: { _ in }
         )
-        try announce(try self.transport.listen(on: "127.0.0.1") { ExchangeReceiver(surroundings) })
-        var figures = Figures()
+        try announce(try self.transport.listen(on: "127.0.0.1") { ExchangeReceiver(context) })
+        var metrics = Metrics()
         var start: Duration?
         while !inbox.isExhausted {
             if let failure = inbox.failure { throw Problem(description: failure.message) }
@@ -83,11 +83,11 @@ package struct ExchangeTrial {
                 continue
             }
             let now = clock.now
-            figures.duration = now - (start ?? now)
+            metrics.duration = now - (start ?? now)
             start = start ?? now
-            figures.byteCount += batch.count
+            metrics.byteCount += batch.count
         }
-        return figures
+        return metrics
     }
 
     /// Sends full batches with a total of at least `byteCount` bytes, and returns when the other end has received them.

@@ -11,9 +11,9 @@ internal import WireFormat
 /// sent alone.
 ///
 /// Isolation: any number of producers. The exchange's thread acts for the receiver.
-final class Outlet: BatchTarget, ExchangeWay {
+final class Outlet: BatchTarget, ExchangeRoute {
     private struct State {
-        var way = WindowedChannel()
+        var flow = WindowedChannel()
         var openProducers: Int
         var failure: JobFailure?
     }
@@ -30,7 +30,7 @@ final class Outlet: BatchTarget, ExchangeWay {
     func offer(_ batch: RecordBatch, producer: Wakeup) -> Bool {
         let rows = SentRows(batch: batch)
         return self.state.withLock { state in
-            guard let sender = state.way.sender(for: rows.batch.count, producer: producer) else { return false }
+            guard let sender = state.flow.sender(for: rows.batch.count, producer: producer) else { return false }
             // Send under the lock, so that the end of the channel follows all of its batches.
             sender.send(rows, on: self.channel)
             return true
@@ -40,7 +40,7 @@ final class Outlet: BatchTarget, ExchangeWay {
     func close() {
         self.state.withLock { state in
             state.openProducers -= 1
-            if state.openProducers == 0 { state.way.sender?.sendEnd(of: self.channel) }
+            if state.openProducers == 0 { state.flow.sender?.sendEnd(of: self.channel) }
         }
     }
 
@@ -48,25 +48,25 @@ final class Outlet: BatchTarget, ExchangeWay {
 
     func attach(_ sender: ExchangeSender) {
         self.state.withLock { state in
-            state.way.attach(sender)
+            state.flow.attach(sender)
             // Producers that had no batches may have closed already.
             if state.openProducers == 0 { sender.sendEnd(of: self.channel) }
         }
     }
 
-    func promise(_ window: ExchangeWindow) { self.wake { $0.way.promise(window) } }
+    func promise(_ window: ExchangeWindow) { self.wake { $0.flow.promise(window) } }
 
-    func take(byteCount: Int) -> Bool { self.wake { $0.way.take(byteCount: byteCount) } }
+    func take(byteCount: Int) -> Bool { self.wake { $0.flow.take(byteCount: byteCount) } }
 
     func fail(_ failure: JobFailure) {
         self.wake { state in
             if state.failure == nil { state.failure = failure }
-            state.way.detach()
+            state.flow.detach()
         }
     }
 
     private func wake<Result>(after change: (inout State) -> Result) -> Result {
-        let (result, waiting) = self.state.withLock { state in (change(&state), state.way.takeWaiting()) }
+        let (result, waiting) = self.state.withLock { state in (change(&state), state.flow.takeWaiting()) }
         for wakeup in waiting { wakeup.signal() }
         return result
     }

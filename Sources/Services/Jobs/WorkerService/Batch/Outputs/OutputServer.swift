@@ -12,7 +12,7 @@ internal import WireFormat
 /// Isolation: one worker thread.
 final class OutputServer: Subtask {
     /// The route to one subtask, and the progress of sending to it.
-    private struct Way {
+    private struct Route {
         let channel: Int
         let target: any BatchTarget
 
@@ -29,7 +29,7 @@ final class OutputServer: Subtask {
 
     private let outputs: [ShuffleOutput.ID]
     private let store: OutputStore
-    private var ways: [Way]
+    private var routes: [Route]
     private var reader: ShuffleFileReader?
     private let wakeup: Wakeup
     private let report: any WorkerReport
@@ -64,7 +64,7 @@ final class OutputServer: Subtask {
     ) {
         self.outputs = outputs
         self.store = store
-        self.ways = targets.map { Way(channel: $0.channel, target: $0.target) }
+        self.routes = targets.map { Route(channel: $0.channel, target: $0.target) }
         self.turn = turn
         self.wakeup = wiring.wakeup
         self.report = wiring.report
@@ -74,52 +74,52 @@ final class OutputServer: Subtask {
     func step() -> SubtaskStep {
         guard !self.isStopped() else { return .ended }
         var sentCount = 0
-        for _ in self.ways.indices where sentCount < Self.batchesPerStep {
-            self.turn = (self.turn + 1) % self.ways.count
+        for _ in self.routes.indices where sentCount < Self.batchesPerStep {
+            self.turn = (self.turn + 1) % self.routes.count
             while sentCount < Self.batchesPerStep, self.sendNext(on: self.turn) { sentCount += 1 }
             guard !self.hasFailed else { return .ended }
         }
         if sentCount > 0 { return .progressed }
-        return self.ways.allSatisfy(\.isClosed) ? .ended : .waiting
+        return self.routes.allSatisfy(\.isClosed) ? .ended : .waiting
     }
 
     private var hasFailed = false
 
     /// Sends one batch, or returns false if the target is full or there is nothing to send.
-    private func sendNext(on way: Int) -> Bool {
-        guard !self.ways[way].isClosed, self.ways[way].target.failure == nil,
-            let batch = self.ways[way].refused ?? self.read(on: way)
+    private func sendNext(on route: Int) -> Bool {
+        guard !self.routes[route].isClosed, self.routes[route].target.failure == nil,
+            let batch = self.routes[route].refused ?? self.read(on: route)
         else { return false }
-        guard self.ways[way].target.offer(batch, producer: self.wakeup) else {
-            self.ways[way].refused = batch
+        guard self.routes[route].target.offer(batch, producer: self.wakeup) else {
+            self.routes[route].refused = batch
             return false
         }
-        self.ways[way].refused = nil
+        self.routes[route].refused = nil
         return true
     }
 
     /// Returns the next batch for a route, or nil if there is none or too many rejected batches are pending.
-    private func read(on way: Int) -> RecordBatch? {
-        let refused = self.ways.compactMap(\.refused)
+    private func read(on route: Int) -> RecordBatch? {
+        let refused = self.routes.compactMap(\.refused)
         guard refused.count < Self.refusedLimit, refused.reduce(0, { $0 + $1.count }) < Self.refusedBytesLimit else {
             return nil
         }
-        while self.ways[way].blocks.isEmpty {
-            guard self.ways[way].next < self.outputs.count else {
-                self.ways[way].isClosed = true
-                self.ways[way].target.close()
+        while self.routes[route].blocks.isEmpty {
+            guard self.routes[route].next < self.outputs.count else {
+                self.routes[route].isClosed = true
+                self.routes[route].target.close()
                 return nil
             }
-            let output = self.outputs[self.ways[way].next]
-            self.ways[way].next += 1
-            guard self.open(output, on: way) else { return nil }
+            let output = self.outputs[self.routes[route].next]
+            self.routes[route].next += 1
+            guard self.open(output, on: route) else { return nil }
         }
-        return self.readBlock(on: way)
+        return self.readBlock(on: route)
     }
 
-    private func open(_ output: ShuffleOutput.ID, on way: Int) -> Bool {
+    private func open(_ output: ShuffleOutput.ID, on route: Int) -> Bool {
         do throws(SpillError) {
-            self.ways[way].blocks = try self.store.file(of: output).blocks(of: self.ways[way].channel)[...]
+            self.routes[route].blocks = try self.store.file(of: output).blocks(of: self.routes[route].channel)[...]
             return true
         } catch {
             self.fail(output, error)
@@ -130,9 +130,9 @@ final class OutputServer: Subtask {
     /// Reads the next block.
     ///
     /// The file is reopened each time, because there may be more routes than a process may have open files.
-    private func readBlock(on way: Int) -> RecordBatch? {
-        guard let block = self.ways[way].blocks.popFirst() else { return nil }
-        let output = self.outputs[self.ways[way].next - 1]
+    private func readBlock(on route: Int) -> RecordBatch? {
+        guard let block = self.routes[route].blocks.popFirst() else { return nil }
+        let output = self.outputs[self.routes[route].next - 1]
         do throws(SpillError) {
             let file = try self.store.file(of: output).open()
             if self.reader == nil { self.reader = try ShuffleFileReader() }

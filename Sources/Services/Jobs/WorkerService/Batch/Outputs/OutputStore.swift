@@ -23,7 +23,7 @@ package final class OutputStore: Sendable {
     ///
     /// Other nodes continue in the meantime, and space may be freed.
     private let spaceMilliseconds: Int64
-    private static let spaceLookMilliseconds: Int64 = 200
+    private static let spacePollMilliseconds: Int64 = 200
 
     /// The outputs that were written or found here.
     ///
@@ -81,9 +81,9 @@ package final class OutputStore: Sendable {
             bufferBytes: Self.bufferBytes,
             compresses: self.writtenBytes.load(ordering: .relaxed) >= Self.plainBytesLimit,
             waitsForSpace: {
-                left -= Self.spaceLookMilliseconds
+                left -= Self.spacePollMilliseconds
                 guard left >= 0, !isCancelled() else { return false }
-                Wakeup().wait(milliseconds: Self.spaceLookMilliseconds)
+                Wakeup().wait(milliseconds: Self.spacePollMilliseconds)
                 return true
             }
         )

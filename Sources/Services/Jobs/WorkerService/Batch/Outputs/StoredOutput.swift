@@ -5,11 +5,11 @@ internal import WireFormat
 /// An output that a reader has stored, with the metrics of the work that produced it.
 package struct StoredOutput: Hashable, Sendable {
     package let output: ShuffleOutput
-    package let figures: WorkFigures
+    package let metrics: WorkMetrics
 
-    package init(_ output: ShuffleOutput, figures: WorkFigures) {
+    package init(_ output: ShuffleOutput, metrics: WorkMetrics) {
         self.output = output
-        self.figures = figures
+        self.metrics = metrics
     }
 }
 
@@ -17,17 +17,17 @@ extension StoredOutput {
     func write(to writer: inout MessageWriter) {
         writer.write(self.output.id.rawValue)
         writer.write(self.output.splits) { split, writer in writer.write(Int64(split.rawValue)) }
-        self.figures.write(to: &writer)
+        self.metrics.write(to: &writer)
     }
 
     init(from reader: inout MessageReader) throws(MessageError) {
         let id = ShuffleOutput.ID(rawValue: try reader.read())
         let splits = try reader.readArray { reader throws(MessageError) in SplitID(rawValue: try reader.readCount()) }
-        self.init(ShuffleOutput(id: id, splits: splits), figures: try WorkFigures(from: &reader))
+        self.init(ShuffleOutput(id: id, splits: splits), metrics: try WorkMetrics(from: &reader))
     }
 }
 
-extension WorkFigures {
+extension WorkMetrics {
     func write(to writer: inout MessageWriter) {
         for field in Self.fields { writer.write(self[keyPath: field]) }
     }

@@ -9,8 +9,8 @@ internal import WireFormat
 package final class ProgramLink: Sendable {
     private let transport: Transport
     private let manager: WorkerAddress
-    private let greeting: ProgramNews
-    private let receive: @Sendable (ProgramOrder) -> Void
+    private let greeting: ProgramEvent
+    private let receive: @Sendable (ProgramCommand) -> Void
     private let end: @Sendable (String) -> Void
     private let link = Mutex<MessageLink?>(nil)
 
@@ -19,21 +19,21 @@ package final class ProgramLink: Sendable {
     /// - Parameters:
     ///   - manager: The address on which the manager listens.
     ///   - token: The secret that the program's workers share.
-    ///   - life: The incarnation of this worker.
+    ///   - incarnation: The incarnation of this worker.
     ///   - security: The TLS configuration of the node that this process works for.
     ///   - receive: Called with each command from the manager.
     ///   - end: Called with the reason when the connection has ended or could not be opened.
     package init(
         manager: (host: String, port: Int),
         token: JobToken,
-        life: Int,
+        incarnation: Int,
         security: NodeTLS?,
-        receive: @escaping @Sendable (ProgramOrder) -> Void,
+        receive: @escaping @Sendable (ProgramCommand) -> Void,
         end: @escaping @Sendable (String) -> Void
     ) {
         self.transport = Transport(security)
         self.manager = WorkerAddress(place: 0, host: manager.host, port: manager.port)
-        self.greeting = .join(token, life: life)
+        self.greeting = .join(token, incarnation: incarnation)
         self.receive = receive
         self.end = end
     }
@@ -52,18 +52,18 @@ package final class ProgramLink: Sendable {
                     self.link.withLock { $0 = link }
                     link.send(self.greeting.bytes)
                 },
-                take: { self.receive(try ProgramOrder($0)) },
+                take: { self.receive(try ProgramCommand($0)) },
                 close: { self.end($0) }
             )
         )
     }
 
-    package func send(_ news: ProgramNews) { self.link.withLock { $0 }?.send(news.bytes) }
+    package func send(_ event: ProgramEvent) { self.link.withLock { $0 }?.send(event.bytes) }
 
     /// Sends an event and waits until the operating system has accepted it.
     ///
     /// Do not call this from one of the closures.
-    package func sendAndWait(_ news: ProgramNews) { _ = self.link.withLock { $0 }?.sendAndWait(news.bytes) }
+    package func sendAndWait(_ event: ProgramEvent) { _ = self.link.withLock { $0 }?.sendAndWait(event.bytes) }
 
     /// Calls `body` periodically on the transport's thread.
     package func every(milliseconds: Int64, _ body: @escaping @Sendable () -> Void) {

@@ -11,26 +11,26 @@ internal import WireFormat
 package final class ProgramListener: Sendable {
     private let transport: Transport
     private let token: JobToken
-    private let life: Int
-    private let firstOrders: [ProgramOrder]
-    private let receive: @Sendable (ProgramNews, _ answer: @escaping @Sendable (ProgramOrder) -> Void) -> Void
+    private let incarnation: Int
+    private let firstCommands: [ProgramCommand]
+    private let receive: @Sendable (ProgramEvent, _ reply: @escaping @Sendable (ProgramCommand) -> Void) -> Void
     private let link = Mutex<MessageLink?>(nil)
 
     /// Creates a listener that accepts the worker that knows the token, and tells it what to run.
     ///
-    /// `firstOrders` are sent when the worker has connected. `receive` is called with each of the worker's messages
+    /// `firstCommands` are sent when the worker has connected. `receive` is called with each of the worker's messages
     /// after the first, and with a function for replying.
     package init(
         token: JobToken,
-        life: Int,
-        firstOrders: [ProgramOrder],
+        incarnation: Int,
+        firstCommands: [ProgramCommand],
         security: NodeTLS?,
-        receive: @escaping @Sendable (ProgramNews, _ answer: @escaping @Sendable (ProgramOrder) -> Void) -> Void
+        receive: @escaping @Sendable (ProgramEvent, _ reply: @escaping @Sendable (ProgramCommand) -> Void) -> Void
     ) {
         self.transport = Transport(security)
         self.token = token
-        self.life = life
-        self.firstOrders = firstOrders
+        self.incarnation = incarnation
+        self.firstCommands = firstCommands
         self.receive = receive
     }
 
@@ -39,7 +39,7 @@ package final class ProgramListener: Sendable {
         try self.transport.listen(on: host) { self.makeInput() }
     }
 
-    package func send(_ order: ProgramOrder) { self.link.withLock { $0 }?.send(order.bytes) }
+    package func send(_ order: ProgramCommand) { self.link.withLock { $0 }?.send(order.bytes) }
 
     /// Closes the connection, which makes the worker exit.
     package func close() {
@@ -54,7 +54,7 @@ package final class ProgramListener: Sendable {
             isFirstLimited: true,
             MessageAssembler.Receiver(
                 open: { connection.link = $0 },
-                take: { try self.take(ProgramNews($0), from: connection) },
+                take: { try self.take(ProgramEvent($0), from: connection) },
                 // The worker's node reports its exit.
                 close: { _ in connection.link = nil }
             )
@@ -69,15 +69,15 @@ package final class ProgramListener: Sendable {
         var isKnown = false
     }
 
-    private func take(_ news: ProgramNews, from connection: Connection) throws {
-        guard !connection.isKnown else { return self.receive(news) { self.send($0) } }
-        guard case .join(self.token, self.life) = news, let link = connection.link else { throw ExchangeError.otherJob }
+    private func take(_ event: ProgramEvent, from connection: Connection) throws {
+        guard !connection.isKnown else { return self.receive(event) { self.send($0) } }
+        guard case .join(self.token, self.incarnation) = event, let link = connection.link else { throw ExchangeError.otherJob }
         let isFirst = self.link.withLock { held in
             defer { held = held ?? link }
             return held == nil
         }
         guard isFirst else { throw ExchangeError.otherJob }
         connection.isKnown = true
-        for order in self.firstOrders { link.send(order.bytes) }
+        for order in self.firstCommands { link.send(order.bytes) }
     }
 }

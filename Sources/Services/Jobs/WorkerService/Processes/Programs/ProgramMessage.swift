@@ -37,7 +37,7 @@ package struct ProgramDescription: Hashable, Sendable {
 }
 
 /// A command from the manager of a program with streams to the worker that runs it.
-package enum ProgramOrder: Hashable, Sendable {
+package enum ProgramCommand: Hashable, Sendable {
     /// Report the program's spans as children of this context.
     ///
     /// `place` is the worker's display name.
@@ -112,9 +112,9 @@ package enum ProgramOrder: Hashable, Sendable {
 }
 
 /// An event that a worker reports to the manager of the program that it runs.
-package enum ProgramNews: Hashable, Sendable {
+package enum ProgramEvent: Hashable, Sendable {
     /// The first message, which identifies the worker as belonging to the program.
-    case join(JobToken, life: Int)
+    case join(JobToken, incarnation: Int)
     /// A checkpoint is on this worker's disk, and the worker is waiting for it to be committed.
     case published(stream: String, number: Int64, digest: UInt64)
     /// The ``StreamStatus`` of each stream as text, sent every second.
@@ -149,12 +149,12 @@ package enum ProgramNews: Hashable, Sendable {
     package var bytes: [UInt8] {
         var writer = MessageWriter()
         switch self {
-        case .join(let token, let life):
+        case .join(let token, let incarnation):
             writer.write(Tag.join.rawValue)
             writer.write(Self.version)
             writer.write(token.high)
             writer.write(token.low)
-            writer.write(Int64(life))
+            writer.write(Int64(incarnation))
         case .published(let stream, let number, let digest):
             writer.write(Tag.published.rawValue)
             writer.write(stream)
@@ -171,7 +171,7 @@ package enum ProgramNews: Hashable, Sendable {
             writer.write(Tag.request.rawValue)
             writer.write(number)
             writer.write(Int64(worker.place))
-            writer.write(Int64(worker.life))
+            writer.write(Int64(worker.incarnation))
             address.write(to: &writer)
             writer.write(token.high)
             writer.write(token.low)
@@ -196,7 +196,7 @@ package enum ProgramNews: Hashable, Sendable {
             guard try reader.read(UInt16.self) == Self.version else {
                 throw .invalid("the protocol's version", offset: 1)
             }
-            self = .join(JobToken(high: try reader.read(), low: try reader.read()), life: try reader.readCount())
+            self = .join(JobToken(high: try reader.read(), low: try reader.read()), incarnation: try reader.readCount())
         case .published:
             self = .published(stream: try reader.readText(), number: try reader.read(), digest: try reader.read())
         case .progress:
@@ -210,7 +210,7 @@ package enum ProgramNews: Hashable, Sendable {
         case .request:
             self = .request(
                 try reader.read(),
-                WorkerID(place: try reader.readCount(), life: try reader.readCount()),
+                WorkerID(place: try reader.readCount(), incarnation: try reader.readCount()),
                 try WorkerAddress(from: &reader),
                 JobToken(high: try reader.read(), low: try reader.read())
             )

@@ -3,10 +3,10 @@ internal import Synchronization
 
 /// One stepped worker's end of a region.
 struct SteppedLinks: RegionLinks {
-    typealias Way = SteppedWay
+    typealias Route = SteppedRoute
 
     let plan: ExchangePlan
-    let ways: [SteppedWay]
+    let routes: [SteppedRoute]
 
     /// The inboxes of the local downstream subtasks, by subtask index.
     let inboxes: [Int: Inbox]
@@ -15,18 +15,18 @@ struct SteppedLinks: RegionLinks {
     func close() {}
 
     /// Fails the receivers that still expect input, because this worker has been lost.
-    func breakOff() { for way in self.ways { way.breakOff("its sender was lost") } }
+    func breakOff() { for route in self.routes { route.breakOff("its sender was lost") } }
 
     /// Fails the routes to another worker that has been lost.
     func lose(_ place: Int) {
-        for way in self.ways where self.plan.consumers[way.channel] == place { way.fail("worker \(place) was lost") }
+        for route in self.routes where self.plan.consumers[route.channel] == place { route.fail("worker \(place) was lost") }
     }
 }
 
-extension SteppedWay: RegionWay {}
+extension SteppedRoute: RegionRoute {}
 
 /// A queue of a stepped worker's messages that have not been delivered to the job's manager yet.
-final class SteppedNews: ManagerWay {
+final class SteppedMessageQueue: ManagerRoute {
     private let messages = Mutex<[WorkerMessage]>([])
 
     func send(_ message: WorkerMessage) { self.messages.withLock { $0.append(message) } }

@@ -14,7 +14,7 @@ internal import JobPlan
 /// Isolation: one thread.
 package final class SteppedWorker {
     package let id: WorkerID
-    private let news = SteppedNews()
+    private let event = SteppedMessageQueue()
     private let regions: WorkerRegions<SteppedLinks>
 
     /// The subtasks of the regions that have started.
@@ -24,13 +24,13 @@ package final class SteppedWorker {
     /// Creates a single-threaded worker that runs the `prepared` job.
     package init(_ id: WorkerID, _ prepared: PreparedJob) {
         self.id = id
-        self.regions = WorkerRegions(prepared, threadCount: 1, manager: self.news)
+        self.regions = WorkerRegions(prepared, threadCount: 1, manager: self.event)
         let found = prepared.job.graph.stages.count > 1 ? prepared.outputs.find() : []
-        self.news.send(.ready(found))
+        self.event.send(.ready(found))
     }
 
     /// Removes and returns the oldest message for the job's manager.
-    package func nextMessage() -> WorkerMessage? { self.hasEnded ? nil : self.news.next() }
+    package func nextMessage() -> WorkerMessage? { self.hasEnded ? nil : self.event.next() }
 
     /// Runs one step of the subtask that `choice` selects.
     package func step(_ choice: Int) {
@@ -56,14 +56,14 @@ package final class SteppedWorker {
         let worker: SteppedWorker
         let others: [Int: SteppedWorker]
 
-        func makeLinks(_ plan: ExchangePlan, _ ways: [SteppedWay], of worker: Worker) -> SteppedLinks {
-            SteppedLinks(plan: plan, ways: ways, inboxes: worker.inboxes)
+        func makeLinks(_ plan: ExchangePlan, _ routes: [SteppedRoute], of worker: Worker) -> SteppedLinks {
+            SteppedLinks(plan: plan, routes: routes, inboxes: worker.inboxes)
         }
 
         func connect(_ links: SteppedLinks) {
-            for way in links.ways {
-                let peer = links.plan.consumers[way.channel].flatMap { self.others[$0] }
-                way.connect(peer?.regions.links(of: links.plan.region)?.inboxes[way.channel])
+            for route in links.routes {
+                let peer = links.plan.consumers[route.channel].flatMap { self.others[$0] }
+                route.connect(peer?.regions.links(of: links.plan.region)?.inboxes[route.channel])
             }
         }
 

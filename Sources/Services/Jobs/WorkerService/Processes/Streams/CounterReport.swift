@@ -41,7 +41,7 @@ extension StreamCounters {
             sources: Dictionary(sources) { $1 },
             states: Dictionary(states) { $1 },
             meters: Dictionary(
-                self.meters.indices.filter { subtasks.contains($0 % parallelism) }.map { ($0, self.meters[$0].figures) }
+                self.meters.indices.filter { subtasks.contains($0 % parallelism) }.map { ($0, self.meters[$0].metrics) }
             ) { $1 },
             blocked: self.blocked.withLock { $0 },
             leastTimes: leastTimes.isEmpty ? [:] : Dictionary(subtasks.map { ($0, leastTimes[$0]) }) { $1 },
@@ -57,13 +57,13 @@ extension StreamCounters {
     package func merge(_ report: CounterReport, after known: CounterReport?) {
         self.add(report.sums.indices.map { report.sums[$0] - (known?.sums[$0] ?? 0) })
         self.perSubtask.withLock { all in
-            for (subtask, figures) in report.sources where all.indices.contains(subtask) { all[subtask] = figures }
+            for (subtask, metrics) in report.sources where all.indices.contains(subtask) { all[subtask] = metrics }
         }
         self.states.withLock { all in
             for (slot, state) in report.states where all.indices.contains(slot) { all[slot] = state }
         }
-        for (place, figures) in report.meters where self.meters.indices.contains(place) {
-            self.meters[place].store(figures)
+        for (place, metrics) in report.meters where self.meters.indices.contains(place) {
+            self.meters[place].store(metrics)
         }
         self.observed.withLock { all in
             for (place, findings) in report.findings where all.indices.contains(place) { all[place] = findings }
@@ -110,7 +110,7 @@ extension CounterReport {
         for _ in 0..<Self.sumCount { self.sums.append(try reader.read()) }
         let sources = try reader.readArray { reader throws(MessageError) in
             let subtask = Int(try reader.read(UInt32.self))
-            let source = try SourceFigures(from: &reader)
+            let source = try SourceMetrics(from: &reader)
             let warning = try reader.readOptional { reader throws(MessageError) in try reader.readText() }
             return (subtask, StreamCounters.PerSubtask(source: source, warning: warning))
         }
@@ -123,13 +123,13 @@ extension CounterReport {
         self.states = Dictionary(states) { $1 }
         let meters = try reader.readArray { reader throws(MessageError) in
             let place = Int(try reader.read(UInt32.self))
-            let figures = OperatorWork(
+            let metrics = OperatorWork(
                 records: try reader.read(),
                 bytes: try reader.read(),
                 busyNanoseconds: try reader.read(),
                 watermark: try reader.read()
             )
-            return (place, figures)
+            return (place, metrics)
         }
         self.meters = Dictionary(meters) { $1 }
         self.blocked = Set(
@@ -148,7 +148,7 @@ extension CounterReport {
     }
 }
 
-extension SourceFigures {
+extension SourceMetrics {
     fileprivate func write(to writer: inout MessageWriter) {
         writer.write(self.watermark)
         writer.write(self.slowest) { name, writer in writer.write(name) }
@@ -156,7 +156,7 @@ extension SourceFigures {
         writer.write(Int64(self.idleCount))
         writer.write(Int64(self.heldCount))
         writer.write(self.lagRecords) { count, writer in writer.write(count) }
-        writer.write(Int64(self.advances.answeredCount))
+        writer.write(Int64(self.advances.replyCount))
         writer.write(Int64(self.advances.caughtUpCount))
     }
 
@@ -168,7 +168,7 @@ extension SourceFigures {
         self.idleCount = try reader.readCount()
         self.heldCount = try reader.readCount()
         self.lagRecords = try reader.readOptional { reader throws(MessageError) in try reader.read() }
-        self.advances.answeredCount = try reader.readCount()
+        self.advances.replyCount = try reader.readCount()
         self.advances.caughtUpCount = try reader.readCount()
     }
 }

@@ -20,7 +20,7 @@ package final class DistributedStream: StreamExecution {
         package var processCount = 2
 
         /// The incarnation of the stream, starting at 1.
-        package var life = 1
+        package var incarnation = 1
 
         /// The description from which the other processes build the stream.
         package var description = JobDescription()
@@ -109,7 +109,7 @@ package final class DistributedStream: StreamExecution {
     ///
     /// After that, the listener monitors them.
     private static let connectionLimit = Duration.seconds(60)
-    private static let lookMilliseconds: Int64 = 1_000
+    private static let pollMilliseconds: Int64 = 1_000
 
     /// The time to wait for the exit status of a process whose connection was lost.
     private static let lossMilliseconds: Int64 = 300
@@ -206,18 +206,18 @@ package final class DistributedStream: StreamExecution {
         exchange.connect(self.transport, to: addresses)
     }
 
-    private func worker(_ place: Int) -> WorkerID { WorkerID(place: place, life: self.settings.life) }
+    private func worker(_ place: Int) -> WorkerID { WorkerID(place: place, incarnation: self.settings.incarnation) }
 
     /// Accepts connections from the subtasks of other processes.
     private func listen(_ token: JobToken, _ exchange: StreamExchange) throws(EnvironmentError) -> WorkerAddress {
         let limit = self.stream.batchBytesLimit
-        let surroundings = ExchangeReceiver.Surroundings(
+        let context = ExchangeReceiver.Context(
             token: token,
             batchBytesLimit: { limit },
             join: { frame, connection throws(ExchangeError) in try exchange.join(frame, connection) },
             note: self.events.note
         )
-        let port = try self.transport.listen(on: self.settings.host) { ExchangeReceiver(surroundings) }
+        let port = try self.transport.listen(on: self.settings.host) { ExchangeReceiver(context) }
         return WorkerAddress(place: 0, host: self.settings.host, port: port)
     }
 
@@ -247,7 +247,7 @@ package final class DistributedStream: StreamExecution {
             if clock.now >= deadline, let place = self.findUnconnected() {
                 self.lose(place, "did not connect within \(Self.connectionLimit)")
             }
-            self.wakeup.wait(milliseconds: Self.lookMilliseconds)
+            self.wakeup.wait(milliseconds: Self.pollMilliseconds)
         }
     }
 
@@ -263,11 +263,11 @@ package final class DistributedStream: StreamExecution {
 
     // MARK: Commands from the stream's thread
 
-    private func send(_ order: StreamOrder, to place: Int) {
+    private func send(_ order: StreamWorkerCommand, to place: Int) {
         self.state.withLock { $0.listener }?.send(.stream(order), to: self.worker(place))
     }
 
-    private func sendAll(_ order: StreamOrder) {
+    private func sendAll(_ order: StreamWorkerCommand) {
         for place in 1..<self.settings.processCount { self.send(order, to: place) }
     }
 
@@ -324,8 +324,8 @@ package final class DistributedStream: StreamExecution {
             self.events.fail(JobFailure(.permanent, message: "worker \(worker.place) cannot run the stream: \(reason)"))
             self.lose(worker.place, "cannot run the stream: \(reason)")
         case .note(let text): self.events.note("worker \(worker.place): \(text)")
-        case .stream(let news): self.receive(news, from: worker.place)
-        case .join, .opened, .report, .stored, .lost, .reading, .output, .piece, .figures:
+        case .stream(let event): self.receive(event, from: worker.place)
+        case .join, .opened, .report, .stored, .lost, .reading, .output, .piece, .metrics:
             self.lose(worker.place, "sent an unexpected message")
         }
     }
@@ -335,8 +335,8 @@ package final class DistributedStream: StreamExecution {
         self.wakeup.signal()
     }
 
-    private func receive(_ news: StreamNews, from place: Int) {
-        switch news {
+    private func receive(_ event: StreamWorkerEvent, from place: Int) {
+        switch event {
         case .opened: self.note(.opened, of: place)
         case .snapshot(let sent):
             let snapshot = sent.snapshot { piece in
@@ -350,13 +350,13 @@ package final class DistributedStream: StreamExecution {
             if self.end(subtask, at: place) { self.report.cancelled(subtask) }
         case .cancelled(let subtask):
             if self.end(subtask, at: place) { self.report.cancelled(subtask) }
-        case .figures(let figures): self.take(figures, of: place)
+        case .metrics(let metrics): self.take(metrics, of: place)
         case .state(let number, let part, let isLast):
             self.state.withLock { $0.queues[number]?.queue }?.add(part, isLast: isLast)
         case .stateEnd(let number, let problem):
             self.state.withLock { $0.queues.removeValue(forKey: number)?.queue }?.end(problem: problem)
-        case .ask(let number, let question):
-            self.state.withLock { $0.members[place]?.server }?.add(number, question)
+        case .ask(let number, let request):
+            self.state.withLock { $0.members[place]?.server }?.add(number, request)
         case .lost(let reason): self.lose(reason)
         }
     }
@@ -366,13 +366,13 @@ package final class DistributedStream: StreamExecution {
         self.state.withLock { $0.members[place]?.live.remove(subtask) != nil }
     }
 
-    private func take(_ figures: CounterReport, of place: Int) {
+    private func take(_ metrics: CounterReport, of place: Int) {
         let known = self.state.withLock { state in
-            defer { state.members[place]?.reported = figures }
+            defer { state.members[place]?.reported = metrics }
             return state.members[place]?.reported
         }
-        self.counters.merge(figures, after: known)
-        self.local.sourceAlignment?.note(figures.leastTimes)
+        self.counters.merge(metrics, after: known)
+        self.local.sourceAlignment?.note(metrics.leastTimes)
     }
 
     /// Requests from a worker the state that one of its subtasks has frozen for a checkpoint.

@@ -11,7 +11,7 @@ internal import Synchronization
 ///
 /// Isolation: any thread. Call `close` last.
 final class MemberServer: Sendable {
-    private let send: @Sendable (StreamOrder) -> Void
+    private let send: @Sendable (StreamWorkerCommand) -> Void
     private let thread: WorkThread
 
     /// The open writers and file, which only the server's thread uses.
@@ -21,7 +21,7 @@ final class MemberServer: Sendable {
     init(
         endpoints: StreamEndpoints,
         directory: String?,
-        send: @escaping @Sendable (StreamOrder) -> Void
+        send: @escaping @Sendable (StreamWorkerCommand) -> Void
     ) throws(EnvironmentError) {
         self.send = send
         self.thread = try WorkThread(name: "weir-relay")
@@ -31,16 +31,16 @@ final class MemberServer: Sendable {
     /// Enqueues a request.
     ///
     /// Each thread of the worker waits for the reply before it sends another request.
-    func add(_ number: UInt64, _ question: StreamQuestion) {
+    func add(_ number: UInt64, _ request: StreamWorkerRequest) {
         self.thread.post {
-            let answer = self.resources.withLock { resources in
+            let reply = self.resources.withLock { resources in
                 do throws(ConnectorError) {
-                    return try resources.answer(question)
+                    return try resources.reply(request)
                 } catch {
                     return .failure(SentFailure(error))
                 }
             }
-            self.send(.answer(number, answer))
+            self.send(.reply(number, reply))
         }
     }
 
@@ -55,19 +55,19 @@ final class MemberServer: Sendable {
     private struct Resources {
         let endpoints: StreamEndpoints
         let directory: String?
-        let send: @Sendable (StreamOrder) -> Void
+        let send: @Sendable (StreamWorkerCommand) -> Void
         private var writers: [Int: any StreamWriter] = [:]
         private var file: (any DiskFile)?
         private let block = OutputBlock()
 
-        init(endpoints: StreamEndpoints, directory: String?, send: @escaping @Sendable (StreamOrder) -> Void) {
+        init(endpoints: StreamEndpoints, directory: String?, send: @escaping @Sendable (StreamWorkerCommand) -> Void) {
             self.endpoints = endpoints
             self.directory = directory
             self.send = send
         }
 
-        mutating func answer(_ question: StreamQuestion) throws(ConnectorError) -> StreamAnswer {
-            switch question {
+        mutating func reply(_ request: StreamWorkerRequest) throws(ConnectorError) -> StreamWorkerReply {
+            switch request {
             case .fileSize(let path):
                 return .number(try self.withFile(path) { file throws(EnvironmentError) in try file.size })
             case .read(let path, let offset, let count):
@@ -84,7 +84,7 @@ final class MemberServer: Sendable {
                 do {
                     try records.fill(self.block)
                 } catch {
-                    throw Self.confusion
+                    throw Self.protocolError
                 }
                 return .number(Int64(try self.writer(number).write(self.block, from: 0)))
             case .flush(let number): return .number(try self.writer(number).flush() ? 1 : 0)
@@ -95,7 +95,7 @@ final class MemberServer: Sendable {
             }
         }
 
-        private static var confusion: ConnectorError {
+        private static var protocolError: ConnectorError {
             ConnectorError(
                 .internal,
                 retry: .never,
@@ -104,7 +104,7 @@ final class MemberServer: Sendable {
         }
 
         private func writer(_ number: Int) throws(ConnectorError) -> any StreamWriter {
-            guard let writer = self.writers[number] else { throw Self.confusion }
+            guard let writer = self.writers[number] else { throw Self.protocolError }
             return writer
         }
 
@@ -114,7 +114,7 @@ final class MemberServer: Sendable {
             _ subtask: Int,
             _ content: SinkContent
         ) throws(ConnectorError) {
-            guard self.writers[number] == nil, let sink = self.endpoints.sink(name) else { throw Self.confusion }
+            guard self.writers[number] == nil, let sink = self.endpoints.sink(name) else { throw Self.protocolError }
             let send = self.send
             self.writers[number] = try sink.makeStreamWriter(subtask: subtask, content: content) {
                 send(.wake(writer: number))
@@ -132,7 +132,7 @@ final class MemberServer: Sendable {
             guard let directory = self.directory, path.hasPrefix("\(directory)/"),
                 !path.utf8.dropFirst(directory.utf8.count).split(separator: UInt8(ascii: "/"))
                     .contains(where: { $0.elementsEqual("..".utf8) })
-            else { throw Self.confusion }
+            else { throw Self.protocolError }
             do {
                 let file = self.file?.path == path ? self.file : nil
                 let opened = try file ?? LocalDisk().openFile(path)

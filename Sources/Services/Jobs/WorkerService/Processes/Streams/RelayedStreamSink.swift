@@ -25,8 +25,8 @@ final class RelayedStreamSink: StreamSink {
         wake: @escaping @Sendable () -> Void
     ) throws(ConnectorError) -> any StreamWriter {
         let number = self.relay.add(wake)
-        _ = try self.relay.questions.ask(.makeWriter(number, self.sink, subtask: subtask, content))
-        return RelayedStreamWriter(number, self.relay.questions)
+        _ = try self.relay.requests.ask(.makeWriter(number, self.sink, subtask: subtask, content))
+        return RelayedStreamWriter(number, self.relay.requests)
     }
 }
 
@@ -34,11 +34,11 @@ final class RelayedStreamSink: StreamSink {
 ///
 /// Isolation: any thread.
 final class SinkRelay: Sendable {
-    let questions: ManagerQuestions
+    let requests: ManagerRequests
     private let wakes = Mutex<[@Sendable () -> Void]>([])
 
-    init(_ questions: ManagerQuestions) {
-        self.questions = questions
+    init(_ requests: ManagerRequests) {
+        self.requests = requests
     }
 
     /// Registers a writer and returns its number.
@@ -60,14 +60,14 @@ final class SinkRelay: Sendable {
 /// Its subtask blocks for the network round trip as it would for a disk.
 private final class RelayedStreamWriter: StreamWriter {
     private let number: Int
-    private let questions: ManagerQuestions
+    private let requests: ManagerRequests
 
     /// The size limit for the records in one message.
     private static let bytesLimit = 1 << 20
 
-    init(_ number: Int, _ questions: ManagerQuestions) {
+    init(_ number: Int, _ requests: ManagerRequests) {
         self.number = number
-        self.questions = questions
+        self.requests = requests
     }
 
     func write(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int {
@@ -83,24 +83,24 @@ private final class RelayedStreamWriter: StreamWriter {
 
     func flush() throws(ConnectorError) -> Bool { try self.count(.flush(self.number)) > 0 }
 
-    private func count(_ question: StreamQuestion) throws(ConnectorError) -> Int {
-        guard case .number(let number) = try self.questions.ask(question) else { throw Self.confusion }
+    private func count(_ request: StreamWorkerRequest) throws(ConnectorError) -> Int {
+        guard case .number(let number) = try self.requests.ask(request) else { throw Self.protocolError }
         return Int(number)
     }
 
     func endEpoch(_ checkpoint: Int64) throws(ConnectorError) -> [String] {
-        guard case .texts(let tokens) = try self.questions.ask(.endEpoch(self.number, checkpoint)) else {
-            throw Self.confusion
+        guard case .texts(let tokens) = try self.requests.ask(.endEpoch(self.number, checkpoint)) else {
+            throw Self.protocolError
         }
         return tokens
     }
 
-    private static var confusion: ConnectorError {
+    private static var protocolError: ConnectorError {
         ConnectorError(.internal, retry: .never, "the stream's manager sent an unexpected reply")
     }
 
     func close() {
         // If the manager does not reply, there is nothing left to close.
-        _ = try? self.questions.ask(.close(self.number))
+        _ = try? self.requests.ask(.close(self.number))
     }
 }

@@ -23,7 +23,7 @@ final class StateSender: Sendable {
     /// An error that cancels an encoding.
     private struct Unwanted: Error {}
 
-    private let send: @Sendable (StreamNews) -> Void
+    private let send: @Sendable (StreamWorkerEvent) -> Void
     private let state = Mutex(State())
     private let thread: WorkThread
 
@@ -38,9 +38,9 @@ final class StateSender: Sendable {
     /// A chunk may be as large as a subtask's entire state.
     private static let partBytes = 1 << 20
 
-    init(send: @escaping @Sendable (StreamNews) -> Void) throws(EnvironmentError) {
+    init(send: @escaping @Sendable (StreamWorkerEvent) -> Void) throws(EnvironmentError) {
         self.send = send
-        self.thread = try WorkThread(name: "weir-state", givesWay: true)
+        self.thread = try WorkThread(name: "weir-state", isLowPriority: true)
     }
 
     func keep(_ snapshot: StageSnapshot, of subtask: StreamSubtaskID, checkpoint: Int64) {
@@ -86,7 +86,7 @@ final class StateSender: Sendable {
                 var start = 0
                 repeat {
                     let end = min(start + Self.partBytes, chunk.count)
-                    try self.awaitRoom(for: end - start, of: request.checkpoint)
+                    try self.awaitCapacity(for: end - start, of: request.checkpoint)
                     self.send(.state(request.number, Array(chunk[start..<end]), isLast: end == chunk.count))
                     start = end
                 } while start < chunk.count
@@ -97,15 +97,15 @@ final class StateSender: Sendable {
         }
     }
 
-    private func awaitRoom(for byteCount: Int, of checkpoint: Int64) throws(Unwanted) {
+    private func awaitCapacity(for byteCount: Int, of checkpoint: Int64) throws(Unwanted) {
         while true {
-            let hasRoom = try self.state.withLock { state throws(Unwanted) in
+            let hasCapacity = try self.state.withLock { state throws(Unwanted) in
                 guard !state.isClosed, !state.settled.contains(checkpoint) else { throw Unwanted() }
                 guard state.waitingBytes + byteCount <= Self.windowBytes else { return false }
                 state.waitingBytes += byteCount
                 return true
             }
-            if hasRoom { return }
+            if hasCapacity { return }
             self.wakeup.wait()
         }
     }

@@ -50,9 +50,9 @@ final class StreamMember: Sendable {
     private let prepared: PreparedStream
     private let token: JobToken
     private let transport: Transport
-    private let send: @Sendable (StreamNews) -> Void
+    private let send: @Sendable (StreamWorkerEvent) -> Void
     private let counters: StreamCounters
-    private let questions: ManagerQuestions
+    private let requests: ManagerRequests
     private let relay: SinkRelay
     private let states: StateSender
     private let state = Mutex(State())
@@ -64,7 +64,7 @@ final class StreamMember: Sendable {
         _ prepared: PreparedStream,
         token: JobToken,
         transport: Transport,
-        send: @escaping @Sendable (StreamNews) -> Void
+        send: @escaping @Sendable (StreamWorkerEvent) -> Void
     ) throws(EnvironmentError) {
         self.prepared = prepared
         self.token = token
@@ -72,8 +72,8 @@ final class StreamMember: Sendable {
         self.send = send
         let stream = prepared.stream
         self.counters = StreamCounters(parallelism: stream.parallelism, stageCount: stream.stageCount)
-        self.questions = ManagerQuestions(send: send)
-        self.relay = SinkRelay(self.questions)
+        self.requests = ManagerRequests(send: send)
+        self.relay = SinkRelay(self.requests)
         self.states = try StateSender(send: send)
     }
 
@@ -82,21 +82,21 @@ final class StreamMember: Sendable {
 
     var batchBytesLimit: Int { self.prepared.stream.batchBytesLimit }
 
-    func take(_ order: StreamOrder) throws {
+    func take(_ order: StreamWorkerCommand) throws {
         switch order {
         case .open(let opening): try self.open(opening)
         case .begin(let addresses): self.begin(addresses)
         case .post(let message, let subtask):
-            guard self.state.withLock({ $0.subtasks }).contains(subtask) else { throw StreamOrderError.unknownSubtask }
+            guard self.state.withLock({ $0.subtasks }).contains(subtask) else { throw StreamWorkerCommandError.unknownSubtask }
             self.worker?.post(message, to: subtask)
         case .settle(let checkpoint, let isStored):
             self.states.settle(checkpoint) { self.worker?.settle(checkpoint, isStored: isStored) }
         case .unalign(let checkpoint): self.worker?.unalign(checkpoint)
-        case .alignSources(let leasts):
-            self.worker?.sourceAlignment?.note(leasts, besides: self.state.withLock { $0.subtasks })
+        case .alignSources(let minimumTimes):
+            self.worker?.sourceAlignment?.note(minimumTimes, besides: self.state.withLock { $0.subtasks })
         case .encode(let request): self.states.encode(request)
         case .stateTaken(let byteCount): self.states.take(byteCount: byteCount)
-        case .answer(let number, let answer): self.questions.take(answer, to: number)
+        case .reply(let number, let reply): self.requests.take(reply, to: number)
         case .wake(let writer): self.relay.wake(writer)
         case .cancel: self.worker?.cancelAll()
         }
@@ -109,7 +109,7 @@ final class StreamMember: Sendable {
     /// Other processes may connect from then on.
     private func open(_ opening: StreamOpening) throws {
         guard self.worker == nil, opening.share.parallelism == self.prepared.stream.parallelism else {
-            throw StreamOrderError.otherStream
+            throw StreamWorkerCommandError.otherStream
         }
         var start = StreamStart()
         start.watermark = opening.watermark
@@ -118,7 +118,7 @@ final class StreamMember: Sendable {
         start.state = try opening.state.map { state in
             RestoredState(
                 manifest: try CheckpointManifest(parsing: state.manifest),
-                store: DiskCheckpointStore(disk: ManagerDisk(questions: self.questions), directory: state.directory),
+                store: DiskCheckpointStore(disk: ManagerDisk(requests: self.requests), directory: state.directory),
                 lost: Set(state.lost),
                 isContinued: state.isContinued
             )
@@ -145,7 +145,7 @@ final class StreamMember: Sendable {
         func find(_ sink: WrittenOutput.Sink) -> (any StreamSink)? {
             sinks.first { $0.sink == sink }.map { RelayedStreamSink($0, self.relay) }
         }
-        guard let output = find(.output), let alerts = find(.alerts) else { throw StreamOrderError.otherStream }
+        guard let output = find(.output), let alerts = find(.alerts) else { throw StreamWorkerCommandError.otherStream }
         let sides = sinks.compactMap { description -> StreamEndpoints.Side? in
             guard case .side(let name) = description.sink else { return nil }
             return StreamEndpoints.Side(name: name, sink: RelayedStreamSink(description, self.relay))
@@ -175,14 +175,14 @@ final class StreamMember: Sendable {
     }
 
     /// Sends the metrics to the manager if they have changed.
-    func sendFigures() {
+    func sendMetrics() {
         self.state.withLock { state in
             guard let worker = state.worker else { return }
             let report = self.counters.report(of: state.subtasks, leastTimes: worker.sourceAlignment?.all ?? [])
             guard report != state.reported else { return }
             state.reported = report
             // Send under the lock, so that older metrics never follow newer ones.
-            self.send(.figures(report))
+            self.send(.metrics(report))
         }
     }
 
@@ -192,7 +192,7 @@ final class StreamMember: Sendable {
             defer { (state.worker, state.exchange) = (nil, nil) }
             return (state.worker, state.exchange)
         }
-        self.questions.end()
+        self.requests.end()
         worker?.cancelAll()
         worker?.join()
         self.states.close()
@@ -208,7 +208,7 @@ extension StreamMember: StreamReport {
 
     func finished(_ subtask: StreamSubtaskID, _ remainder: SubtaskRemainder) {
         // The manager must have a subtask's final metrics before it learns that the subtask has finished.
-        self.sendFigures()
+        self.sendMetrics()
         self.send(.finished(subtask, SentRemainder(remainder)))
     }
 
@@ -221,7 +221,7 @@ extension StreamMember: StreamReport {
 
 /// An error for a command that a worker cannot execute because it is meant for another stream or another version of
 /// Weir.
-enum StreamOrderError: Error, CustomStringConvertible {
+enum StreamWorkerCommandError: Error, CustomStringConvertible {
     case otherStream
     case unknownSubtask
 

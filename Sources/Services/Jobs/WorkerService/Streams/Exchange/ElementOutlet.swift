@@ -11,9 +11,9 @@ internal import Synchronization
 /// elements that a checkpoint overtakes bypass the window.
 ///
 /// Isolation: one producer. The exchange's thread acts for the receiver.
-final class ElementOutlet: ElementTarget, ExchangeWay {
+final class ElementOutlet: ElementTarget, ExchangeRoute {
     private struct State {
-        var way = WindowedChannel()
+        var flow = WindowedChannel()
 
         /// The elements that were pushed before the connection was open.
         var early: [StreamElement] = []
@@ -35,7 +35,7 @@ final class ElementOutlet: ElementTarget, ExchangeWay {
     func offer(_ element: StreamElement) -> Bool {
         let byteCount = element.exchangedByteCount
         return self.state.withLock { state in
-            guard let sender = state.way.sender(for: byteCount, producer: self.producer) else { return false }
+            guard let sender = state.flow.sender(for: byteCount, producer: self.producer) else { return false }
             sender.send(element, on: self.channel)
             return true
         }
@@ -43,7 +43,7 @@ final class ElementOutlet: ElementTarget, ExchangeWay {
 
     func push(_ elements: [StreamElement]) {
         self.state.withLock { state in
-            guard let sender = state.way.sender else {
+            guard let sender = state.flow.sender else {
                 state.early += elements
                 return
             }
@@ -53,22 +53,22 @@ final class ElementOutlet: ElementTarget, ExchangeWay {
 
     private func send(_ elements: [StreamElement], over sender: ExchangeSender, _ state: inout State) {
         for element in elements {
-            state.way.add(byteCount: element.exchangedByteCount)
+            state.flow.add(byteCount: element.exchangedByteCount)
             sender.send(element, on: self.channel)
         }
     }
 
     func attach(_ sender: ExchangeSender) {
         self.state.withLock { state in
-            state.way.attach(sender)
+            state.flow.attach(sender)
             self.send(state.early, over: sender, &state)
             state.early = []
         }
     }
 
-    func promise(_ window: ExchangeWindow) { self.wake { $0.way.promise(window) } }
+    func promise(_ window: ExchangeWindow) { self.wake { $0.flow.promise(window) } }
 
-    func take(byteCount: Int) -> Bool { self.wake { $0.way.take(byteCount: byteCount) } }
+    func take(byteCount: Int) -> Bool { self.wake { $0.flow.take(byteCount: byteCount) } }
 
     /// Does nothing.
     ///
@@ -76,7 +76,7 @@ final class ElementOutlet: ElementTarget, ExchangeWay {
     func fail(_ failure: JobFailure) {}
 
     private func wake<Result>(after change: (inout State) -> Result) -> Result {
-        let (result, waiting) = self.state.withLock { state in (change(&state), state.way.takeWaiting()) }
+        let (result, waiting) = self.state.withLock { state in (change(&state), state.flow.takeWaiting()) }
         for wakeup in waiting { wakeup.signal() }
         return result
     }

@@ -34,12 +34,12 @@ final class StreamExchange: ExchangeEnd {
 
     /// Connects asynchronously to the other processes, each of which must be ready to accept the connection.
     func connect(_ transport: Transport, to addresses: [WorkerAddress]) {
-        let ways = Dictionary(grouping: self.channels.outlets.values) { $0.place }
+        let routes = Dictionary(grouping: self.channels.outlets.values) { $0.place }
         for address in addresses where address.place != self.place {
             transport.connect(
                 to: address,
                 makeEnd: {
-                    ExchangeOutput(self, peer: address.place, ways: ways[address.place] ?? [], token: self.token)
+                    ExchangeOutput(self, peer: address.place, routes: routes[address.place] ?? [], token: self.token)
                 }
             ) { error in
                 self.onLoss("cannot connect to worker \(address.place) at \(address.host):\(address.port): \(error)")

@@ -1,0 +1,60 @@
+/// Operations for starting, stopping and inspecting the actors of a shard.
+extension ActorShard {
+    /// Whether there is enough memory to start actors and to grow states.
+    package var hasCapacity: Bool { self.cells.byteCount &* self.setting.shardCount < ActorLimits.transientBytes }
+
+    package static var fullReason: String {
+        "transient actors hold \(ActorLimits.transientBytes >> 30) GiB of state on this node, which is the limit: stop "
+            + "some actors, or add nodes"
+    }
+
+    /// Returns the encoded state of an actor, or nil if the actor does not exist.
+    package func state(of actor: TransientID) -> [UInt8]? {
+        self.cells.slot(of: actor).map { self.cells.slots[$0].state }
+    }
+
+    /// Sets the encoded state of an actor, creating the actor if it does not exist.
+    package mutating func setState(_ state: [UInt8], of actor: TransientID) {
+        guard !state.isEmpty else { return }
+        guard let slot = self.cells.slot(of: actor) else { return self.cells.insert(actor, state: state) }
+        state.withBytes { self.cells.setState($0, at: slot) }
+    }
+
+    package mutating func remove(_ actor: TransientID) {
+        if let slot = self.cells.slot(of: actor) { self.cells.remove(at: slot) }
+    }
+
+    /// Holds or releases an actor.
+    ///
+    /// ``run()`` halts at each message for a held actor.
+    package mutating func hold(_ actor: TransientID, _ isHeld: Bool) {
+        if let slot = self.cells.slot(of: actor) { self.cells.hold(isHeld, at: slot) }
+    }
+
+    /// Calls `body` for each actor, in an order that is determined by the keys.
+    package func forEachActor(_ body: (TransientID, _ state: [UInt8]) -> Void) {
+        for cell in self.cells.slots where !cell.isFree { body(cell.id, cell.state) }
+    }
+
+    /// Returns the number of messages for each actor, counting both the queue and `batches`.
+    package func messageCounts(with batches: [[UInt8]]) -> [TransientID: Int] {
+        var counts: [TransientID: Int] = [:]
+        self.forEachRow { counts[$0.name.id, default: 0] += 1 }
+        for batch in batches { batch.withBytes { Self.forEachRow(of: $0) { counts[$0.name.id, default: 0] += 1 } } }
+        return counts
+    }
+
+    func forEachRow(_ body: (MessageRow) -> Void) {
+        Self.forEachRow(of: self.queue.slice(self.position, self.queue.count), body)
+        Self.forEachRow(of: self.arrivals.bytes, body)
+    }
+
+    private static func forEachRow(of batch: Bytes, _ body: (MessageRow) -> Void) {
+        var position = 0
+        while position < batch.count {
+            let row = MessageRow(at: position, of: batch)
+            position += row.bytes.count
+            body(row)
+        }
+    }
+}

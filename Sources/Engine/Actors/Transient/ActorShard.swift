@@ -1,0 +1,237 @@
+internal import CoreTypes
+internal import FluentSyntax
+
+/// A shard of a program's transient actors, with one queue for all their messages.
+///
+/// This is the hot path for each message. The shard delivers plain messages to existing actors, stores their states,
+/// and routes the messages that they send. In every other case it halts and leaves the decision to its driver.
+package struct ActorShard: ~Copyable {
+    /// The reason why ``run()`` returned.
+    package enum Halt {
+        /// The queue is empty.
+        case empty
+
+        /// The round has used up its steps, or a brief round has reached a message that needs more time.
+        case busy
+
+        /// A signal, or a message for an actor that is held or does not exist, has been removed from the queue.
+        case message(TransientMessage)
+
+        /// A clause has done more than change its state and send messages.
+        case clause(TransientMessage, ClauseOutcome)
+    }
+
+    /// The position of a shard among the node's shards, and the limits that apply to its clauses.
+    package struct Setting: Sendable {
+        package let program: String
+        package let number: Int
+        package let shardCount: Int
+        package let limits: MachineLimits
+
+        package init(program: String, number: Int = 0, shardCount: Int = 1, limits: MachineLimits) {
+            (self.program, self.number, self.shardCount, self.limits) = (program, number, shardCount, limits)
+        }
+    }
+
+    package let setting: Setting
+    package private(set) var actors: CompiledActors
+    package private(set) var homes = TransientPlacement.alone
+    var cells = ActorCells()
+    var machine: Machine<TransientHost>
+
+    /// Spare machines, left over from clauses that were suspended.
+    var spares: [WaitingClause] = []
+
+    /// The queued messages, starting at `position`.
+    ///
+    /// Messages that arrive while these are being read go to `arrivals`.
+    private(set) var queue = ByteBuffer()
+    private(set) var position = 0
+    private(set) var arrivals = ByteBuffer()
+
+    /// The outgoing batches for other shards.
+    ///
+    /// `forNodes` holds those for other nodes.
+    private var forShards: [[UInt8]]
+    private var forNodes: [(node: UInt32, rows: [UInt8])] = []
+    private var hasBatches = false
+
+    /// The replies that plain clauses have sent to clients.
+    var replies: [ClauseReply] = []
+
+    /// The number of messages delivered to clauses.
+    package internal(set) var messageCount = 0
+    var stepsLeft = 0
+    private let isCancelled: @Sendable () -> Bool
+
+    /// The step budget of a round, which takes a fraction of a millisecond.
+    private static var roundSteps: Int { 1 << 16 }
+
+    /// The capacity that an emptied queue retains.
+    ///
+    /// Any excess is freed.
+    private static var keptBytes: Int { 1 << 20 }
+
+    /// Creates a shard.
+    ///
+    /// `isCancelled` is called a few thousand times per second during a long-running clause.
+    package init(
+        _ actors: CompiledActors,
+        _ setting: Setting,
+        seed: UInt64,
+        isCancelled: @escaping @Sendable () -> Bool
+    ) {
+        self.setting = setting
+        self.actors = actors
+        self.isCancelled = isCancelled
+        self.forShards = Array(repeating: [], count: setting.shardCount)
+        self.machine = Self.makeMachine(actors, setting)
+        self.machine.stop(when: isCancelled)
+        self.machine.host.random = SplitMix64(seed: seed)
+        // Start at a random request number, so that replies to an earlier incarnation of an actor do not match.
+        self.machine.host.lastRequestNumber = Int64(self.machine.host.random.next() >> 12)
+    }
+
+    static func makeMachine(_ actors: CompiledActors, _ setting: Setting) -> Machine<TransientHost> {
+        Machine(program: actors.program, limits: setting.limits, host: TransientHost(actors, program: setting.program))
+    }
+
+    /// Switches to newly compiled code after the program has added definitions.
+    package mutating func use(_ actors: CompiledActors) {
+        self.actors = actors
+        self.spares = []
+        self.exchangeMachine(with: WaitingClause(Self.makeMachine(actors, self.setting)))
+    }
+
+    package mutating func use(_ homes: TransientPlacement) {
+        self.homes = homes
+        self.machine.host.base.nodes = homes.nodes
+    }
+
+    /// Sets the source from which clauses read the transactional store.
+    package mutating func read(from source: any DataSource) { self.machine.host.source = source }
+
+    package mutating func use(_ environment: (any ServiceEnvironment)?) { self.machine.host.environment = environment }
+
+    /// Swaps the shard's machine with that of `clause`, carrying over the state that belongs to the shard.
+    mutating func exchangeMachine(with clause: WaitingClause) {
+        clause.machine.workspace.isCancelled = self.machine.workspace.isCancelled
+        clause.machine.host.world = self.machine.host.world
+        clause.machine.host.source = self.machine.host.source
+        clause.machine.host.environment = self.machine.host.environment
+        clause.machine.host.random = self.machine.host.random
+        clause.machine.host.lastRequestNumber = self.machine.host.lastRequestNumber
+        clause.machine.host.base.nodes = self.homes.nodes
+        swap(&self.machine, &clause.machine)
+    }
+
+    // MARK: Rounds
+
+    package mutating func beginRound(in world: ClauseContext) {
+        if world.isBrief != self.machine.host.world.isBrief {
+            if world.isBrief { self.machine.stop { true } } else { self.machine.stop(when: self.isCancelled) }
+        }
+        self.machine.host.world = world
+        self.stepsLeft = Self.roundSteps
+    }
+
+    package var isRoundOver: Bool { self.stepsLeft <= 0 }
+
+    /// Delivers messages in arrival order until the shard has to halt.
+    package mutating func run() -> Halt {
+        while true {
+            if self.position == self.queue.count {
+                guard self.arrivals.count > 0 else { return .empty }
+                self.queue.removeAll(capacityLimit: Self.keptBytes)
+                swap(&self.queue, &self.arrivals)
+                self.position = 0
+            }
+            guard self.stepsLeft > 0 else { return .busy }
+            let row = MessageRow(at: self.position, of: self.queue.bytes)
+            guard !row.isSignal, let slot = self.cells.slot(of: row.name), !self.cells.slots[slot].isHeld else {
+                guard !self.machine.host.world.isBrief else { return .busy }
+                self.position += row.bytes.count
+                self.stepsLeft -= Self.messageSteps
+                return .message(row.message)
+            }
+            let outcome = self.call(slot, row.name, row.content, isTraced: false)
+            if case .failed(let error, _)? = outcome, error.code == .cancelled, self.machine.host.world.isBrief {
+                // The clause has had no effect, so another thread can restart it.
+                self.messageCount -= 1
+                return .busy
+            }
+            self.position &+= row.bytes.count
+            if let outcome { return .clause(row.message, outcome) }
+        }
+    }
+
+    // MARK: Messages
+
+    /// Enqueues a batch that is addressed to this shard.
+    package mutating func add(_ rows: [UInt8]) { rows.withBytes { self.arrivals.append($0) } }
+
+    /// Routes each message of a batch to the node and shard of its receiver.
+    package mutating func send(_ rows: [UInt8]) { rows.withBytes { self.send($0) } }
+
+    @inline(__always)
+    mutating func send(_ rows: Bytes) {
+        var position = 0
+        while position < rows.count {
+            let row = MessageRow(at: position, of: rows)
+            position &+= row.bytes.count
+            let isSpawned = self.machine.host.messages.types[row.name.type].placement == .anywhere
+            // A message for a node that is down stays on this node, which rejects it.
+            if let node = self.homes.node(of: row.name, isSpawned: isSpawned), node != self.homes.itself {
+                self.send(row, to: node)
+                continue
+            }
+            let shard = row.name.shard(of: self.setting.shardCount)
+            if shard == self.setting.number {
+                self.arrivals.append(row.bytes)
+            } else {
+                if self.forShards[shard].isEmpty { self.forShards[shard].reserveCapacity(Self.firstBatchBytes) }
+                unsafe self.forShards[shard].append(contentsOf: row.bytes.buffer)
+                self.hasBatches = true
+            }
+        }
+    }
+
+    private static var firstBatchBytes: Int { 960 }
+
+    private mutating func send(_ row: MessageRow, to node: UInt32) {
+        self.hasBatches = true
+        guard let place = self.forNodes.lastIndex(where: { $0.node == node }),
+            self.forNodes[place].rows.count < ActorLimits.batchBytes
+        else { return self.forNodes.append((node, row.bytes.array)) }
+        unsafe self.forNodes[place].rows.append(contentsOf: row.bytes.buffer)
+    }
+
+    /// Removes the outgoing batches for other shards and nodes, and passes them to the callbacks.
+    package mutating func takeBatches(forShard: (Int, [UInt8]) -> Void, forNode: (UInt32, [UInt8]) -> Void) {
+        guard exchange(&self.hasBatches, with: false) else { return }
+        for shard in self.forShards.indices where !self.forShards[shard].isEmpty {
+            forShard(shard, exchange(&self.forShards[shard], with: []))
+        }
+        for (node, rows) in self.forNodes { forNode(node, rows) }
+        self.forNodes.removeAll(keepingCapacity: true)
+    }
+
+    /// Removes the replies that plain clauses have sent to clients, and passes them to `body`.
+    package mutating func takeReplies(_ body: (ClauseReply) -> Void) {
+        guard !self.replies.isEmpty else { return }
+        for reply in self.replies { body(reply) }
+        self.replies.removeAll(keepingCapacity: true)
+    }
+
+    /// Removes and returns all queued messages, so that the caller can deliver them in a different order.
+    package mutating func takeMessages() -> [TransientMessage] {
+        var messages: [TransientMessage] = []
+        self.forEachRow { messages.append($0.message) }
+        self.position = self.queue.count
+        self.arrivals.removeAll()
+        return messages
+    }
+
+    /// The total size of the queued messages.
+    package var waitingBytes: Int { self.queue.count - self.position + self.arrivals.count }
+}

@@ -1,0 +1,89 @@
+internal import ConnectorKit
+internal import JobPlan
+
+/// The record context of one source subtask, which it maintains for the functions that query it.
+struct StageContext: ~Copyable {
+    private let record: RecordContext
+
+    /// Whether any function queries the context.
+    ///
+    /// If none does, nothing is recorded per record.
+    private let areUsed: Bool
+
+    /// The subtask's split numbers, indexed by the split index in a message.
+    private var numbers: [Int] = []
+    private var reader: (any StreamReader)?
+    private var origins: [SplitOrigin?] = []
+
+    /// Whether any split has fields derived from its folders.
+    ///
+    /// `place` is the location of the split that was last queried.
+    private var hasFields = false
+    private var placeSplit = -1
+    private(set) var place: SplitPlace?
+
+    /// Whether records carry the metadata of their messages to the stream's output, and whether that includes headers.
+    let carriesMetadata: Bool
+    private let carriesHeaders: Bool
+    private var headerReader: (any HeaderListingReader)?
+    private var encoder = MessageMetadata.Encoder()
+
+    init(_ record: RecordContext, areUsed: Bool, output: MessageOptions) {
+        self.carriesMetadata = output.usesSource
+        self.carriesHeaders = output.keptHeaders != .nothing
+        self.record = record
+        self.areUsed = areUsed
+    }
+
+    var sideBlocks: [OutputBlock] { self.record.sides.map(\.block) }
+
+    mutating func addSplit(_ origin: SplitOrigin?) {
+        self.origins.append(origin)
+        if origin?.place?.fieldNames.isEmpty == false { self.hasFields = true }
+    }
+
+    /// Returns whether a message of this split gets different fields from its folders than the previous message did.
+    @inline(__always)
+    mutating func changesFields(at split: Int) -> Bool {
+        guard self.hasFields, split != self.placeSplit else { return false }
+        let previous = self.place?.fields
+        (self.placeSplit, self.place) = (split, self.origins[split]?.place)
+        return self.place?.fields != previous
+    }
+
+    /// Starts a block of records from a file.
+    func beginBlock(of split: Int) { self.beginBlock(from: self.origins[split]) }
+
+    func beginBlock(from origin: SplitOrigin?) { self.record.begin(nil, reader: nil, origin: origin) }
+
+    /// Starts a block of messages.
+    ///
+    /// `numbers` holds the numbers of the reader's splits.
+    mutating func beginBlock(of reader: any StreamReader, numbers: [Int]) {
+        self.reader = reader
+        self.numbers = numbers
+        if self.carriesHeaders { self.headerReader = reader as? any HeaderListingReader }
+        if self.record.sides.contains(where: \.keepsHeaders) {
+            self.record.headerReader = reader as? any HeaderListingReader
+        }
+    }
+
+    /// Returns the ``MessageMetadata`` of a message of the current block, valid until the next call.
+    mutating func metadata(of message: StreamMessage) -> Bytes? { self.encoder.encode(message, of: self.headerReader) }
+
+    /// Starts processing a message and returns the number of its split.
+    @inline(__always)
+    func begin(_ message: StreamMessage) -> Int {
+        let split = self.numbers[message.split]
+        if self.areUsed { self.record.begin(message, reader: self.reader, origin: self.origins[split]) }
+        return split
+    }
+
+    @inline(__always)
+    func mark() { if self.areUsed { self.record.mark() } }
+
+    @inline(__always)
+    func setTime(_ time: Int64) { if self.areUsed { self.record.time = time } }
+
+    func takeBack() { self.record.takeBack() }
+}

@@ -1,0 +1,19 @@
+/// Metrics on the data that a source subtask has pre-aggregated but not yet sent to the window stage.
+package struct GatheredMetrics: Hashable, Sendable {
+    /// The number of keys.
+    ///
+    /// A key that appears in several slices is counted once per slice.
+    package var keyCount = 0
+    package var bytes = 0
+
+    /// The end of the earliest window that contains any of this data.
+    package var firstEnd: Int64?
+
+    /// The number of milliseconds by which a record must be later than the end of a window to close that window.
+    package var bound: Int64 = 0
+
+    package init(keyCount: Int = 0, bytes: Int = 0) {
+        self.keyCount = keyCount
+        self.bytes = bytes
+    }
+}

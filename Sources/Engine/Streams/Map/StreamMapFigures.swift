@@ -1,9 +1,0 @@
-/// The cumulative counters of a source subtask.
-package struct StreamMapFigures: Hashable, Sendable {
-    package var records = 0
-    package var pairs = 0
-    package var rejected = 0
-    package var shippedRows = 0
-
-    package init() {}
-}

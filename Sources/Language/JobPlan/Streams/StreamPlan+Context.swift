@@ -1,0 +1,41 @@
+import FluentSyntax
+
+extension StreamPlan {
+    /// Whether the map or time function needs more than the record itself: tables, side outputs, the message or its
+    /// source.
+    package var usesRecordContext: Bool {
+        self.map.whole.closure.uses(\.isAboutRecord, []) || self.time?.whole.uses(\.isAboutRecord, []) ?? false
+    }
+}
+
+extension JobDefinition {
+    /// Whether any function performs a table lookup.
+    var looksUp: Bool {
+        self.map.uses({ $0 == .lookup }, []) || self.reduce?.uses({ $0 == .lookup }, []) ?? false
+    }
+}
+
+extension Closure {
+    /// Returns whether the closure, or a function that it refers to, uses a matching builtin.
+    ///
+    /// `seen` contains the functions being visited.
+    func uses(_ matches: (Builtin) -> Bool, _ seen: Set<SourceRange>) -> Bool {
+        let inner = seen.union([self.lambda.range])
+        let isUser = self.lambda.body.containsAny { expression in
+            switch expression.kind {
+            case .builtin(let builtin, _): matches(builtin)
+            case .constant(let constant): constant.uses(matches, inner)
+            default: false
+            }
+        }
+        if isUser { return true }
+        return (self.captured + Array(self.globals.values)).contains { $0.uses(matches, inner) }
+    }
+}
+
+extension Constant {
+    fileprivate func uses(_ matches: (Builtin) -> Bool, _ seen: Set<SourceRange>) -> Bool {
+        if case .builtin(let builtin) = self { return matches(builtin) }
+        return self.closures.contains { !seen.contains($0.lambda.range) && $0.uses(matches, seen) }
+    }
+}

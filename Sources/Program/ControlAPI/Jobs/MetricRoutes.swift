@@ -1,0 +1,57 @@
+internal import APIClient
+import ClusterService
+import Hummingbird
+internal import JobManagement
+import JobsCore
+internal import NodeRuntime
+import ProgramRuntime
+
+/// The routes that provide the dashboard with programs and metrics.
+///
+/// | Request | Response |
+/// | --- | --- |
+/// | `GET /v1/jobs/ID/program` | the source of a job's program, and the options with which it was submitted |
+/// | `GET /v1/jobs/ID/history` | the metrics of a running job over the last hour |
+/// | `GET /v1/load` | the load and capacity of each node |
+struct MetricRoutes {
+    let node: ClusterNode
+    let runtime: RuntimeConfiguration
+
+    private struct History: Encodable { let series: [MetricSeries] }
+
+    private struct Loads: Encodable {
+        struct Node: Encodable {
+            let node: UInt32
+            let load: NodeLoad
+        }
+
+        let nodes: [Node]
+    }
+
+    func add(to router: Router<some RequestContext>) {
+        router.get("/v1/jobs/:id/program") { _, context in
+            let job = try await self.job(try context.parameters.require("id"))
+            let hasStream = self.runtime.definesStream(job.program)
+            return try Response.json(ProgramDocument(job.program, hasStream: hasStream))
+        }
+        router.get("/v1/jobs/:id/history") { _, context in
+            let job = try await self.job(try context.parameters.require("id"))
+            return try Response.json(History(series: await JobsClient(self.node).history(of: job)))
+        }
+        router.get("/v1/load") { _, _ in
+            let loads = await JobsClient(self.node).loads()
+            return try Response.json(Loads(nodes: loads.map { Loads.Node(node: $0.node, load: $0.load) }))
+        }
+    }
+
+    private func job(_ name: String) async throws -> JobCatalog.Job {
+        guard let id = JobName.number(of: name), let job = try await JobsClient(self.node).job(id)
+        else {
+            throw Problem(
+                .notFound,
+                "cannot find the job '\(name)': it does not exist, or the cluster no longer keeps it"
+            )
+        }
+        return job
+    }
+}

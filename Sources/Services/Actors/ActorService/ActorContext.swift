@@ -1,0 +1,54 @@
+internal import ActorsCore
+package import Engine
+package import Telemetry
+
+/// The services that the hosting process provides to actors.
+package struct ActorContext: Sendable {
+    /// Receives the lines that actors print and log, after they commit.
+    ///
+    /// It is called from any thread and must return immediately.
+    let notify: @Sendable (ActorStep.Line) -> Void
+
+    /// The recorder for steps that belong to traces.
+    package var recorder: SpanRecorder?
+
+    /// The directory for ``StepMarks``, which belongs to the log and outlives the process.
+    package var directory: String?
+
+    /// Sends a frame to a node without blocking.
+    ///
+    /// The frame may be lost.
+    ///
+    /// This is nil if this process runs all transient actors.
+    package var transmit: (@Sendable (_ frame: [UInt8], _ node: UInt32) -> Void)?
+
+    /// The eventually consistent data of this process.
+    package var eventual: (any EventualStore)?
+
+    /// Whether other nodes may have started the actors before this node, in which case some actors are about to move
+    /// here.
+    package var isLate = false
+
+    /// The host that starts the program's tasks and performs the external calls of clauses and tasks.
+    package var environment: (any TaskHosting)?
+
+    package init(notify: @escaping @Sendable (ActorStep.Line) -> Void) { self.notify = notify }
+
+    func record(_ span: TracedStep, took time: Duration) {
+        self.recorder?.record(span.name, as: span.context, under: span.parent, took: time, failure: span.failure)
+    }
+}
+
+/// The metrics of a program's actors in one process.
+package struct ActorMetrics: Sendable {
+    package internal(set) var messageCount = 0
+
+    /// The number of messages that failed or matched no clause.
+    package internal(set) var refusalCount = 0
+
+    /// The number of turns that were discarded because the data that they read had changed.
+    package internal(set) var conflictCount = 0
+
+    /// The number of actors that have pending messages.
+    package internal(set) var activeCount = 0
+}

@@ -1,0 +1,77 @@
+internal import ActorsCore
+internal import Engine
+internal import Platform
+internal import Synchronization
+
+/// The state that the threads of a ``TransientSystem`` share, and the wakeups with which they signal each other.
+///
+/// Isolation: any thread. Neither the log nor a shard is called while the lock is held.
+final class ShardBoard: Sendable {
+    struct State {
+        var schedule: ShardSchedule
+        var links: ActorLinks
+        var failureNotices: FailureNoticeExecutor
+        var types: [ActorType]
+
+        /// The assignment of actors to nodes, or nil until this node knows the other nodes.
+        var homes: TransientPlacement?
+
+        /// The newest log entry that has been processed.
+        var version: UInt64?
+
+        var replies = ClientReplies()
+
+        /// The sleeping threads.
+        var sleepers: [Int] = []
+
+        /// The time at which the timer thread next wakes.
+        var alarm = Int64.max
+        var isClosed = false
+    }
+
+    let state: Mutex<State>
+
+    /// One wakeup for each thread that runs shards.
+    let wakeups: [Wakeup]
+    let timer = Wakeup()
+
+    init(_ state: State) {
+        self.wakeups = (0..<state.schedule.shardCount).map { _ in Wakeup() }
+        self.state = Mutex(state)
+    }
+
+    /// Modifies the state from outside the pool and wakes a thread, unless a running thread will find the change.
+    func change<Result: Sendable>(_ body: (inout State) -> Result) -> Result {
+        let (result, sleeper) = self.state.withLock { state in
+            let result = body(&state)
+            return (result, state.schedule.takenCount == 0 ? state.takeSleeper() : nil)
+        }
+        if let sleeper { self.wakeups[sleeper].signal() }
+        return result
+    }
+
+    /// Wakes another thread if a shard is waiting.
+    ///
+    /// Busy threads call this.
+    ///
+    /// - Returns: Whether the system is shutting down.
+    @discardableResult
+    func summon() -> Bool {
+        let (sleeper, isClosed) = self.state.withLock { ($0.takeSleeper(), $0.isClosed) }
+        if let sleeper { self.wakeups[sleeper].signal() }
+        return isClosed
+    }
+}
+
+extension ShardBoard.State {
+    /// Removes and returns a sleeping thread, or returns nil if none is needed or none is sleeping.
+    mutating func takeSleeper() -> Int? { self.schedule.hasFree ? self.sleepers.popLast() : nil }
+
+    /// Distributes a batch among the shards.
+    ///
+    /// A batch that does not consist of messages for the program's actors is dropped.
+    mutating func add(_ batch: [UInt8]) {
+        let shards = TransientMessage.divide(batch, for: self.types, shardCount: self.schedule.shardCount) ?? []
+        for (shard, rows) in shards.enumerated() { self.schedule.add(rows, to: shard) }
+    }
+}

@@ -1,0 +1,24 @@
+/// The messages that were being handled when the process crashed.
+///
+/// The history prevents a poison message from crashing the process forever.
+package struct CrashHistory: Sendable {
+    /// The message numbers, one entry for each crash, with the newest last.
+    package let messages: [UInt64]
+    private let fatal: Set<UInt64>
+
+    package static let messagesLimit = 1_024
+    private static let crashLimit = 3
+
+    /// The failure reason that is reported for a poison message.
+    package static let reason =
+        "the process crashed \(crashLimit) times while handling this message; fix the cause and resend it"
+
+    /// Creates a history from message numbers, ignoring zeros.
+    package init(_ messages: [UInt64]) {
+        self.messages = messages.filter { $0 != 0 }.suffix(Self.messagesLimit)
+        let deaths = Dictionary(self.messages.map { ($0, 1) }, uniquingKeysWith: +)
+        self.fatal = Set(deaths.filter { $0.value >= Self.crashLimit }.keys)
+    }
+
+    package func isFatal(_ message: UInt64) -> Bool { self.fatal.contains(message) }
+}

@@ -1,0 +1,164 @@
+/// The policy that decides when the leader of a log proposes a tick, and what the tick contains.
+///
+/// Uncertain time is left out, so a deadline may be late but is never early.
+package struct TickPolicy: Sendable {
+    /// The voters of a replicated log, as seen from this node.
+    package struct Voters: Sendable {
+        let nodes: [UInt32]
+        let own: ClockReading
+
+        /// Whether all members can read a ``ClockTick``.
+        let usesClocks: Bool
+
+        package init(_ nodes: [UInt32], own: ClockReading, usesClocks: Bool) {
+            self.nodes = Array(nodes.sorted().prefix(ClockTick.readingsLimit))
+            (self.own, self.usesClocks) = (own, usesClocks)
+        }
+    }
+
+    /// A reading of another voter's clock, taken between two local times.
+    private struct Sample {
+        let clock: Int64
+        let askedAt: Int64
+        let respondedAt: Int64
+    }
+
+    /// The tick from which time is being measured and its local time, or nil if unknown.
+    private var last: (tick: UInt64, at: Int64)?
+
+    /// The time at which the pending tick was proposed.
+    private var proposedAt: Int64?
+
+    private var samples: [UInt32: Sample] = [:]
+    private var askedAt: Int64?
+
+    /// The start of this node's uninterrupted leadership, and the last time that it checked the store as leader.
+    private var leading: (since: Int64, checkedAt: Int64)?
+    private var hasCaughtUp = false
+
+    /// The longest time between two ticks while there are deadlines, in milliseconds.
+    private static let silenceLimit: Int64 = 10_000
+
+    private static let pollMilliseconds: Int64 = 1_000
+    private static let firstPollMilliseconds: Int64 = 100
+    private static let sampleAgeLimit: Int64 = 5_000
+
+    /// The time for which a new leader waits for the clocks of a majority before it ticks without them.
+    private static let clockTimeout: Int64 = 2_000
+
+    /// The maximum time for which requests wait until overdue deadlines have been applied.
+    private static let catchUpTimeout: Int64 = 3_000
+
+    /// The gap between checks after which the process is assumed to have been suspended and must catch up again.
+    private static let pauseLimit: Int64 = 1_000
+
+    package init() {}
+
+    /// Returns whether the leader has applied the deadlines that passed before it became the leader or while it was
+    /// suspended.
+    package func isCurrent(at now: Int64) -> Bool {
+        guard let leading, now - leading.checkedAt <= Self.pauseLimit else { return false }
+        return self.hasCaughtUp || now - leading.since >= Self.catchUpTimeout
+    }
+
+    /// Returns a tick to propose, whose outcome must be passed to ``ended(_:)``.
+    ///
+    /// `now` is in milliseconds of a monotonic clock. `voters` is nil for a log that ends with its process.
+    package mutating func inspect(
+        at store: DataStore,
+        isLeader: Bool,
+        now: Int64,
+        among voters: Voters? = nil
+    ) -> DataCommand? {
+        guard isLeader else {
+            (self.last, self.leading, self.hasCaughtUp, self.askedAt) = (nil, nil, false, nil)
+            self.samples.removeAll()
+            return nil
+        }
+        let since = self.leading.flatMap { now - $0.checkedAt <= Self.pauseLimit ? $0.since : nil }
+        if since == nil { self.hasCaughtUp = false }
+        self.leading = (since ?? now, now)
+        guard self.proposedAt == nil else { return nil }
+        // A pause is treated like an election, so that deadlines which were not started before it lose no time.
+        if let last, last.at < since ?? now, voters?.usesClocks == true { self.last = nil }
+        let elapsed = self.last.flatMap { $0.tick == store.lastTick ? now - $0.at : nil }
+        // In a busy store the next tick is always due, so it is enough that one tick has left nothing overdue.
+        if !self.hasCaughtUp, elapsed != nil, let last, last.at >= since ?? now, !store.needsTick(after: 0) {
+            self.hasCaughtUp = true
+        }
+        let tick: DataCommand?
+        if let voters, voters.usesClocks || store.usesClocks {
+            tick = self.clockTick(for: store, after: elapsed, voters, now: now)
+        } else if let elapsed {
+            let isDue = store.needsTick(after: elapsed) || Self.isSilent(store, for: elapsed)
+            tick = isDue ? .tick(previous: store.lastTick, milliseconds: elapsed, seen: store.changes.newest) : nil
+        } else if voters != nil {
+            // The tick's outcome shows whether this replica has applied the whole log, which may contain clocks.
+            tick = .tick(previous: store.lastTick, milliseconds: 0, seen: 0)
+        } else {
+            self.last = (store.lastTick, now)
+            return nil
+        }
+        if tick != nil { self.proposedAt = now } else if elapsed != nil { self.hasCaughtUp = true }
+        return tick
+    }
+
+    private static func isSilent(_ store: DataStore, for elapsed: Int64) -> Bool {
+        elapsed >= self.silenceLimit && store.hasDeadlines
+    }
+
+    private func clockTick(for store: DataStore, after elapsed: Int64?, _ voters: Voters, now: Int64) -> DataCommand? {
+        let tick = ClockTick(
+            previous: store.lastTick,
+            milliseconds: elapsed,
+            seen: store.changes.newest,
+            voterCount: UInt8(voters.nodes.count),
+            readings: voters.nodes.compactMap { $0 == voters.own.node ? voters.own : self.reading(of: $0, at: now) }
+        )
+        guard let elapsed else {
+            let hasWaited = now - (self.leading?.since ?? now) >= Self.clockTimeout
+            return tick.readings.count >= tick.majority || hasWaited ? .clockTick(tick) : nil
+        }
+        let isDue =
+            store.needsTick(after: store.clock.time(after: tick, from: store.time) - store.time)
+            || Self.isSilent(store, for: elapsed)
+            || !tick.readings.allSatisfy { store.clock.fits($0, at: store.time + elapsed) }
+        return isDue ? .clockTick(tick) : nil
+    }
+
+    /// Records the outcome of the proposed tick, which is nil if it is unknown.
+    package mutating func ended(_ outcome: DataOutcome?) {
+        if let proposedAt, case .ticked(let index) = outcome, self.leading != nil {
+            self.last = (index, proposedAt)
+        } else {
+            self.last = nil
+        }
+        self.proposedAt = nil
+    }
+
+    // MARK: The clocks of other voters
+
+    /// Returns whether the leader should now poll the other voters for their clocks.
+    package mutating func beginPoll(at now: Int64) -> Bool {
+        let interval = self.last == nil ? Self.firstPollMilliseconds : Self.pollMilliseconds
+        guard self.leading != nil, self.askedAt.map({ now - $0 >= interval }) ?? true else { return false }
+        self.askedAt = now
+        return true
+    }
+
+    /// Records a voter's response to a poll.
+    package mutating func record(clock: Int64, of node: UInt32, askedAt: Int64, respondedAt: Int64) {
+        guard self.leading != nil, ClockReading.range.contains(clock) else { return }
+        self.samples[node] = Sample(clock: clock, askedAt: askedAt, respondedAt: respondedAt)
+    }
+
+    private func reading(of node: UInt32, at now: Int64) -> ClockReading? {
+        guard let sample = self.samples[node], now - sample.askedAt <= Self.sampleAgeLimit else { return nil }
+        // The margins cover the truncation of both clocks to whole milliseconds.
+        return ClockReading(
+            node: node,
+            earliest: sample.clock + now - sample.respondedAt - 1,
+            latest: sample.clock + now - sample.askedAt + 2
+        )
+    }
+}

@@ -1,0 +1,80 @@
+internal import ClusterService
+internal import FoundationEssentials
+internal import JobsCore
+internal import Telemetry
+
+/// A responder to requests from other nodes about the jobs that this node manages and the files on its disks.
+struct JobRequestResponder: Sendable {
+    /// A snapshot of the jobs that this node manages.
+    struct Managed: Sendable {
+        let runs: [UInt64: any ManagedRun]
+
+        /// The reason why each of the other jobs has not started.
+        let waiting: [UInt64: String]
+    }
+
+    let workers: ClusterWorkers
+    let keeper: StateKeeper
+    let savepoints: SavepointCopier
+    let files: FileViewer
+    let traces: NodeTraces
+    let histories: MetricHistories
+
+    /// The number of workers that this node can run concurrently.
+    let slotCount: Int
+
+    /// Responds to a request.
+    ///
+    /// `give` is called once, on any thread.
+    func reply(_ request: [UInt8], _ managed: Managed, _ give: @escaping @Sendable (NodeReply) -> Void) {
+        do {
+            switch try NodeRequest(request) {
+            case .copy(let order, let job, let epoch):
+                let workers = self.workers
+                self.keeper.copy(order, job: job, epoch: epoch, isFree: { workers.endProgram(job) }, give)
+            case .keepOnly(let jobs, let newest):
+                self.keeper.keepOnly(jobs, through: newest)
+                give(.done)
+            case .progress(let job):
+                let waiting = managed.waiting[job].map {
+                    JobProgressReport(situation: $0, streams: [], startup: JobStartup($0))
+                }
+                give((managed.runs[job]?.progress ?? waiting).map { .progress($0) } ?? .notManaged)
+            case .startups: give(Self.json(managed.runs.compactMapValues { $0.progress?.startup }))
+            case .log(let job): give(.bytes(self.workers.logs.text(of: job)))
+            case .runs: give(.jobs(managed.runs.keys.sorted()))
+            case .history(let job): give(Self.json(self.histories.series(of: job)))
+            case .load: give(Self.json(NodeLoad(workers: self.workers.runningCount, slots: self.slotCount)))
+            case .slots: give(.size(Int64(self.slotCount)))
+            case .trace(let id): give(.bytes(self.traces.store.spans(of: id).message))
+            case .save(let job, let directory, let request):
+                give(self.savepoints.save(request, job: job, to: directory))
+            case .find(let inputs): self.files.find(inputs, give)
+            case .hasDirectory(let path): self.files.find(directory: path, give)
+            case .files(let order, let start): self.files.list(order, from: start, give)
+            case .check(let splits, let listing): self.files.check(splits, of: listing, give)
+            case .inspect(let order): self.files.inspector.inspect(order, give)
+            case .results(let directory, let byteCount, let place):
+                self.files.read(directory, holding: byteCount, from: place, give)
+            case let query: self.keeper.reply(query, give)
+            }
+        } catch {
+            give(.problem("the request cannot be decoded: \(error)"))
+        }
+    }
+
+    /// Returns a JSON reply, which only the dashboard needs.
+    ///
+    /// Nodes of older versions send none.
+    private static func json(_ value: some Encodable) -> NodeReply {
+        // Encoding strings and numbers cannot fail.
+        .bytes((try? JSONEncoder().encode(value)).map { Array($0) } ?? [])
+    }
+
+    /// Stops the copies and reads in progress.
+    func close() {
+        self.savepoints.close()
+        self.files.close()
+        self.keeper.close()
+    }
+}

@@ -1,0 +1,147 @@
+package import ClusterService
+package import CoreTypes
+internal import FoundationEssentials
+package import JobsCore
+internal import Platform
+package import Telemetry
+
+/// The requests to the nodes that run jobs, for information that is not in the catalog.
+extension JobsClient {
+    private static let requestMilliseconds: Int64 = 500
+    private static let metricsMilliseconds: Int64 = 1_000
+
+    /// Returns the recent log output of a job's workers by node, omitting nodes that do not respond.
+    package func logs(of job: UInt64) async -> [(node: ReplicaID, text: [UInt8])] {
+        await self.replies(to: .log(job: job), from: await self.node.workerNodes.map(\.id))
+    }
+
+    /// Returns the spans of a trace that the nodes still have, ordered by start time.
+    package func spans(of id: TraceContext.TraceID) async -> [RecordedSpan] {
+        let replies = await self.replies(to: .trace(id), from: await self.node.members.map(\.id))
+        // Skip responses from nodes of another version, which cannot be decoded.
+        let spans = replies.flatMap { (try? [RecordedSpan](message: $0.text)) ?? [] }
+        return spans.sorted { ($0.startedAt, $0.context.span) < ($1.startedAt, $1.context.span) }
+    }
+
+    private func replies(
+        to request: NodeRequest,
+        from targets: [ReplicaID]
+    ) async -> [(node: ReplicaID, text: [UInt8])] {
+        let request = request.bytes
+        return await withTaskGroup(of: (ReplicaID, [UInt8]).self) { group in
+            for target in targets {
+                group.addTask {
+                    let reply = try? await self.node.ask(
+                        request,
+                        of: target,
+                        .jobs,
+                        milliseconds: Self.logMilliseconds
+                    )
+                    guard let reply, case .bytes(let text) = try? NodeReply(reply) else { return (target, []) }
+                    return (target, text)
+                }
+            }
+            var replies: [(node: ReplicaID, text: [UInt8])] = []
+            for await reply in group where !reply.1.isEmpty { replies.append(reply) }
+            return replies.sorted { $0.node < $1.node }
+        }
+    }
+
+    private static let logMilliseconds: Int64 = 2_000
+
+    /// Copies the newest checkpoints of a job's streams to `directory/STREAM/checkpoint-N` on a node's disk.
+    ///
+    /// - Returns: The paths of the copies.
+    /// - Throws: An error if no copy could be made or the node was lost in the meantime.
+    package func save(
+        _ job: UInt64,
+        to directory: String
+    ) async throws(ClusterError) -> [String] {
+        let request = NodeRequest.save(job: job, directory: directory, request: SystemEntropy().next())
+        while !Task.isCancelled {
+            let reply = try await self.node.ask(
+                request.bytes,
+                of: await self.node.id,
+                .jobs,
+                milliseconds: Self.saveMilliseconds
+            )
+            switch try? NodeReply(reply) {
+            case .names(let paths): return paths
+            case .working: await self.node.waitForChange(of: JobCatalog.group, milliseconds: Self.requestMilliseconds)
+            case .problem(let reason): throw .node(reason)
+            default: throw .node("the node sent an unexpected response")
+            }
+        }
+        throw .node("this node is stopping")
+    }
+
+    /// The timeout of each save request, to which the node normally responds immediately.
+    private static let saveMilliseconds: Int64 = 10_000
+
+    /// Returns a job's progress from the node that manages it, or nil if there is nothing to add to the catalog.
+    package func progress(of job: JobCatalog.Job) async -> JobProgressReport? {
+        let request = NodeRequest.progress(job: job.id)
+        // The leader knows why a job without a manager is waiting.
+        let leaders = await self.node.possibleLeaders(of: JobCatalog.group)
+        for manager in (job.manager.map { [$0] } ?? []) + leaders {
+            guard
+                let bytes = try? await self.node.ask(
+                    request.bytes,
+                    of: manager,
+                    .jobs,
+                    milliseconds: Self.requestMilliseconds
+                ),
+                case .progress(let report) = try? NodeReply(bytes)
+            else { continue }
+            return report
+        }
+        return nil
+    }
+
+    /// Returns the jobs that are starting, from the managers that respond in time.
+    ///
+    /// Each manager gets one request.
+    package func startups(of jobs: [JobCatalog.Job]) async -> [UInt64: JobStartup] {
+        let running = jobs.filter { $0.state == .running }
+        let managers = Set(running.compactMap(\.manager)).intersection(await self.node.members.map(\.id))
+        guard !managers.isEmpty else { return [:] }
+        let request = NodeRequest.startups.bytes
+        let replies = await self.node.ask(
+            request,
+            of: managers.sorted(),
+            .jobs,
+            milliseconds: Self.requestMilliseconds
+        )
+        let known = replies.compactMapValues { Self.value($0, as: [UInt64: JobStartup].self) }
+        return running.reduce(into: [:]) { found, job in found[job.id] = job.manager.flatMap { known[$0]?[job.id] } }
+    }
+
+    // MARK: Metrics
+
+    private static func value<Value: Decodable>(_ reply: [UInt8]?, as type: Value.Type) -> Value? {
+        guard let reply, case .bytes(let json) = try? NodeReply(reply) else { return nil }
+        return try? JSONDecoder().decode(type, from: Data(json))
+    }
+
+    /// Returns the last hour of a running job's metrics, as far as its current manager has them.
+    package func history(of job: JobCatalog.Job) async -> [MetricSeries] {
+        guard !job.state.isTerminal, let manager = job.manager else { return [] }
+        let request = NodeRequest.history(job: job.id).bytes
+        let reply = try? await self.node.ask(request, of: manager, .jobs, milliseconds: Self.metricsMilliseconds)
+        return Self.value(reply, as: [MetricSeries].self) ?? []
+    }
+
+    /// Returns the load of each worker node that responds.
+    package func loads() async -> [(node: UInt32, load: NodeLoad)] {
+        let request = NodeRequest.load.bytes
+        let replies = await self.node.ask(
+            request,
+            of: self.node.workerNodes.map(\.id),
+            .jobs,
+            milliseconds: Self.metricsMilliseconds
+        )
+        return replies.sorted { $0.key < $1.key }.compactMap { target, reply in
+            Self.value(reply, as: NodeLoad.self).map { (target.node, $0) }
+        }
+    }
+}

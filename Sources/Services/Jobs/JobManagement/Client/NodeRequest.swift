@@ -1,0 +1,385 @@
+internal import ConnectorKit
+internal import CoreTypes
+internal import Environment
+internal import JobExecution
+package import JobsCore
+internal import WireFormat
+internal import WorkerService
+
+/// A request from one node to another about jobs or the state of streams.
+///
+/// Every request is safe to repeat.
+///
+/// Paths are relative to the directory in which a node keeps the state of streams, such as `job-12/clicks/…`.
+enum NodeRequest: Hashable {
+    /// Lists the names in a directory.
+    case list(String)
+    case size(String)
+    /// Reads at most ``bytesLimit`` bytes of a file.
+    case read(String, offset: Int64, count: Int)
+    /// Copies checkpoints to the node's disk, and is repeated while the reply is ``NodeReply/working``.
+    ///
+    /// A copy is identified by its run (`job` and `epoch`) and its number.
+    case copy(StreamSupervisor.CopyCommand, job: UInt64, epoch: UInt64)
+    /// Removes the state of all jobs up to `through` except the listed ones.
+    case keepOnly([UInt64], through: UInt64)
+    /// Returns the progress of a job that the node manages.
+    case progress(job: UInt64)
+    /// Copies a job's newest checkpoints into a directory on the node, and is repeated while the reply is
+    /// ``NodeReply/working``.
+    ///
+    /// The sender chooses `request` at random.
+    case save(job: UInt64, directory: String, request: UInt64)
+    /// Returns the recent log output of the job's workers on the node.
+    case log(job: UInt64)
+    /// Returns the number of worker processes that the node can run.
+    case slots
+    /// Returns the node's spans of a trace.
+    case trace(TraceContext.TraceID)
+    /// Returns the jobs that the node manages.
+    case runs
+    /// Returns whether the node can see these inputs.
+    case find([FilePatterns])
+    /// Returns the splits of an input as the node lists them, starting at an index.
+    case files(ListCommand, from: Int)
+    /// Checks that the node can read splits that another node has listed, and returns their fingerprints.
+    case check([Split], FileListing)
+    /// Checks that the node can see a directory that another node has created.
+    case hasDirectory(String)
+    /// Returns a page of the lines that a job wrote to a directory on the node.
+    ///
+    /// `holding` is the size of a batch job's output.
+    case results(String, holding: Int64?, from: JobOutput.Place)
+    /// Returns the last hour of metrics of a job that the node manages.
+    case history(job: UInt64)
+    /// Returns the node's running workers and capacity.
+    case load
+    /// Returns the managed jobs that are still starting, with the reasons.
+    case startups
+    /// Returns evidence for the types of the cells in these splits, and is repeated while the reply is
+    /// ``NodeReply/working``.
+    case inspect(InspectionCommand)
+
+    /// The maximum size of a read.
+    ///
+    /// Larger replies would delay other traffic on the same connection.
+    static let bytesLimit = 1 << 20
+
+    private enum Tag: UInt8 {
+        case list = 1
+        case size, read, copy, keepOnly, progress, save, log, trace, slots, runs, files, check, results, find,
+            hasDirectory, history, load, startups, inspect
+    }
+
+    var bytes: [UInt8] {
+        var writer = MessageWriter()
+        switch self {
+        case .list(let path):
+            writer.write(Tag.list.rawValue)
+            writer.write(path)
+        case .size(let path):
+            writer.write(Tag.size.rawValue)
+            writer.write(path)
+        case .read(let path, let offset, let count):
+            writer.write(Tag.read.rawValue)
+            writer.write(path)
+            writer.write(offset)
+            writer.write(Int64(count))
+        case .copy(let order, let job, let epoch):
+            writer.write(Tag.copy.rawValue)
+            order.write(to: &writer)
+            writer.write(job)
+            writer.write(epoch)
+        case .keepOnly(let jobs, let through):
+            writer.write(Tag.keepOnly.rawValue)
+            writer.write(jobs) { job, writer in writer.write(job) }
+            writer.write(through)
+        case .progress(let job):
+            writer.write(Tag.progress.rawValue)
+            writer.write(job)
+        case .save(let job, let directory, let request):
+            writer.write(Tag.save.rawValue)
+            writer.write(job)
+            writer.write(directory)
+            writer.write(request)
+        case .log(let job):
+            writer.write(Tag.log.rawValue)
+            writer.write(job)
+        case .history(let job):
+            writer.write(Tag.history.rawValue)
+            writer.write(job)
+        case .load: writer.write(Tag.load.rawValue)
+        case .startups: writer.write(Tag.startups.rawValue)
+        case .inspect(let order):
+            writer.write(Tag.inspect.rawValue)
+            order.write(to: &writer)
+        case .slots: writer.write(Tag.slots.rawValue)
+        case .runs: writer.write(Tag.runs.rawValue)
+        case .files(let order, let start):
+            writer.write(Tag.files.rawValue)
+            order.listing.write(to: &writer)
+            writer.write(order.number)
+            writer.write(Int64(start))
+        case .find(let inputs):
+            writer.write(Tag.find.rawValue)
+            writer.write(inputs) { input, writer in input.write(to: &writer) }
+        case .hasDirectory(let path):
+            writer.write(Tag.hasDirectory.rawValue)
+            writer.write(path)
+        case .check(let splits, let listing):
+            writer.write(Tag.check.rawValue)
+            writer.write(splits) { split, writer in split.write(to: &writer) }
+            listing.write(to: &writer)
+        case .results(let directory, let byteCount, let place):
+            writer.write(Tag.results.rawValue)
+            writer.write(directory)
+            writer.write(byteCount) { count, writer in writer.write(count) }
+            writer.write(place.text)
+        case .trace(let id):
+            writer.write(Tag.trace.rawValue)
+            writer.write(id.high)
+            writer.write(id.low)
+        }
+        return writer.bytes
+    }
+
+    init(_ bytes: [UInt8]) throws(MessageError) {
+        var reader = MessageReader(bytes)
+        switch Tag(rawValue: try reader.read()) {
+        case .list: self = .list(try reader.readText())
+        case .size: self = .size(try reader.readText())
+        case .read:
+            let path = try reader.readText()
+            let offset = Int64(try reader.readCount())
+            self = .read(path, offset: offset, count: try reader.readCount(limit: Self.bytesLimit))
+        case .copy:
+            let order = try StreamSupervisor.CopyCommand(from: &reader)
+            self = .copy(order, job: try reader.read(), epoch: try reader.read())
+        case .keepOnly:
+            let jobs = try reader.readArray { reader throws(MessageError) in try reader.read(UInt64.self) }
+            self = .keepOnly(jobs, through: try reader.read())
+        case .progress: self = .progress(job: try reader.read())
+        case .save:
+            self = .save(job: try reader.read(), directory: try reader.readText(), request: try reader.read())
+        case .log: self = .log(job: try reader.read())
+        case .history: self = .history(job: try reader.read())
+        case .load: self = .load
+        case .startups: self = .startups
+        case .inspect: self = .inspect(try InspectionCommand(from: &reader))
+        case .slots: self = .slots
+        case .runs: self = .runs
+        case .files:
+            let order = ListCommand(listing: try FileListing(from: &reader), number: try reader.read())
+            self = .files(order, from: try reader.readCount())
+        case .find:
+            self = .find(try reader.readArray { reader throws(MessageError) in try FilePatterns(from: &reader) })
+        case .hasDirectory: self = .hasDirectory(try reader.readText())
+        case .check:
+            let splits = try reader.readArray { reader throws(MessageError) in try Split(from: &reader) }
+            self = .check(splits, try FileListing(from: &reader))
+        case .results:
+            let directory = try reader.readText()
+            let byteCount = try reader.readOptional { reader throws(MessageError) in try reader.read(Int64.self) }
+            guard let place = JobOutput.Place(try reader.readText()) else {
+                throw .invalid("a position in a job's output", offset: reader.position)
+            }
+            self = .results(directory, holding: byteCount, from: place)
+        case .trace:
+            guard let id = TraceContext.TraceID(high: try reader.read(), low: try reader.read()) else {
+                throw .invalid("a trace ID", offset: 1)
+            }
+            self = .trace(id)
+        case nil: throw .invalid("the kind of request", offset: 0)
+        }
+        try reader.end()
+    }
+}
+
+/// The response to a ``NodeRequest``.
+enum NodeReply: Hashable {
+    case names([String])
+    case size(Int64)
+    case bytes([UInt8])
+    case done
+    case working
+    case progress(JobProgressReport)
+    case jobs([UInt64])
+    /// A page of splits and their total count.
+    ///
+    /// `list` is a digest of the whole list.
+    case splits([Split], count: Int, list: UInt64)
+    /// The node's visibility of each input, in order.
+    case locality([InputVisibility])
+    /// The node can read the files.
+    ///
+    /// Equal files have equal fingerprints.
+    case contents([UInt64])
+    /// A page of lines, and the next position in the format of ``JobOutput/Place``.
+    case page([String], next: String)
+    /// The node cannot see the files, for the given reason.
+    case unseen(String)
+    /// The node does not manage the job.
+    case notManaged
+    case missing
+    case problem(String)
+
+    private enum Tag: UInt8 {
+        case names = 1
+        case size, bytes, done, working, progress, notManaged, missing, problem, jobs, splits, page, unseen, locality,
+            contents
+    }
+
+    var bytes: [UInt8] {
+        var writer = MessageWriter()
+        switch self {
+        case .names(let names):
+            writer.write(Tag.names.rawValue)
+            writer.write(names) { name, writer in writer.write(name) }
+        case .size(let size):
+            writer.write(Tag.size.rawValue)
+            writer.write(size)
+        case .bytes(let bytes):
+            writer.write(Tag.bytes.rawValue)
+            writer.write(bytes)
+        case .done: writer.write(Tag.done.rawValue)
+        case .working: writer.write(Tag.working.rawValue)
+        case .progress(let report):
+            writer.write(Tag.progress.rawValue)
+            writer.write(report.situation)
+            let texts = report.streams + report.batches.map(\.text) + (report.startup.map { [$0.text] } ?? [])
+            writer.write(texts) { text, writer in writer.write(text) }
+        case .jobs(let jobs):
+            writer.write(Tag.jobs.rawValue)
+            writer.write(jobs) { job, writer in writer.write(job) }
+        case .splits(let splits, let count, let list):
+            writer.write(Tag.splits.rawValue)
+            writer.write(splits) { split, writer in split.write(to: &writer) }
+            writer.write(Int64(count))
+            writer.write(list)
+        case .locality(let locality):
+            writer.write(Tag.locality.rawValue)
+            writer.write(locality) { visibility, writer in visibility.write(to: &writer) }
+        case .contents(let contents):
+            writer.write(Tag.contents.rawValue)
+            writer.write(contents) { number, writer in writer.write(number) }
+        case .page(let lines, let next):
+            writer.write(Tag.page.rawValue)
+            writer.write(lines) { line, writer in writer.write(line) }
+            writer.write(next)
+        case .unseen(let reason):
+            writer.write(Tag.unseen.rawValue)
+            writer.write(reason)
+        case .notManaged: writer.write(Tag.notManaged.rawValue)
+        case .missing: writer.write(Tag.missing.rawValue)
+        case .problem(let text):
+            writer.write(Tag.problem.rawValue)
+            writer.write(text)
+        }
+        return writer.bytes
+    }
+
+    init(_ bytes: [UInt8]) throws(MessageError) {
+        var reader = MessageReader(bytes)
+        switch Tag(rawValue: try reader.read()) {
+        case .names: self = .names(try reader.readArray { reader throws(MessageError) in try reader.readText() })
+        case .size: self = .size(try reader.read())
+        case .bytes: self = .bytes(try reader.readBytes())
+        case .done: self = .done
+        case .working: self = .working
+        case .progress:
+            let situation = try reader.readText()
+            let texts = try reader.readArray { reader throws(MessageError) in try reader.readText() }
+            let batches = texts.compactMap { BatchStatus(parsing: $0) }
+            let streams = texts.filter { BatchStatus(parsing: $0) == nil && JobStartup(parsing: $0) == nil }
+            let startup = texts.lazy.compactMap { JobStartup(parsing: $0) }.first
+            self = .progress(
+                JobProgressReport(situation: situation, streams: streams, batches: batches, startup: startup)
+            )
+        case .jobs:
+            self = .jobs(try reader.readArray { reader throws(MessageError) in try reader.read(UInt64.self) })
+        case .splits:
+            let splits = try reader.readArray { reader throws(MessageError) in try Split(from: &reader) }
+            self = .splits(splits, count: try reader.readCount(), list: try reader.read())
+        case .locality:
+            self = .locality(try reader.readArray { reader throws(MessageError) in try InputVisibility(from: &reader) })
+        case .contents:
+            self = .contents(try reader.readArray { reader throws(MessageError) in try reader.read(UInt64.self) })
+        case .page:
+            let lines = try reader.readArray { reader throws(MessageError) in try reader.readText() }
+            self = .page(lines, next: try reader.readText())
+        case .unseen: self = .unseen(try reader.readText())
+        case .notManaged: self = .notManaged
+        case .missing: self = .missing
+        case .problem: self = .problem(try reader.readText())
+        case nil: throw .invalid("the kind of reply", offset: 0)
+        }
+        try reader.end()
+    }
+}
+
+/// A report on the progress of a job.
+package struct JobProgressReport: Hashable, Sendable {
+    /// A summary of the progress.
+    ///
+    /// For a job with streams, it states where the program runs or why it is not running.
+    package let situation: String
+
+    /// The ``StreamStatus`` of each stream, as text.
+    package let streams: [String]
+
+    package var batches: [BatchStatus] = []
+
+    /// The startup status, or nil once the job has started.
+    package var startup: JobStartup?
+}
+
+extension StreamSupervisor.CopyCommand {
+    fileprivate func write(to writer: inout MessageWriter) {
+        writer.write(self.number)
+        self.node.write(to: &writer)
+        writer.write(self.checkpoints) { checkpoint, writer in checkpoint.write(to: &writer) }
+        writer.write(self.spared) { checkpoint, writer in checkpoint.write(to: &writer) }
+        writer.write(self.isForWorker)
+    }
+
+    fileprivate init(from reader: inout MessageReader) throws(MessageError) {
+        self.init(
+            number: try reader.read(),
+            node: try ReplicaID(from: &reader),
+            checkpoints: try reader.readArray { reader throws(MessageError) in try StreamCheckpoint(from: &reader) }
+        )
+        self.spared = try reader.readArray { reader throws(MessageError) in try StreamCheckpoint(from: &reader) }
+        self.isForWorker = try reader.readFlag()
+    }
+}
+
+extension StreamCheckpoint {
+    fileprivate func write(to writer: inout MessageWriter) {
+        writer.write(self.job)
+        writer.write(self.stream)
+        writer.write(self.number)
+        writer.write(self.digest)
+        writer.write(self.holders) { holder, writer in holder.write(to: &writer) }
+    }
+
+    fileprivate init(from reader: inout MessageReader) throws(MessageError) {
+        self.init(
+            job: try reader.read(),
+            stream: try reader.readText(),
+            number: try reader.read(),
+            digest: try reader.read(),
+            holders: try reader.readArray { reader throws(MessageError) in try ReplicaID(from: &reader) }
+        )
+    }
+}
+
+extension ReplicaID {
+    fileprivate func write(to writer: inout MessageWriter) {
+        writer.write(self.node)
+        writer.write(self.incarnation)
+    }
+
+    fileprivate init(from reader: inout MessageReader) throws(MessageError) {
+        self.init(node: try reader.read(), incarnation: try reader.read())
+    }
+}

@@ -1,0 +1,50 @@
+internal import JobsCore
+internal import Synchronization
+
+/// The metric histories that the dashboard plots for the jobs that this node manages.
+///
+/// Isolation: any thread.
+final class MetricHistories: Sendable {
+    private struct State {
+        var notedAt: Duration?
+        var jobs: [UInt64: [MetricSeries]] = [:]
+    }
+
+    private let state = Mutex(State())
+    private static let interval = Duration.seconds(2)
+
+    /// The maximum number of series for one job, because a program may define any number.
+    private static let seriesLimit = 64
+
+    /// Samples the metrics of these runs if a sample is due, and discards the histories of all other jobs.
+    func note(_ runs: [UInt64: any ManagedRun], at now: Duration) {
+        let isDue = self.state.withLock { state in
+            guard state.notedAt.map({ now - $0 >= Self.interval }) ?? true else { return false }
+            state.notedAt = now
+            return true
+        }
+        guard isDue else { return }
+        let reports = runs.mapValues(\.progress)
+        self.state.withLock { state in
+            state.jobs = state.jobs.filter { reports[$0.key] != nil }
+            for case (let job, let report?) in reports {
+                for status in report.streams.compactMap({ StreamStatus(parsing: $0) }) {
+                    Self.change(&state.jobs[job, default: []], status.job) { $0.note(status) }
+                }
+                for status in report.batches {
+                    Self.change(&state.jobs[job, default: []], status.job) { $0.note(status) }
+                }
+            }
+        }
+    }
+
+    private static func change(_ series: inout [MetricSeries], _ name: String, _ body: (inout MetricSeries) -> Void) {
+        if let place = series.firstIndex(where: { $0.job == name }) { return body(&series[place]) }
+        guard series.count < self.seriesLimit else { return }
+        var first = MetricSeries(job: name)
+        body(&first)
+        series.append(first)
+    }
+
+    func series(of job: UInt64) -> [MetricSeries] { self.state.withLock { $0.jobs[job] ?? [] } }
+}

@@ -1,0 +1,277 @@
+internal import ConnectorKit
+internal import JobsCore
+internal import CoreTypes
+internal import Engine
+internal import WireFormat
+
+extension StreamWorkerEvent {
+    private enum Tag: UInt8 {
+        case opened = 1
+        case snapshot, finished, failed, cancelled, metrics, state, stateEnd, ask, lost
+    }
+
+    func write(to writer: inout MessageWriter) {
+        switch self {
+        case .opened: writer.write(Tag.opened.rawValue)
+        case .snapshot(let snapshot):
+            writer.write(Tag.snapshot.rawValue)
+            snapshot.write(to: &writer)
+        case .finished(let subtask, let remainder):
+            writer.write(Tag.finished.rawValue)
+            subtask.write(to: &writer)
+            remainder.write(to: &writer)
+        case .failed(let subtask, let failure):
+            writer.write(Tag.failed.rawValue)
+            subtask.write(to: &writer)
+            failure.write(to: &writer)
+        case .cancelled(let subtask):
+            writer.write(Tag.cancelled.rawValue)
+            subtask.write(to: &writer)
+        case .metrics(let report):
+            writer.write(Tag.metrics.rawValue)
+            report.write(to: &writer)
+        case .state(let number, let part, let isLast):
+            writer.write(Tag.state.rawValue)
+            writer.write(number)
+            writer.write(part)
+            writer.write(isLast)
+        case .stateEnd(let number, let problem):
+            writer.write(Tag.stateEnd.rawValue)
+            writer.write(number)
+            writer.write(problem) { text, writer in writer.write(text) }
+        case .ask(let number, let request):
+            writer.write(Tag.ask.rawValue)
+            writer.write(number)
+            request.write(to: &writer)
+        case .lost(let reason):
+            writer.write(Tag.lost.rawValue)
+            writer.write(reason)
+        }
+    }
+
+    init(from reader: inout MessageReader) throws(MessageError) {
+        switch Tag(rawValue: try reader.read()) {
+        case .opened: self = .opened
+        case .snapshot: self = .snapshot(try SentSnapshot(from: &reader))
+        case .finished: self = .finished(try StreamSubtaskID(from: &reader), try SentRemainder(from: &reader))
+        case .failed: self = .failed(try StreamSubtaskID(from: &reader), try JobFailure(from: &reader))
+        case .cancelled: self = .cancelled(try StreamSubtaskID(from: &reader))
+        case .metrics: self = .metrics(try CounterReport(from: &reader))
+        case .state: self = .state(try reader.read(), try reader.readBytes(), isLast: try reader.readFlag())
+        case .stateEnd:
+            let number = try reader.read(UInt64.self)
+            self = .stateEnd(
+                number,
+                problem: try reader.readOptional { reader throws(MessageError) in try reader.readText() }
+            )
+        case .ask: self = .ask(try reader.read(), try StreamWorkerRequest(from: &reader))
+        case .lost: self = .lost(try reader.readText())
+        case nil: throw .invalid("the kind of event", offset: reader.position)
+        }
+    }
+}
+
+extension StreamSubtaskID {
+    /// The maximum number of stages in a stream.
+    private static let stageLimit = 65_536
+
+    func write(to writer: inout MessageWriter) {
+        let stage: Int64 =
+            switch self.stage {
+            case .source: 0
+            case .window: 1
+            case .keyed(let number): Int64(number) + 2
+            }
+        writer.write(stage)
+        writer.write(Int64(self.index))
+    }
+
+    init(from reader: inout MessageReader) throws(MessageError) {
+        let stage = try reader.readCount(limit: Self.stageLimit)
+        self.init(stage == 0 ? .source : stage == 1 ? .window : .keyed(stage - 2), try reader.readCount())
+    }
+}
+
+extension WrittenOutput.Sink {
+    init(from reader: inout MessageReader) throws(MessageError) {
+        guard let sink = Self(rawValue: try reader.readText()) else {
+            throw .invalid("the name of a sink", offset: reader.position)
+        }
+        self = sink
+    }
+}
+
+extension WrittenOutput {
+    fileprivate func write(to writer: inout MessageWriter) {
+        writer.write(self.sink.rawValue)
+        writer.write(Int64(self.subtask))
+        writer.write(self.token)
+    }
+
+    fileprivate init(from reader: inout MessageReader) throws(MessageError) {
+        self.init(
+            sink: try Sink(from: &reader),
+            subtask: try reader.readCount(),
+            token: try reader.readText()
+        )
+    }
+}
+
+extension SplitProgress {
+    fileprivate func write(to writer: inout MessageWriter) {
+        writer.write(self.name)
+        writer.write(self.position)
+        writer.write(self.latest)
+        writer.write(self.isFinished)
+        writer.write(self.recordTime) { time, writer in writer.write(time) }
+    }
+
+    fileprivate init(from reader: inout MessageReader) throws(MessageError) {
+        self.init(
+            name: try reader.readText(),
+            position: try reader.read(),
+            latest: try reader.read(),
+            isFinished: try reader.readFlag(),
+            recordTime: try reader.readOptional { reader throws(MessageError) in try reader.read() }
+        )
+    }
+}
+
+extension SentSnapshot {
+    fileprivate func write(to writer: inout MessageWriter) {
+        self.subtask.write(to: &writer)
+        writer.write(self.checkpoint)
+        writer.write(self.splits) { split, writer in split.write(to: &writer) }
+        writer.write(self.pieces) { piece, writer in
+            writer.write(piece.name)
+            writer.write(piece.id.checkpoint)
+            writer.write(Int64(piece.id.index))
+            writer.write(Int64(piece.keyCount))
+            writer.write(piece.hasContent)
+        }
+        writer.write(Int64(self.keyCount))
+        writer.write(self.watermark)
+        writer.write(self.outputs) { output, writer in output.write(to: &writer) }
+        writer.write(self.inFlight) { inFlight, writer in
+            writer.write(inFlight.chunks) { chunk, writer in writer.write(chunk) }
+            writer.write(inFlight.watermark)
+        }
+    }
+
+    fileprivate init(from reader: inout MessageReader) throws(MessageError) {
+        self.init(subtask: try StreamSubtaskID(from: &reader), checkpoint: try reader.read())
+        self.splits = try reader.readArray { reader throws(MessageError) in try SplitProgress(from: &reader) }
+        self.pieces = try reader.readArray { reader throws(MessageError) in
+            Piece(
+                name: try reader.readText(),
+                id: PieceID(checkpoint: try reader.read(), index: try reader.readCount()),
+                keyCount: try reader.readCount(),
+                hasContent: try reader.readFlag()
+            )
+        }
+        self.keyCount = try reader.readCount()
+        self.watermark = try reader.read()
+        self.outputs = try reader.readArray { reader throws(MessageError) in try WrittenOutput(from: &reader) }
+        self.inFlight = try reader.readOptional { reader throws(MessageError) in
+            InFlight(
+                chunks: try reader.readArray { reader throws(MessageError) in try reader.readBytes() },
+                watermark: try reader.read()
+            )
+        }
+    }
+}
+
+extension SentRemainder {
+    fileprivate func write(to writer: inout MessageWriter) {
+        writer.write(self.outputs) { output, writer in output.write(to: &writer) }
+        writer.write(self.rejections) { rejection, writer in rejection.write(to: &writer) }
+        writer.write(self.splits) { split, writer in split.write(to: &writer) }
+    }
+
+    fileprivate init(from reader: inout MessageReader) throws(MessageError) {
+        self.outputs = try reader.readArray { reader throws(MessageError) in try WrittenOutput(from: &reader) }
+        self.rejections = try reader.readArray { reader throws(MessageError) in
+            try SubtaskResult.Rejection(from: &reader)
+        }
+        self.splits = try reader.readArray { reader throws(MessageError) in try SplitProgress(from: &reader) }
+    }
+}
+
+extension StreamWorkerRequest {
+    private enum Tag: UInt8 {
+        case fileSize = 1
+        case read, makeWriter, write, flush, endEpoch, close
+    }
+
+    /// The maximum number of bytes in one read request.
+    static let readLimit = 1 << 20
+
+    fileprivate func write(to writer: inout MessageWriter) {
+        switch self {
+        case .fileSize(let path):
+            writer.write(Tag.fileSize.rawValue)
+            writer.write(path)
+        case .read(let path, let offset, let count):
+            writer.write(Tag.read.rawValue)
+            writer.write(path)
+            writer.write(offset)
+            writer.write(Int64(count))
+        case .makeWriter(let number, let sink, let subtask, let content):
+            writer.write(Tag.makeWriter.rawValue)
+            writer.write(Int64(number))
+            writer.write(sink.rawValue)
+            writer.write(Int64(subtask))
+            writer.write(content.rawValue)
+        case .write(let number, let records):
+            writer.write(Tag.write.rawValue)
+            writer.write(Int64(number))
+            records.write(to: &writer)
+        case .flush(let number):
+            writer.write(Tag.flush.rawValue)
+            writer.write(Int64(number))
+        case .endEpoch(let number, let checkpoint):
+            writer.write(Tag.endEpoch.rawValue)
+            writer.write(Int64(number))
+            writer.write(checkpoint)
+        case .close(let number):
+            writer.write(Tag.close.rawValue)
+            writer.write(Int64(number))
+        }
+    }
+
+    fileprivate init(from reader: inout MessageReader) throws(MessageError) {
+        switch Tag(rawValue: try reader.read()) {
+        case .fileSize: self = .fileSize(try reader.readText())
+        case .read:
+            self = .read(
+                try reader.readText(),
+                offset: Int64(try reader.readCount()),
+                count: try reader.readCount(limit: Self.readLimit)
+            )
+        case .makeWriter:
+            let number = try reader.readCount()
+            let sink = try WrittenOutput.Sink(from: &reader)
+            let subtask = try reader.readCount()
+            guard let content = SinkContent(rawValue: try reader.readText()) else {
+                throw .invalid("the format of records", offset: reader.position)
+            }
+            self = .makeWriter(number, sink, subtask: subtask, content)
+        case .write: self = .write(try reader.readCount(), try SentRecords(from: &reader))
+        case .flush: self = .flush(try reader.readCount())
+        case .endEpoch: self = .endEpoch(try reader.readCount(), try reader.read())
+        case .close: self = .close(try reader.readCount())
+        case nil: throw .invalid("the kind of request", offset: reader.position)
+        }
+    }
+}
+
+extension SentRecords {
+    fileprivate func write(to writer: inout MessageWriter) {
+        writer.write(Int64(self.count))
+        writer.write(self.bytes)
+    }
+
+    fileprivate init(from reader: inout MessageReader) throws(MessageError) {
+        self.init(count: try reader.readCount(), bytes: try reader.readBytes())
+    }
+}
