@@ -22,7 +22,8 @@ package enum CheckpointError: Error, Hashable, Sendable, CustomStringConvertible
 
 /// The storage for a job's checkpoints.
 ///
-/// In a cluster, the manifest is a log entry and blobs are copied. In this store, both are files.
+/// Manifests and blobs are files. In a cluster, they are also copied to other nodes, and the log records the digest of
+/// the manifest.
 package protocol CheckpointStore: Sendable {
     /// The directory that contains all files of the store.
     var directory: String { get }
