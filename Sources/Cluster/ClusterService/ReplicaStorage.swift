@@ -142,12 +142,13 @@ private struct StorageWorker {
         _ directory: String
     ) throws(RaftStorageError) {
         let (parent, name) = Self.split(directory)
-        let draft = "\(directory).new"
+        // No group name contains a tilde, so the draft cannot be the folder of another group.
+        let draft = "\(directory)~.new"
         do {
             try disk.createDirectory(parent)
             let names = try disk.list(parent)
             guard !names.contains(name) else { return }
-            if names.contains("\(name).new") {
+            if names.contains("\(name)~.new") {
                 for file in try disk.list(draft) { try disk.remove("\(draft)/\(file)") }
                 try disk.remove(draft)
             }
