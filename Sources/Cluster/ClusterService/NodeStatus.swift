@@ -13,7 +13,10 @@ package struct NodeStatus: Codable, Hashable, Sendable {
         /// The status that the voters have committed: `up`, `down` or `leaving`.
         package var status: String
 
-        /// Whether the queried node can reach this node.
+        /// Whether the queried node can reach this node, or nil if the queried node runs an older version.
+        package var reachable: Bool?
+
+        /// The released name of ``reachable``, which all versions send.
         package var answers: Bool
         package var votes: Bool
         package var leads: Bool
@@ -55,7 +58,7 @@ package struct NodeStatus: Codable, Hashable, Sendable {
     package static let ofOne = NodeStatus(
         cluster: "",
         node: 1,
-        nodes: [Node(id: 1, address: "", http: "", status: "up", answers: true, votes: true, leads: true, works: true)],
+        nodes: [Node(id: 1, address: "", http: "", status: "up", reachable: true, answers: true, votes: true, leads: true, works: true)],
         groups: []
     )
 
@@ -71,6 +74,7 @@ extension ClusterNode {
                 address: node.address,
                 http: node.httpAddress,
                 status: "\(node.status)",
+                reachable: !self.unreachable.contains(node.id),
                 answers: !self.unreachable.contains(node.id),
                 votes: metadata?.membership.isVoter(node.id) ?? false,
                 leads: metadata?.leader == node.id,

@@ -80,6 +80,7 @@ struct ActorRoutes {
             JSONValue([
                 "key": ActorAddress(key)?.key.map(ValueDocument.member),
                 "state": (try? ActorRecord(row.value)).map { ValueDocument.member($0.state) } ?? .null,
+                "mailboxSize": .count(store.extent(of: key).waitingCount),
                 "letters": .count(store.extent(of: key).waitingCount),
             ])
         }
@@ -89,7 +90,8 @@ struct ActorRoutes {
                 .filter { $0.count > 0 && $0.queue.key.starts(with: prefix) }
             let longest = mailboxes.sorted { ($1.count, $0.queue) < ($0.count, $1.queue) }.prefix(self.shownMailboxes)
             mailboxSizes = longest.map { mailbox, count in
-                JSONValue(["key": ActorAddress(mailbox)?.key.map(ValueDocument.member), "letters": .count(count)])
+                let key = ActorAddress(mailbox)?.key.map(ValueDocument.member)
+                return JSONValue(["key": key, "mailboxSize": .count(count), "letters": .count(count)])
             }
         }
         return JSONValue([
@@ -106,6 +108,7 @@ struct ActorRoutes {
             JSONValue([
                 "key": member.key.isEmpty ? nil : ValueDocument.member(member.key),
                 "state": member.state.isEmpty ? .null : ValueDocument.member(member.state),
+                "mailboxSize": .count(member.messageCount),
                 "letters": .count(member.messageCount),
             ])
         }
@@ -156,7 +159,9 @@ struct ActorRoutes {
             "node": node,
             "durable": member == nil ? nil : .boolean(false),
             "copy": copy.map { ValueDocument.member($0.value) },
+            "mailboxSize": .count(waitingCount),
             "letters": .count(waitingCount),
+            "scheduledMessages": .count(mailbox.delayedCount),
             "delayedLetters": .count(mailbox.delayedCount),
             "oldest": mailbox.first.map { .encoded(MessageJSON.json(of: $0.content)) },
             "deadLetters": .array(failures),

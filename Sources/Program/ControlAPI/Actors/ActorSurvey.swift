@@ -52,7 +52,9 @@ struct ActorSurvey: Sendable {
                 "program": .string(count.program),
                 "type": .string(count.type),
                 "actors": .count(count.actorCount),
+                "queuedMessages": .count(count.messageCount),
                 "letters": .count(count.messageCount),
+                "scheduledMessages": count.delayedCount > 0 ? .count(count.delayedCount) : nil,
                 "delayedLetters": count.delayedCount > 0 ? .count(count.delayedCount) : nil,
                 "deadLetters": .count(count.deadLetterCount),
             ])
@@ -123,6 +125,7 @@ extension ActorSurvey.Mailbox {
             "program": .string(self.address.program),
             "type": .string(self.address.type),
             "key": self.address.key.map(ValueDocument.member),
+            "mailboxSize": .count(self.messageCount),
             "letters": .count(self.messageCount),
             "oldest": self.first.map { .encoded(MessageJSON.json(of: $0.content)) },
         ])
