@@ -9,12 +9,18 @@ package enum ProcessEnd: Hashable, Sendable {
     case other(String)
 
     /// The phrase that follows the name of the process in messages.
-    ///
-    /// Nodes send this string to each other, including to older versions, so the strings of the first two cases must
-    /// never change.
     package var text: String {
         switch self {
-        case .unneeded: "was ended, as nobody needed it any more"
+        case .unneeded: "was stopped because it was no longer needed"
+        case .stoppedWithNode: "was stopped with its node"
+        case .other(let text): text
+        }
+    }
+
+    /// The string that nodes send to each other, which older versions compare, so it must never change.
+    package var wireText: String {
+        switch self {
+        case .unneeded: "was ended, as nobody needed it any more"  // tidy:allow a released protocol string
         case .stoppedWithNode: "was ended with its node"
         case .other(let text): text
         }
@@ -22,6 +28,6 @@ package enum ProcessEnd: Hashable, Sendable {
 
     /// Parses the cause that another node reports for a process that it ran.
     package init(text: String) {
-        self = [Self.unneeded, .stoppedWithNode].first { $0.text == text } ?? .other(text)
+        self = [Self.unneeded, .stoppedWithNode].first { $0.wireText == text } ?? .other(text)
     }
 }

@@ -26,8 +26,8 @@ package enum ClusterError: Error, Hashable, Sendable, CustomStringConvertible {
             "cannot reach a leader of the group '\(group)': fewer than a majority of its voters respond; nothing was "
                 + "changed, try again"
         case .unknownOutcome:
-            "the outcome is unknown: the leader was lost before it replied; check the result before you retry, or "
-                + "retry with the same Idempotency-Key"
+            "the outcome is unknown: the leader was lost or did not reply in time; check the result before you "
+                + "retry, or retry with the same Idempotency-Key"
         case .overloaded:
             "the cluster is overloaded: too many writes are waiting to be replicated; nothing was changed, try again "
                 + "later"

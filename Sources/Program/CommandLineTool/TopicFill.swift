@@ -37,7 +37,11 @@ struct TopicFill: Hashable, Sendable {
             let file = try LocalDisk().openFile(self.path)
             let size = try file.size
             guard size <= DevelopmentRun.topicBytesLimit else {
-                throw self.failure("its size is \(Quantity.bytes(size))")
+                let limit = Quantity.bytes(DevelopmentRun.topicBytesLimit)
+                throw self.failure(
+                    "its size is \(Quantity.bytes(size)), and the development broker holds at most \(limit) per topic; "
+                        + "use only part of the file"
+                )
             }
             let block = OutputBlock()
             while bytes < size {
@@ -49,7 +53,7 @@ struct TopicFill: Hashable, Sendable {
                 guard readCount > 0 else { break }
                 bytes += Int64(readCount)
                 guard cutter.add(chunk.prefix(readCount), isLast: bytes >= size, to: block) else {
-                    throw self.failure("a line is longer than \(Quantity.bytes(Int64(Self.lineBytesLimit)))")
+                    throw self.failure("a line is longer than \(Quantity.bytes(Int64(Self.lineBytesLimit))); shorten it")
                 }
                 count += Int64(block.count)
                 try Self.write(block, to: writer, wakeup)
@@ -90,13 +94,7 @@ struct TopicFill: Hashable, Sendable {
     }
 
     private func failure(_ reason: String) -> ConnectorError {
-        let limit = Quantity.bytes(DevelopmentRun.topicBytesLimit)
-        return ConnectorError(
-            .user,
-            retry: .never,
-            "cannot fill topic \(self.topic) from '\(self.path)': \(reason), and the development broker holds at most "
-                + "\(limit) per topic; use only part of the file"
-        )
+        ConnectorError(.user, retry: .never, "cannot fill topic \(self.topic) from '\(self.path)': \(reason)")
     }
 }
 

@@ -83,7 +83,7 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
             let usableBytes = min(block.capacity, most)
             filled += try self.fill(block, filled..<usableBytes)
             if filled < usableBytes { break }
-            guard usableBytes < most else { throw self.tooLong("the file is", limit: limit, offset: 0, unit: "'files'") }
+            guard usableBytes < most else { throw self.tooLong("the file is", limit: limit, offset: 0, unit: "whole files") }
             block.grow(to: min(block.capacity * 2, most), preserving: filled)
         }
         block.count = filled

@@ -81,7 +81,7 @@ package final class TransientSystem: Sendable {
             warn: warn
         )
         try self.threads.withLock { threads throws(EnvironmentError) in
-            threads = try PinnedThreads(count: count + 1, name: "weir-lane", isPinned: false) { [weak self] thread in
+            threads = try PinnedThreads(count: count + 1, name: "weir-shard", isPinned: false) { [weak self] thread in
                 if thread < count { self?.work(thread) } else { self?.keepTime() }
             }
         }
