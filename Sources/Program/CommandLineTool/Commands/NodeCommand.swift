@@ -192,9 +192,8 @@ struct NodeCommand: ToolCommand {
     ///
     /// `/proc` is included because it exposes the environment and memory of the node's processes.
     private var guardedPaths: [String] {
-        let state = ["credentials", "groups", "metadata", "streams", "identity.json", "lock", "store-relay"].map {
-            "\(self.data)/\($0)"
-        }
+        let names = ["credentials", "eventual", "groups", "metadata", "streams", "identity.json", "lock", "store-relay"]
+        let state = names.map { "\(self.data)/\($0)" }
         return state + [self.httpKey, self.httpTokens, self.config].compactMap(\.self) + ["/proc"]
     }
 

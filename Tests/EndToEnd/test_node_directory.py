@@ -1,0 +1,32 @@
+"""The data directory of a node."""
+import pathlib
+
+import harness
+import nodes
+import serving
+
+
+class GroupFolders(harness.WithDirectory):
+    def test_a_group_that_is_named_like_a_draft_survives_a_restart(self):
+        node = nodes.start_cluster(harness.WEIR, self.directory / "cluster", 1)[0]
+        self.addCleanup(node.stop)
+        for group in "orders.new", "orders":
+            self.assertLess(serving.request(node.http, "PUT", f"/v1/raft/{group}/key", group).status, 300)
+        node.stop()
+        node.start()
+        for group in "orders.new", "orders":
+            serving.eventually(lambda group=group: serving.request(node.http, "GET", f"/v1/raft/{group}/key").text == group, group)
+
+
+class PrivateFiles(harness.WithCluster):
+    def test_a_job_cannot_read_the_files_of_its_node(self):
+        home = pathlib.Path(self.directory / "cluster" / "node-1")
+        entries = sorted(home.iterdir())
+        self.assertIn(home / "eventual", entries)
+        for entry in entries:
+            path = next((file for file in [entry, *sorted(entry.rglob("*"))] if file.is_file()), None)
+            if path is None:
+                continue
+            job = f'(define-mapreduce copy :input (distributed-files "{path}" :format \'bytes) :output (stdout) :map (lambda (k v) (emit 1 1)))'
+            done = self.weir("submit", self.write("copy.fl", job), "--wait", check=False)
+            self.assertNotEqual(done.returncode, 0, path)
