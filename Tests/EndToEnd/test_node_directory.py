@@ -1,6 +1,4 @@
 """The data directory of a node."""
-import pathlib
-
 import harness
 import nodes
 import serving
@@ -20,11 +18,11 @@ class GroupFolders(harness.WithDirectory):
 
 class PrivateFiles(harness.WithCluster):
     def test_a_job_cannot_read_the_files_of_its_node(self):
-        home = pathlib.Path(self.directory / "cluster" / "node-1")
-        entries = sorted(home.iterdir())
-        self.assertIn(home / "eventual", entries)
-        for entry in entries:
-            path = next((file for file in [entry, *sorted(entry.rglob("*"))] if file.is_file()), None)
+        home = self.directory / "cluster" / "node-1"
+        self.weir("eval", "-e", "(put! (distributed-map \"secrets\" :consistency 'eventual) 1 2)")
+        serving.eventually(lambda: any(home.glob("eventual/*.log")), "the write is stored")
+        for entry in sorted(home.iterdir()):
+            path = next((file for file in [entry, *sorted(entry.rglob("*"))] if file.is_file() and file.stat().st_size), None)
             if path is None:
                 continue
             job = f'(define-mapreduce copy :input (distributed-files "{path}" :format \'bytes) :output (stdout) :map (lambda (k v) (emit 1 1)))'

@@ -32,7 +32,7 @@ struct OperatorTable {
             Column(title: "BLOCKED") { "\($0.pressurePercent) %" },
             Column(title: "RECORDS") { Quantity.count($0.records) },
             Column(title: "BYTES") { Quantity.bytes($0.bytes) },
-            Column(title: "LAG", isKnown: self.now != nil) { self.lag(of: $0) },
+            Column(title: "BEHIND", isKnown: self.now != nil) { self.lag(of: $0) },
             Column(title: "SUBTASKS", isKnown: self.hasSubtasks) { $0.subtaskCount.map { "\($0)" } ?? "" },
             Column(title: "LARGEST", isKnown: self.hasSubtasks) { status in
                 status.largest.map { "\($0.percent) % in \($0.subtask)" } ?? ""

@@ -243,7 +243,7 @@ final class StreamProgramRun: ManagedRun {
 
     private func step(_ input: StreamSupervisor.Input, _ runState: inout RunState) {
         runState.spans.note(input)
-        if input == .heard(runState: runState.workerNumber) { runState.sent = runState.sent ?? [] }
+        if input == .heard(incarnation: runState.workerNumber) { runState.sent = runState.sent ?? [] }
         if case .workerEnded(let number, let how, _) = input, runState.spans.isNewest(number) {
             self.endSpans(because: "its process \(how)")
         }
@@ -320,7 +320,7 @@ final class StreamProgramRun: ManagedRun {
             // The other streams must not take a final checkpoint, which would confirm the handover.
             runState.worker?.end()
             let detail = RunEnding(.failed, failure: reason).detail
-            self.step(.programEnded(runState: runState.workerNumber, .failed, detail: detail), &runState)
+            self.step(.programEnded(incarnation: runState.workerNumber, .failed, detail: detail), &runState)
         case .undecided, nil: break
         }
     }
@@ -359,25 +359,25 @@ final class StreamProgramRun: ManagedRun {
         do {
             let listener = ProgramListener(
                 token: token,
-                runState: number,
+                incarnation: number,
                 firstCommands: commands,
                 security: try self.workers.security
-            ) { self.take($0, runState: number, reply: $1) }
+            ) { self.take($0, incarnation: number, reply: $1) }
             runState.listener = listener
             let port = try listener.listen(on: self.workers.host)
             runState.worker = self.workers.launchProgram(
                 self.id,
-                runState: number,
+                incarnation: number,
                 on: node,
                 manager: ManagerAddress(host: self.workers.host, port: port, token: token)
             ) { end in
                 let isNodeLost = end == .stoppedWithNode || !self.workers.nodes.contains { $0.id == node }
-                self.enqueue(.workerEnded(runState: number, how: end.text, isNodeLost: isNodeLost))
+                self.enqueue(.workerEnded(incarnation: number, how: end.text, isNodeLost: isNodeLost))
             }
         } catch {
             self.enqueue(
                 .workerEnded(
-                    runState: number,
+                    incarnation: number,
                     how: "could not be started because the manager cannot listen for it: \(error)",
                     isNodeLost: false
                 )
@@ -406,13 +406,13 @@ final class StreamProgramRun: ManagedRun {
     /// Handles an event from the program's process.
     ///
     /// Isolation: the transport's thread.
-    private func take(_ event: ProgramEvent, runState: Int, reply: @escaping @Sendable (ProgramCommand) -> Void) {
-        self.enqueue(.heard(runState: runState))
+    private func take(_ event: ProgramEvent, incarnation: Int, reply: @escaping @Sendable (ProgramCommand) -> Void) {
+        self.enqueue(.heard(incarnation: incarnation))
         switch event {
         case .join: break
         case .published(let stream, let number, let digest):
             let checkpoint = StreamCheckpoint(job: self.id, stream: stream, number: number, digest: digest)
-            self.enqueue(.published(checkpoint, runState: runState))
+            self.enqueue(.published(checkpoint, incarnation: incarnation))
         case .progress(let streams):
             self.state.withLock { state in
                 (state.streams, state.unreadReport) = (streams, streams)
@@ -420,7 +420,7 @@ final class StreamProgramRun: ManagedRun {
             }
         case .streamEnded(let number, let detail): self.delegated?.end(number, with: ProgramResult(json: detail))
         case .ended(let state, let detail):
-            self.enqueue(.programEnded(runState: runState, JobCatalog.Job.State(state), detail: detail))
+            self.enqueue(.programEnded(incarnation: incarnation, JobCatalog.Job.State(state), detail: detail))
         case .request(let number, let worker, let address, let token):
             self.request(number, worker, ManagerAddress(host: address.host, port: address.port, token: token), reply)
         case .release(let number): self.state.withLock { $0.requested.removeValue(forKey: number) }?.end()
