@@ -26,14 +26,14 @@ static const unsigned char dashboard_js[] = {
 static const unsigned char elements_js[] = {
 #embed "Dashboard/elements.js"
 };
-static const unsigned char figures_js[] = {
-#embed "Dashboard/figures.js"
-};
 static const unsigned char job_js[] = {
 #embed "Dashboard/job.js"
 };
 static const unsigned char lists_js[] = {
 #embed "Dashboard/lists.js"
+};
+static const unsigned char metrics_js[] = {
+#embed "Dashboard/metrics.js"
 };
 static const unsigned char node_js[] = {
 #embed "Dashboard/node.js"
@@ -63,9 +63,9 @@ static const struct {
     {"dashboard.html", dashboard_html, sizeof dashboard_html},
     {"dashboard.js", dashboard_js, sizeof dashboard_js},
     {"elements.js", elements_js, sizeof elements_js},
-    {"figures.js", figures_js, sizeof figures_js},
     {"job.js", job_js, sizeof job_js},
     {"lists.js", lists_js, sizeof lists_js},
+    {"metrics.js", metrics_js, sizeof metrics_js},
     {"node.js", node_js, sizeof node_js},
     {"services.js", services_js, sizeof services_js},
     {"streams.js", streams_js, sizeof streams_js},

@@ -1,37 +1,37 @@
-// The actors of programs, and what programs keep.
+// The views of actors and of the data in the store.
 
 import { bytes, count, counted, h } from "./elements.js";
-import { Problem, ask, known } from "./node.js";
+import { Problem, request, known } from "./node.js";
 
-/** So many actors of a type are shown, and so many characters of a state. */
+/** The maximum number of actors listed for a type, and of characters shown for a state. */
 const ACTORS_COUNT = 200;
 const STATE_CHARACTERS = 200;
 
 const waiting = (text) => h("p", { key: "wait", class: "empty" }, text);
 
-/** Nodes without a vote have no copy of the data: the pages of the others show it. */
+/** Links to the dashboards of the voters. A non-voting node has no replica of the store. */
 function elsewhere() {
   const isAddress = (text) => /^(\[[0-9a-f:.]+\]|[\w.-]+):\d+$/i.test(text);
   const voters = (known.cluster?.nodes ?? []).filter((node) => node.votes && isAddress(node.http));
   const link = (node) => h("a", { href: `${location.protocol}//${node.http}/${location.hash}` }, `node ${node.id}`);
   return h("section", { key: "elsewhere", class: "empty" },
-    h("h1", {}, "This node has no copy of the data"),
-    h("p", {}, "Ask ", voters.map((node, index) => [index ? ", " : "", link(node)]), "."));
+    h("h1", {}, "This node has no replica of the store"),
+    h("p", {}, "Open this page on one of these nodes: ", voters.map((node, index) => [index ? ", " : "", link(node)]), "."));
 }
 
-/** A value of a program, as JSON; integers of 64 bits are whole. */
-function written(value, indent) {
-  const exact = (_, part) => (typeof part === "bigint" ? JSON.rawJSON?.(String(part)) ?? String(part) : part);
-  return JSON.stringify(value ?? null, exact, indent);
+/** Formats a FluentAI value as JSON, without rounding 64-bit integers. */
+function asJSON(value, indent) {
+  const replacer = (_, part) => (typeof part === "bigint" ? JSON.rawJSON?.(String(part)) ?? String(part) : part);
+  return JSON.stringify(value ?? null, replacer, indent);
 }
 
 const excerpt = (text) => (text.length > STATE_CHARACTERS ? `${text.slice(0, STATE_CHARACTERS)}…` : text);
 
-/** People know keys as texts; others are shown as JSON. */
-const nameOf = (key) => (typeof key === "string" ? key : written(key));
+/** String keys are shown without quotes, and other keys as JSON. */
+const nameOf = (key) => (typeof key === "string" ? key : asJSON(key));
 
 const hrefOf = (program, type, ...keys) =>
-  `#/actors/${[program, type, ...keys.map((key) => written(key))].map(encodeURIComponent).join("/")}`;
+  `#/actors/${[program, type, ...keys.map((key) => asJSON(key))].map(encodeURIComponent).join("/")}`;
 
 const numbers = (...cells) => cells.map(([name, value]) =>
   h("td", { key: name, class: "number", "data-name": name }, typeof value === "number" ? count(value) : value));
@@ -43,53 +43,53 @@ const headings = (...names) => h("thead", {}, h("tr", {}, names.map(([name, kind
 
 export function actorsView() {
   const { actors } = known;
-  if (!actors) return waiting("Asking for actors…");
+  if (!actors) return waiting("Loading actors…");
   if (actors.isElsewhere) return elsewhere();
   if (!actors.types.length) {
     return h("section", { key: "none", class: "empty" },
       h("h1", {}, "No actors yet"),
-      h("p", {}, "Programs with ", h("code", {}, "define-distributed-actor"), " have some as long as their jobs run."));
+      h("p", {}, "Actors appear here while a program with ", h("code", {}, "define-distributed-actor"), " is running."));
   }
   const row = ({ program, type, actors: own, letters, deadLetters }) => h("tr", { key: `${program}/${type}` },
     h("th", { scope: "row" }, h("a", { href: hrefOf(program, type) }, type)),
     h("td", {}, program),
-    numbers(["Actors", own], ["Waiting", letters], ["Not taken", deadLetters]));
+    numbers(["Actors", own], ["Queued", letters], ["Dead letters", deadLetters]));
   return [
     h("div", { key: "head", class: "head" }, h("h1", {}, "Actors")),
     h("section", { key: "types", class: "panel" }, h("table", { class: "summaries" },
-      headings(["Type"], ["Program"], ["Actors", "number"], ["Waiting", "number"], ["Not taken", "number"]),
+      headings(["Type"], ["Program"], ["Actors", "number"], ["Queued", "number"], ["Dead letters", "number"]),
       h("tbody", {}, actors.types.map(row)))),
     actors.longest ? mailboxes(actors) : null,
   ];
 }
 
-/** Where somebody should look who wonders why it takes so long. */
+/** Links to the longest mailbox and to the oldest message, which help to diagnose delays. */
 function mailboxes({ longest, oldest }) {
   const link = ({ program, type, key }) =>
     h("a", { href: key === undefined ? hrefOf(program, type) : hrefOf(program, type, key) },
       key === undefined ? type : `${type} ${nameOf(key)}`);
   return h("section", { key: "mailboxes", class: "panel" },
-    h("h2", {}, "Waiting messages"),
-    h("p", {}, "The longest mailbox is that of ", link(longest), `: ${counted(longest.letters, "message")}.`),
-    oldest ? h("p", {}, "The oldest message waits for ", link(oldest), ": ", h("code", {}, excerpt(written(oldest.oldest)))) : null);
+    h("h2", {}, "Queued messages"),
+    h("p", {}, "The longest mailbox belongs to ", link(longest), `: ${counted(longest.letters, "message")}.`),
+    oldest ? h("p", {}, "The oldest message is queued for ", link(oldest), ": ", h("code", {}, excerpt(asJSON(oldest.oldest)))) : null);
 }
 
 // One type, or one actor.
 
-/** What became of the button, of the actors that are shown. */
+/** The outcome of resending the dead letters of the current view. */
 let sent = { address: null };
 
-/** `page` has `render()` and `look()`. */
+/** Renders an actor type or a single actor. `page` provides `render()` and `poll()`. */
 export function actorView([program, type, key], page) {
   const address = [program, type, key].join("/");
   const found = known.actor?.address === address ? known.actor : null;
   if (sent.address !== address) sent = { address, message: null };
-  if (!found) return waiting(`Asking for ${type ?? program}…`);
+  if (!found) return waiting(`Loading ${type ?? program}…`);
   if (found.isElsewhere) return elsewhere();
   if (found.isMissing) {
     return h("section", { key: "missing", class: "empty" },
-      h("h1", {}, `There is no ${type} ${key ?? ""}`),
-      h("p", {}, "It has neither a state nor messages. ", h("a", { href: "#/actors" }, "All actors")));
+      h("h1", {}, `Actor not found: ${type} ${key ?? ""}`),
+      h("p", {}, "This actor has no state and no messages. ", h("a", { href: "#/actors" }, "Show all actors")));
   }
   return found.actors ? typeView(program, type, found, page) : oneView(program, type, found, page);
 }
@@ -103,78 +103,78 @@ function head(title, facts) {
 }
 
 function typeView(program, type, { actors, longest = [], next, deadLetters }, page) {
-  const keys = new Set(actors.map((actor) => written(actor.key)));
-  // Whoever has messages and no state hasn't begun.
-  const others = longest.filter((actor) => !keys.has(written(actor.key)));
+  const keys = new Set(actors.map((actor) => asJSON(actor.key)));
+  // An actor with messages but no state has not started yet.
+  const others = longest.filter((actor) => !keys.has(asJSON(actor.key)));
   const shown = [...others, ...actors].slice(0, ACTORS_COUNT);
   const isCut = next !== undefined || shown.length < actors.length + others.length;
-  const row = ({ key, letters, state }) => h("tr", { key: written(key) },
+  const row = ({ key, letters, state }) => h("tr", { key: asJSON(key) },
     h("th", { scope: "row" }, h("a", { href: hrefOf(program, type, key) }, nameOf(key))),
     h("td", { class: "number" }, count(letters)),
-    h("td", {}, state === undefined ? h("small", {}, "not begun yet") : h("code", {}, excerpt(written(state)))));
+    h("td", {}, state === undefined ? h("small", {}, "not started yet") : h("code", {}, excerpt(asJSON(state)))));
   return [
     head(type, [program]),
     h("section", { key: "actors", class: "panel" },
-      h("h2", {}, "Actors", isCut ? h("small", {}, `${shown.length} of them`) : null),
+      h("h2", {}, "Actors", isCut ? h("small", {}, `only ${shown.length} shown`) : null),
       shown.length ? h("table", { class: "states" },
-        headings(["Key"], ["Waiting", "number"], ["State"]), h("tbody", {}, shown.map(row)))
-        : h("p", { class: "quiet" }, "None has a state or messages.")),
-    notTaken(program, type, undefined, deadLetters, page),
+        headings(["Key"], ["Queued", "number"], ["State"]), h("tbody", {}, shown.map(row)))
+        : h("p", { class: "quiet" }, "No actor of this type has state or messages.")),
+    deadLetterPanel(program, type, undefined, deadLetters, page),
   ];
 }
 
 function oneView(program, type, actor, page) {
   const { key, state, letters, delayedLetters, oldest, deadLetters } = actor;
   const title = key === undefined ? type : `${type} ${nameOf(key)}`;
-  const later = delayedLetters ? `${counted(delayedLetters, "message")} for later` : null;
+  const later = delayedLetters ? `${counted(delayedLetters, "message")} scheduled` : null;
   return [
-    head(title, [program, `${counted(letters, "message")} waiting`, later]),
+    head(title, [program, `${counted(letters, "message")} queued`, later]),
     h("section", { key: "state", class: "panel" },
-      h("h2", {}, "State"), h("pre", { class: "lines", tabindex: 0 }, written(state, 2))),
+      h("h2", {}, "State"), h("pre", { class: "lines", tabindex: 0 }, asJSON(state, 2))),
     oldest === undefined ? null : h("section", { key: "oldest", class: "panel" },
-      h("h2", {}, "Oldest message"), h("pre", { class: "lines", tabindex: 0 }, written(oldest, 2))),
-    notTaken(program, type, key, deadLetters, page),
+      h("h2", {}, "Oldest message"), h("pre", { class: "lines", tabindex: 0 }, asJSON(oldest, 2))),
+    deadLetterPanel(program, type, key, deadLetters, page),
   ];
 }
 
-/** Messages that came to nothing, the newest first. */
-function notTaken(program, type, key, letters, page) {
-  if (!letters?.length) return null;
-  const row = (letter, index) => h("li", { key: `${index}` },
-    h("p", {}, h("code", {}, excerpt(written(letter.message))),
-      letter.key === undefined || key !== undefined ? null : h("small", {}, ` to ${nameOf(letter.key)}`)),
-    h("p", { class: "facts" }, letter.reason));
-  return h("section", { key: "letters", class: "panel" },
+/** Lists the dead letters, newest first. */
+function deadLetterPanel(program, type, key, deadLetters, page) {
+  if (!deadLetters?.length) return null;
+  const row = (deadLetter, index) => h("li", { key: `${index}` },
+    h("p", {}, h("code", {}, excerpt(asJSON(deadLetter.message))),
+      deadLetter.key === undefined || key !== undefined ? null : h("small", {}, ` to ${nameOf(deadLetter.key)}`)),
+    h("p", { class: "facts" }, deadLetter.reason));
+  return h("section", { key: "dead-letters", class: "panel" },
     h("div", { class: "title" },
-      h("h2", {}, "Messages that weren't taken"),
-      h("button", { onclick: () => sendAgain(program, type, key, page) }, "Send them again")),
-    h("ol", { class: "restarts" }, letters.map(row)));
+      h("h2", {}, "Dead letters"),
+      h("button", { onclick: () => resend(program, type, key, page) }, "Resend all")),
+    h("ol", { class: "restarts" }, deadLetters.map(row)));
 }
 
-async function sendAgain(program, type, key, page) {
+async function resend(program, type, key, page) {
   const shown = sent;
-  const own = key === undefined ? "" : `&key=${encodeURIComponent(written(key))}`;
+  const own = key === undefined ? "" : `&key=${encodeURIComponent(asJSON(key))}`;
   const path = `/v1/dead-letters?program=${encodeURIComponent(program)}&type=${encodeURIComponent(type)}${own}`;
   try {
-    const { sent: number } = await ask("POST", path);
-    shown.message = { kind: "message", text: `${counted(number, "message")} sent again.` };
+    const { sent: number } = await request("POST", path);
+    shown.message = { kind: "message", text: `${counted(number, "message")} resent.` };
   } catch (error) {
     if (!(error instanceof Problem)) throw error;
     shown.message = { kind: "message problem", text: error.message };
   }
   page.render();
-  page.look();
+  page.poll();
 }
 
-// What programs keep.
+// The data in the store.
 
 const KINDS = [
-  ["map", "Maps", "Entries"], ["queue", "Queues", "Items"], ["failures", "Queues: given up", "Items"], ["lock", "Locks", "Held"],
+  ["map", "Maps", "Entries"], ["queue", "Queues", "Items"], ["failures", "Failed queue items", "Items"], ["lock", "Locks", "Held"],
 ];
 
 export function dataView() {
   const { data } = known;
-  if (!data) return waiting("Asking for data…");
+  if (!data) return waiting("Loading data…");
   if (data.isElsewhere) return elsewhere();
   const spaces = data.spaces.map((space) => ({ ...space, kind: space.name.split(":")[0], own: space.name.replace(/^\w+:/, "") }));
   const tables = KINDS.map(([kind, title, elements]) => {
@@ -191,11 +191,11 @@ export function dataView() {
   if (tables.every((table) => !table)) {
     return h("section", { key: "none", class: "empty" },
       h("h1", {}, "No data yet"),
-      h("p", {}, "Maps and queues of programs are listed here."));
+      h("p", {}, "The maps and queues that programs create appear here."));
   }
   return [
     h("div", { key: "head", class: "head" },
-      h("div", {}, h("h1", {}, "Data"), h("p", { class: "facts" }, `${bytes(data.bytes)} in all, with actors and locks`))),
+      h("div", {}, h("h1", {}, "Data"), h("p", { class: "facts" }, `${bytes(data.bytes)} in total, including actors and locks`))),
     tables,
   ];
 }

@@ -1,14 +1,14 @@
-// How the batch jobs of a running program are doing.
+// The metrics of the batch jobs of a running program.
 
 import { bytes, count, counted, h, span } from "./elements.js";
-import { chart, diagnosis, figure, flow, ranges, rate, route, subtasks, track } from "./figures.js";
+import { chart, diagnosis, metric, flow, ranges, rate, route, subtasks, track } from "./metrics.js";
 import { historyOf } from "./node.js";
 
-/** How much of its input it has read, in percent. */
+/** Returns the percentage of its input that a batch job has read. */
 export const percentRead = ({ inputBytes, totalBytes }) =>
   (totalBytes > 0 ? Math.min(100, Math.floor((100 * inputBytes) / totalBytes)) : 0);
 
-/** A section for each batch job of a program; `page` has `render()`. */
+/** Renders a section for each batch job of a program. `page` provides `render()`. */
 export function batchSections(job, page) {
   return (job.progress?.batches ?? []).map((batch) =>
     h("section", { key: `batch ${batch.job}`, class: "panel" },
@@ -17,33 +17,33 @@ export function batchSections(job, page) {
         ranges(page)),
       route(batch),
       diagnosis(batch.diagnosis),
-      figures(batch, historyOf(job, batch).points, job),
+      metrics(batch, historyOf(job, batch).points, job),
       batch.operators.length ? flow(batch.operators, null) : null,
       subtasks(batch.operators)));
 }
 
-function figures(batch, points, job) {
-  const size = batch.totalBytes > 0 ? `${bytes(batch.inputBytes)} of ${bytes(batch.totalBytes)}` : "nothing listed yet";
-  const besides = [
-    batch.spilledBytes > 0 && `${bytes(batch.spilledBytes)} went to disk`,
+function metrics(batch, points, job) {
+  const size = batch.totalBytes > 0 ? `${bytes(batch.inputBytes)} of ${bytes(batch.totalBytes)}` : "no input found yet";
+  const details = [
+    batch.spilledBytes > 0 && `${bytes(batch.spilledBytes)} spilled to disk`,
     batch.rejectedRecords > 0 && `${count(batch.rejectedRecords)} rejected`,
   ];
-  return h("dl", { key: "figures", class: "figures" },
-    figure("Input", `${percentRead(batch)} %`, `${size}, ${batch.finishedSplitCount} of ${counted(batch.splitCount, "split")}`,
+  return h("dl", { key: "metrics", class: "metrics" },
+    metric("Input", `${percentRead(batch)} %`, `${size}, ${batch.finishedSplitCount} of ${counted(batch.splitCount, "split")}`,
       track(percentRead(batch))),
-    figure("Read", rate(batch.inputPerSecond),
-      `${bytes(batch.inputBytesPerSecond)}/s, ${counted(batch.inputRecords, "record")} in all`,
+    metric("Read", rate(batch.inputPerSecond),
+      `${bytes(batch.inputBytesPerSecond)}/s, ${counted(batch.inputRecords, "record")} in total`,
       chart(points, "inputPerSecond", "records read per second")),
-    figure("Written", rate(batch.outputPerSecond),
-      [counted(batch.outputRecords, "result"), ...besides].filter(Boolean).join(", "),
+    metric("Written", rate(batch.outputPerSecond),
+      [counted(batch.outputRecords, "result"), ...details].filter(Boolean).join(", "),
       chart(points, "outputPerSecond", "results written per second")),
     workers(job.workers ?? [], batch));
 }
 
 function workers(nodes, batch) {
-  const places = [...new Set(nodes)].sort((a, b) => a - b);
+  const nodeNumbers = [...new Set(nodes)].sort((a, b) => a - b);
   const times = batch.restartCount === 1 ? "once" : `${count(batch.restartCount)} times`;
-  const restarts = batch.restartCount > 0 ? `subtasks began again ${times}` : null;
-  const where = places.length ? `on node${places.length > 1 ? "s" : ""} ${places.join(", ")}` : "none is known yet";
-  return figure("Workers", String(nodes.length), [where, restarts].filter(Boolean).join(", "));
+  const restarts = batch.restartCount > 0 ? `subtasks restarted ${times}` : null;
+  const where = nodeNumbers.length ? `on node${nodeNumbers.length > 1 ? "s" : ""} ${nodeNumbers.join(", ")}` : "none reported yet";
+  return metric("Workers", String(nodes.length), [where, restarts].filter(Boolean).join(", "));
 }

@@ -1,12 +1,12 @@
-// The page: which view is shown, what stands above it, and what is said when the node doesn't answer.
+// The entry point: routing, the header, and the notice that appears if the node does not respond.
 
 import { actorView, actorsView, dataView } from "./actors.js";
 import { counted, h, patch, span } from "./elements.js";
 import { followLogs, jobView } from "./job.js";
 import { jobsView, nodesView } from "./lists.js";
 import {
-  Watch, askForJob, known, learnActor, learnActors, learnCluster, learnData, learnHistory, learnJobs, learnLoads,
-  learnServices, token,
+  Poller, fetchJob, known, refreshActor, refreshActors, refreshCluster, refreshData, refreshHistory, refreshJobs,
+  refreshLoads, refreshServices, token,
 } from "./node.js";
 import { servicesView } from "./services.js";
 import { submitView } from "./submit.js";
@@ -15,14 +15,14 @@ const VIEWS = [
   ["jobs", "Jobs"], ["services", "Services"], ["actors", "Actors"], ["data", "Data"], ["nodes", "Nodes"], ["submit", "Submit"],
 ];
 
-/** The list that each view of one thing belongs to. */
+/** Maps each detail view to its list view. */
 const LISTS = { job: "jobs", actor: "actors" };
 const view = document.getElementById("view");
 
-/** Where each list was scrolled to when it was left. */
+/** The last scroll position of each list. */
 const positions = new Map();
 
-/** `#/jobs/job-12` is the view `job` of `job-12`, `#/actors/shop.fl/cart` is `actor` of `shop.fl/cart`. */
+/** Parses the URL fragment: `#/jobs/job-12` selects the view `job`, and `#/actors/shop.fl/cart` the view `actor`. */
 function route() {
   const [name, ...parts] = location.hash.replace(/^#\//, "").split("/");
   const one = Object.keys(LISTS).find((view) => LISTS[view] === name);
@@ -38,43 +38,43 @@ function decoded(text) {
   }
 }
 
-/** What views can ask for. */
+/** The callbacks that views use to redraw the page or to refresh its data. */
 const page = {
   render,
-  look() {
-    cluster.look();
-    content.look();
+  poll() {
+    cluster.poll();
+    content.poll();
   },
 };
-const cluster = new Watch(learnCluster, render);
-const content = new Watch(learn, () => {
+const cluster = new Poller(refreshCluster, render);
+const content = new Poller(refresh, () => {
   followLogs(page);
   render();
 });
 
-/** Asks for what the view shows besides the nodes. */
-async function learn() {
+/** Fetches the data of the current view. The cluster status has its own poller. */
+async function refresh() {
   const { name, id, parts } = shown;
-  if (name === "jobs") await learnJobs();
-  if (name === "nodes") await learnLoads();
-  if (name === "actors") await learnActors();
-  if (name === "actor") await learnActor(...parts);
-  if (name === "services") await learnServices();
-  if (name === "data") await learnData();
+  if (name === "jobs") await refreshJobs();
+  if (name === "nodes") await refreshLoads();
+  if (name === "actors") await refreshActors();
+  if (name === "actor") await refreshActor(...parts);
+  if (name === "services") await refreshServices();
+  if (name === "data") await refreshData();
   if (name !== "job") return;
-  const job = await askForJob(id);
+  const job = await fetchJob(id);
   if (shown.id !== id) return;
   known.job = job;
-  await learnHistory(job);
+  await refreshHistory(job);
 }
 
-/** Why the page isn't as new as it should be; null where it is. */
+/** Returns the error that keeps the page from updating, or null. */
 const problem = () => cluster.problem ?? content.problem;
 
 let shown = route();
 let isDue = false;
 
-/** Shows what is known, before the next frame. */
+/** Schedules a redraw before the next frame. */
 function render() {
   if (isDue) return;
   isDue = true;
@@ -106,7 +106,7 @@ function draw() {
   drawNotice();
 }
 
-// The state of the cluster, in a few words.
+// The cluster status in the header.
 
 function drawCluster() {
   const [kind, text] = clusterState();
@@ -115,55 +115,55 @@ function drawCluster() {
 
 function clusterState() {
   const status = cluster.problem?.status;
-  if (status === 401) return ["submitted", "needs a token"];
-  if (status !== undefined) return ["failed", status === 0 ? "no connection" : "no answer"];
-  if (!known.cluster) return ["submitted", "asking…"];
+  if (status === 401) return ["submitted", "token required"];
+  if (status !== undefined) return ["failed", status === 0 ? "no connection" : "request failed"];
+  if (!known.cluster) return ["submitted", "connecting…"];
   const { name, nodes, node, problem } = known.cluster;
   const title = name ? `${name}: ` : "";
-  if (problem) return ["failed", `${title}node ${node} can't take part`];
+  if (problem) return ["failed", `${title}node ${node} cannot participate in the cluster`];
   const missing = nodes.filter((other) => other.status !== "up" || !other.answers);
   const leader = nodes.find((other) => other.leads);
   const up = `${missing.length ? `${nodes.length - missing.length} of ` : ""}${counted(nodes.length, "node")} up`;
   if (!leader) return ["failed", `${title}no leader, ${up}`];
-  return [missing.length ? "stopping" : "running", `${title}${up}, node ${leader.id} leads`];
+  return [missing.length ? "stopping" : "running", `${title}${up}, leader is node ${leader.id}`];
 }
 
-// What is wrong with asking.
+// The error notice.
 
 function drawNotice() {
-  const hindrance = problem();
-  const text = hindrance && hindrance.status !== 401 ? hindrance.message : known.cluster?.problem;
+  const error = problem();
+  const text = error && error.status !== 401 ? error.message : known.cluster?.problem;
   document.getElementById("notice").hidden = !text;
   patch(document.getElementById("notice-text"), [text ?? ""]);
-  view.classList.toggle("stale", Boolean(hindrance));
+  view.classList.toggle("stale", Boolean(error));
   drawAge();
 }
 
-/** Not announced: it changes every second. */
+/** Shows the age of the data. Screen readers do not announce it, because it changes every second. */
 function drawAge() {
-  const late = [cluster, content].filter((watch) => watch.problem);
+  const late = [cluster, content].filter((poller) => poller.problem);
   const now = performance.now();
-  const next = Math.ceil((Math.min(...late.map((watch) => watch.nextLookAt)) - now) / 1_000);
-  const age = span(now - Math.min(...late.map((watch) => watch.answeredAt)));
-  const text = `What you see is ${age} old; trying again ${next > 0 ? `in ${next} s` : "now"}.`;
+  const next = Math.ceil((Math.min(...late.map((poller) => poller.nextPollAt)) - now) / 1_000);
+  const age = span(now - Math.min(...late.map((poller) => poller.succeededAt)));
+  const text = `Last updated ${age} ago; retrying ${next > 0 ? `in ${next} s` : "now"}.`;
   patch(document.getElementById("notice-age"), late.length ? [text] : []);
 }
 
-// Access.
+// Authentication.
 
 function accessForm() {
   const submit = (event) => {
     event.preventDefault();
     token.set(event.target.elements.token.value.trim());
-    page.look();
+    page.poll();
   };
   return h("form", { class: "panel access", onsubmit: submit },
-    h("h1", {}, "This node asks for a token"),
-    h("p", {}, token.get() ? "It doesn't know the one that you gave."
-      : "It is one of the lines of the file that --http-tokens names. This page forgets it when its tab is closed."),
+    h("h1", {}, "This node requires an access token"),
+    h("p", {}, token.get() ? "The node did not accept this token."
+      : "Enter a token from the node's --http-tokens file. The token is kept until you close this tab."),
     h("label", {}, "Token",
       h("input", { name: "token", type: "password", required: true, autofocus: true, autocomplete: "off", value: "" })),
-    h("div", { class: "buttons" }, h("button", { class: "primary" }, "Go on")));
+    h("div", { class: "buttons" }, h("button", { class: "primary" }, "Sign in")));
 }
 
 window.addEventListener("hashchange", () => {
@@ -172,7 +172,7 @@ window.addEventListener("hashchange", () => {
   draw();
   scrollTo(0, shown.name in LISTS ? 0 : positions.get(shown.name) ?? 0);
   view.focus({ preventScroll: true });
-  content.look();
+  content.poll();
 });
 document.getElementById("skip").addEventListener("click", (event) => {
   event.preventDefault();
@@ -181,4 +181,4 @@ document.getElementById("skip").addEventListener("click", (event) => {
 history.scrollRestoration = "manual";
 setInterval(() => document.hidden || drawAge(), 1_000);
 draw();
-page.look();
+page.poll();

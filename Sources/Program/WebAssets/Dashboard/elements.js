@@ -1,35 +1,35 @@
-// What views are made of: descriptions of elements, texts for amounts, and questions to whoever looks.
+// The building blocks of views: a small virtual DOM, number formatting, and confirmation dialogs.
 
 const SVG_TAGS = new Set(["svg", "path"]);
 
-/** The description that an element was last given. */
+/** The virtual node that each DOM element was last updated from. */
 const descriptions = new WeakMap();
 
-/** Describes an element. Texts among `children` are shown as they are; null and false are left out. */
+/** Creates a virtual node. Strings in `children` are rendered as plain text; null and false are skipped. */
 export function h(tag, properties, ...children) {
   return { tag, key: properties?.key, properties: properties ?? {}, children };
 }
 
-/** Makes the children of an element what is described. Only what differs is touched: focus and selection stay. */
+/** Updates the children of an element. Only differences are applied, which preserves focus and selection. */
 export function patch(parent, children) {
   const wanted = children.flat(Infinity).filter((child) => child !== null && child !== undefined && child !== false);
-  let place = parent.firstChild;
+  let cursor = parent.firstChild;
   let keys = null;
   for (const child of wanted) {
-    if (place && !fits(place, child)) {
+    if (cursor && !fits(cursor, child)) {
       keys ??= new Set(wanted.map((other) => other.key));
-      while (place && !fits(place, child) && !isKept(place, keys)) place = remove(place);
+      while (cursor && !fits(cursor, child) && !isKept(cursor, keys)) cursor = remove(cursor);
     }
-    if (place && fits(place, child)) {
-      update(place, child);
-      place = place.nextSibling;
+    if (cursor && fits(cursor, child)) {
+      update(cursor, child);
+      cursor = cursor.nextSibling;
     } else {
       const node = create(child);
       update(node, child);
-      parent.insertBefore(node, place);
+      parent.insertBefore(node, cursor);
     }
   }
-  while (place) place = remove(place);
+  while (cursor) cursor = remove(cursor);
 }
 
 function remove(node) {
@@ -38,7 +38,7 @@ function remove(node) {
   return next;
 }
 
-/** What is described further on. Nothing moves: of two that changed places, one is made anew. */
+/** Returns whether the node's key is still in use. Nodes never move: if two swap places, one is recreated. */
 function isKept(node, keys) {
   const key = descriptions.get(node)?.key;
   return key !== undefined && keys.has(key);
@@ -56,7 +56,7 @@ function create(child) {
   const node = isDrawing
     ? document.createElementNS("http://www.w3.org/2000/svg", child.tag)
     : document.createElement(child.tag);
-  // What somebody types is theirs from then on.
+  // The value is set only once, so that a redraw does not overwrite the user's input.
   if ("value" in child.properties) node.value = child.properties.value;
   return node;
 }
@@ -74,7 +74,7 @@ function update(node, child) {
   patch(node, child.children);
 }
 
-/** Text that only grew keeps what is selected in it. */
+/** Appends to the text if possible, which preserves the selection. */
 function updateText(node, text) {
   if (node.data === text) return;
   if (text.startsWith(node.data)) node.appendData(text.slice(node.data.length));
@@ -89,7 +89,7 @@ function set(node, name, value) {
   else node.setAttribute(name, value === true ? "" : value);
 }
 
-/** Three digits and a unit. */
+/** Formats a number with three significant digits and a unit. */
 function scaled(value, units) {
   let index = 0;
   while (value >= 999.5 && index + 1 < units.length) {
@@ -120,7 +120,7 @@ export function duration(milliseconds) {
   return span(milliseconds);
 }
 
-/** A time without fractions of seconds. */
+/** Formats a duration without fractions of a second. */
 export function span(milliseconds) {
   const seconds = Math.max(0, Math.round(milliseconds / 1_000));
   if (seconds < 60) return `${seconds} s`;
@@ -129,7 +129,7 @@ export function span(milliseconds) {
   return hours < 48 ? `${hours} h ${Math.floor((seconds % 3_600) / 60)} min` : `${Math.floor(hours / 24)} d`;
 }
 
-/** How long something is ago, in one unit: `just now`, `5 min ago`, `3 h ago`. */
+/** Formats an age in a single unit: `just now`, `5 min ago`, `3 h ago`. */
 export function ago(milliseconds) {
   const minutes = Math.floor(milliseconds / 60_000);
   if (minutes < 1) return "just now";
@@ -138,42 +138,42 @@ export function ago(milliseconds) {
 }
 
 /**
- * What went wrong, as nodes say it: sentences wrap, but a line of a program and the marks below it stay one above the other.
+ * Renders an error message from a node. Prose wraps, but a source line and the carets below it stay aligned.
  */
 export function failure(text, key = "failure") {
   const lines = text.trimEnd().split("\n");
-  const isMark = (line) => /^\s+\^+\s*$/.test(line ?? "");
+  const isCarets = (line) => /^\s+\^+\s*$/.test(line ?? "");
   const parts = [];
   for (const [index, line] of lines.entries()) {
-    const isExact = isMark(line) || isMark(lines[index + 1]);
+    const isVerbatim = isCarets(line) || isCarets(lines[index + 1]);
     const last = parts.at(-1);
-    if (last?.isExact === isExact) last.lines.push(line);
-    else parts.push({ isExact, lines: [line] });
+    if (last?.isVerbatim === isVerbatim) last.lines.push(line);
+    else parts.push({ isVerbatim, lines: [line] });
   }
-  return h("div", { key, class: "failure", tabindex: 0 }, parts.map(({ isExact, lines: own }) =>
-    h("pre", { class: isExact ? "exact" : "" }, (isExact ? outdented(own) : own).join("\n"))));
+  return h("div", { key, class: "failure", tabindex: 0 }, parts.map(({ isVerbatim, lines: own }) =>
+    h("pre", { class: isVerbatim ? "verbatim" : "" }, (isVerbatim ? outdented(own) : own).join("\n"))));
 }
 
-/** On narrow screens so many characters are shown before the first mark. */
+/** On narrow screens, at most `NARROW_CHARACTERS` characters are shown before the first caret. */
 const NARROW_PIXELS = 700;
 const NARROW_CHARACTERS = 12;
 
-/** Without the blanks that all lines begin with, and where there is little room without what is far before the marks. */
+/** Removes the common indentation and, on narrow screens, the text far to the left of the carets. */
 function outdented(lines) {
   const blanks = Math.min(...lines.map((line) => line.search(/\S|$/)));
-  const before = Math.min(...lines.map((line) => line.search(/\^+\s*$/)).filter((place) => place >= 0)) - blanks;
+  const before = Math.min(...lines.map((line) => line.search(/\^+\s*$/)).filter((column) => column >= 0)) - blanks;
   const cut = innerWidth < NARROW_PIXELS ? Math.max(0, before - NARROW_CHARACTERS) : 0;
   const sign = (line) => (cut === 0 ? "" : /^\s*\^+\s*$/.test(line) ? " " : "…");
   return lines.map((line) => sign(line) + line.slice(blanks + cut));
 }
 
-/** A coloured mark with the word that it stands for. */
+/** Renders a coloured status indicator with its label. */
 export function badge(state, text = state) {
   return h("span", { class: `badge ${state}` }, text);
 }
 
-/** Asks before something is done. Gives null, or what was typed into `field`, or "yes" where there is none. */
-export function confirm({ title, text, action, refusal, field, isDangerous }) {
+/** Shows a confirmation dialog. Resolves to null if dismissed, otherwise to the value of `field` or to "yes". */
+export function confirm({ title, text, action, dismissLabel, field, isDangerous }) {
   const dialog = document.createElement("dialog");
   document.body.append(dialog);
   const input = field && h("label", {}, field.label, h("input", { required: true, ...field.attributes }));
@@ -183,7 +183,7 @@ export function confirm({ title, text, action, refusal, field, isDangerous }) {
       h("p", {}, text),
       input,
       h("div", { class: "buttons" },
-        h("button", { type: "button", onclick: () => dialog.close() }, refusal),
+        h("button", { type: "button", onclick: () => dialog.close() }, dismissLabel),
         h("button", { class: isDangerous ? "danger" : "primary", value: "yes" }, action))),
   ]);
   dialog.showModal();

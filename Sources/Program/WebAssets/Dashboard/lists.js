@@ -1,31 +1,31 @@
-// The jobs and the nodes of the cluster.
+// The lists of jobs and nodes.
 
 import { percentRead } from "./batches.js";
 import { ago, badge, bytes, count, counted, duration, h } from "./elements.js";
-import { track } from "./figures.js";
+import { track } from "./metrics.js";
 import { hasEnded, known } from "./node.js";
 
-/** From so many jobs on they can be searched and filtered. */
+/** The search field and the filters appear if there are at least this many jobs. */
 const SEARCH_COUNT = 10;
 
-/** So many that have ended are shown at first. */
+/** The number of ended jobs that are shown initially. */
 const ENDED_COUNT = 200;
 
 const search = { text: "", state: null, showsAll: false };
 const STATES = ["running", "starting", "failing", "finished", "failed", "cancelled"];
 
-/** The state of a job; a running job may be "failing" or "starting" instead. */
+/** Returns the state to display. A running job may be shown as "failing" or "starting". */
 export function stateOf(job) {
   if (!hasEnded(job) && job.restarts?.isFailing) return "failing";
   return job.state === "running" && job.starting ? "starting" : job.state;
 }
 
 const COLUMNS = [["id", "Job"], ["program", "Program"], ["state", "State"], ["since", "Submitted"], ["runs number", "Restarts"],
-  ["manager", "Manager"], ["progress", "Progress"], ["situation", "Situation"]];
+  ["manager", "Manager"], ["progress", "Progress"], ["situation", "Details"]];
 
-/** `page` has `render()`. */
+/** Renders the job list. `page` provides `render()`. */
 export function jobsView(page) {
-  if (!known.jobs) return waiting("Asking for jobs…");
+  if (!known.jobs) return waiting("Loading jobs…");
   if (!known.jobs.length) return noJobs();
   const words = search.text.toLowerCase().split(/\s+/);
   const found = known.jobs.filter((job) => {
@@ -40,9 +40,9 @@ export function jobsView(page) {
     h("div", { key: "head", class: "head" },
       h("h1", {}, "Jobs"),
       isLong ? h("div", { key: "narrow", class: "buttons" }, stateFilter(page), searchField(page)) : null),
-    running.length || !isNarrowed ? jobTable("Running", running, "No job runs.") : null,
+    running.length || !isNarrowed ? jobTable("Running", running, "No jobs are running.") : null,
     ended.length ? jobTable("Ended", ended, "", page) : null,
-    isNarrowed && !found.length ? h("p", { key: "nothing", class: "empty" }, "No job matches.") : null,
+    isNarrowed && !found.length ? h("p", { key: "nothing", class: "empty" }, "No matching jobs.") : null,
   ];
 }
 
@@ -51,12 +51,12 @@ const waiting = (text) => h("p", { key: "wait", class: "empty" }, text);
 function noJobs() {
   return h("section", { key: "none", class: "empty" },
     h("h1", {}, "No jobs yet"),
-    h("p", {}, "Submit the first one from a terminal:"),
+    h("p", {}, "Submit your first job from a terminal:"),
     h("pre", {}, `weir submit JOB.fl --server ${location.host}`),
-    h("p", {}, "or write it ", h("a", { href: "#/submit" }, "in this page"), "."));
+    h("p", {}, "or write one ", h("a", { href: "#/submit" }, "in the editor"), "."));
 }
 
-/** One that fails again and again is running all the same. */
+/** A job that is failing or starting also matches the filter "running". */
 const isOfState = (job, state) =>
   stateOf(job) === state || (state === "running" && !hasEnded(job));
 
@@ -71,7 +71,7 @@ function stateFilter(page) {
     return h("button", { key: state, type: "button", "aria-pressed": String(search.state === state), onclick: choose(state) },
       state, h("small", {}, String(number)));
   };
-  return h("div", { key: "states", class: "choice", role: "group", "aria-label": "Show only jobs that are" },
+  return h("div", { key: "states", class: "choice", role: "group", "aria-label": "Filter jobs by state" },
     STATES.map(button));
 }
 
@@ -96,12 +96,12 @@ function jobTable(title, jobs, none, page) {
       h("thead", {}, h("tr", {}, COLUMNS.map(([name, text]) => h("th", { scope: "col", class: name }, text)))),
       h("tbody", {}, shown.map(jobRow))),
     shown.length < jobs.length
-      ? h("button", { key: "all", onclick: showAll }, `Show ${jobs.length - shown.length} older ones`) : null);
+      ? h("button", { key: "all", onclick: showAll }, `Show ${jobs.length - shown.length} more`) : null);
 }
 
 function jobRow(job) {
   const progress = known.progress.get(job.id);
-  const [far, situation] = hasEnded(job) ? outcome(job) : activity(job, progress);
+  const [summary, situation] = hasEnded(job) ? outcome(job) : activity(job, progress);
   return h("tr", { key: job.id, onclick: open },
     h("th", { scope: "row", class: "id" }, h("a", { href: `#/jobs/${encodeURIComponent(job.id)}` }, job.id)),
     h("td", { class: "program", title: job.program }, job.program),
@@ -109,28 +109,28 @@ function jobRow(job) {
     h("td", { class: "since" }, submitted(job)),
     h("td", { class: "runs number" }, String(job.restarts?.count ?? 0)),
     h("td", { class: "manager" }, job.manager === undefined ? "" : `node ${job.manager}`),
-    far || !situation ? h("td", { key: "progress", class: "progress" }, far) : null,
-    h("td", { key: "situation", class: "situation", colspan: far || !situation ? 1 : 2, title: situation }, situation));
+    summary || !situation ? h("td", { key: "progress", class: "progress" }, summary) : null,
+    h("td", { key: "situation", class: "situation", colspan: summary || !situation ? 1 : 2, title: situation }, situation));
 }
 
-/** Jobs that an older version took have no time. */
+/** Jobs that were submitted to an older version have no submission time. */
 export const submitted = (job) => (job.submittedAt === undefined ? "" : ago(Date.now() - job.submittedAt));
 
-/** A click anywhere in a row follows its link, unless it ends the selection of text. */
+/** A click anywhere in a row follows its link, unless the user is selecting text. */
 function open(event) {
   if (event.target.closest("a") || !getSelection().isCollapsed) return;
   event.currentTarget.querySelector("a").click();
 }
 
-/** How far a job has come and what it does; the reason takes both columns if the job is starting or failing. */
+/** Returns the progress and details of a job. If it is starting or failing, the reason spans both columns. */
 function activity(job, progress) {
   const state = stateOf(job);
   if (state === "starting") return ["", job.starting.reason];
   if (state === "failing") return ["", job.restarts.reasons.find((one) => one.isFailure).reason.split("\n")[0]];
-  return [howFar(progress), progress?.situation ?? ""];
+  return [progressText(progress), progress?.situation ?? ""];
 }
 
-function howFar(progress) {
+function progressText(progress) {
   const batch = progress?.batches?.[0];
   if (batch) return `${count(batch.inputPerSecond)}/s, ${percentRead(batch)} % read`;
   if (!progress?.streams.length) return "";
@@ -138,7 +138,7 @@ function howFar(progress) {
   return `${count(sum("inputPerSecond"))}/s, ${count(sum("inputRecords"))} read`;
 }
 
-/** How far one came that has ended, and why it failed. */
+/** Returns the totals of a job that has ended, and the reason if it failed. */
 function outcome(job) {
   const { failure, jobs = [] } = job.result ?? {};
   const seconds = jobs.reduce((total, part) => total + part.seconds, 0);
@@ -152,14 +152,14 @@ function outcome(job) {
 
 export function nodesView() {
   const { cluster } = known;
-  if (!cluster) return waiting("Asking for nodes…");
+  if (!cluster) return waiting("Loading nodes…");
   return [
     h("div", { key: "head", class: "head" }, h("h1", {}, "Nodes")),
     h("section", { key: "nodes", class: "panel scroller" }, h("table", { class: "nodes" },
       headings("Node", "State", "Roles", "Slots", "Load", "Free memory", "Address", "HTTP", "Labels"),
       h("tbody", {}, cluster.nodes.map((node) => nodeRow(node, cluster))))),
     h("section", { key: "groups", class: "panel scroller" },
-      h("h2", {}, "Groups", h("small", {}, `that node ${cluster.node} has a replica of`)),
+      h("h2", {}, "Raft groups", h("small", {}, `with a replica on node ${cluster.node}`)),
       h("table", { class: "groups" },
         headings("Group", "Leader", "Voters", "Term", "Committed", "Applied"),
         h("tbody", {}, cluster.groups.map(groupRow)))),
@@ -170,18 +170,18 @@ const headings = (...names) => h("thead", {}, h("tr", {}, names.map((name) => h(
 
 function nodeRow(node, cluster) {
   const isSilent = node.status === "up" && !node.answers;
-  const roles = [node.votes && "votes", node.works && "runs jobs"].filter(Boolean).join(", ");
+  const roles = [node.votes && "voter", node.works && "runs jobs"].filter(Boolean).join(", ");
   return h("tr", { key: `node ${node.id}` },
-    h("th", { scope: "row" }, String(node.id), node.id === cluster.node ? h("small", {}, "this page") : null),
-    h("td", {}, isSilent ? badge("stopping", "no answer") : badge(node.status)),
-    h("td", {}, node.leads ? h("strong", {}, "leads") : null, node.leads && roles ? ", " : "", roles),
+    h("th", { scope: "row" }, String(node.id), node.id === cluster.node ? h("small", {}, "this node") : null),
+    h("td", {}, isSilent ? badge("stopping", "not responding") : badge(node.status)),
+    h("td", {}, node.leads ? h("strong", {}, "leader") : null, node.leads && roles ? ", " : "", roles),
     loadCells(known.loads?.get(node.id)),
     h("td", {}, node.address),
     h("td", {}, pageLink(node.http)),
     h("td", {}, (node.labels ?? []).map((label) => h("span", { class: "label" }, label))));
 }
 
-/** Of slots for worker processes, and of processors, how many are taken. */
+/** Renders a node's free worker slots, load average and free memory. */
 function loadCells(load) {
   if (!load) return [h("td", { key: "slots" }, "–"), h("td", { key: "load" }, "–"), h("td", { key: "memory" }, "–")];
   const free = Math.max(0, load.slots - load.workers);
@@ -194,7 +194,7 @@ function loadCells(load) {
   ];
 }
 
-/** The same page from another node. */
+/** Links to the same page on another node. */
 function pageLink(address) {
   const isAddress = /^(\[[0-9a-f:.]+\]|[\w.-]+):\d+$/i.test(address);
   return isAddress ? h("a", { href: `${location.protocol}//${address}/#/nodes` }, address) : address;

@@ -3,7 +3,7 @@
 import { badge, count, duration, h } from "./elements.js";
 import { known } from "./node.js";
 
-/** The badge of each state of an instance or a circuit. */
+/** The badge style for each state of an instance or a circuit breaker. */
 const BADGES = {
   healthy: "running", starting: "submitted", draining: "stopping", unhealthy: "failed", failed: "failed",
   closed: "running", "half-open": "stopping", open: "failed",
@@ -68,14 +68,14 @@ function checksPanel(checks) {
 }
 
 function breakersPanel(breakers) {
-  const story = ({ state, openSince, consecutiveFailures, lastFailure, nextTrialMilliseconds }) => [
+  const details = ({ state, openSince, consecutiveFailures, lastFailure, nextTrialMilliseconds }) => [
     openSince === undefined ? null : `since ${time(openSince)}`,
     consecutiveFailures ? `the last ${consecutiveFailures} calls failed, most recently with: ${lastFailure}` : null,
     state === "open" ? `the next trial is in ${duration(nextTrialMilliseconds)}` : null,
   ].filter(Boolean).join("; ");
   const row = (breaker) => h("tr", { key: `${breaker.job}/${breaker.name}/${breaker.node}` },
     h("th", { scope: "row" }, breaker.name), h("td", {}, `node ${breaker.node}`),
-    h("td", {}, badge(BADGES[breaker.state], breaker.state)), h("td", {}, story(breaker)), cells(count(breaker.rejected)));
+    h("td", {}, badge(BADGES[breaker.state], breaker.state)), h("td", {}, details(breaker)), cells(count(breaker.rejected)));
   return h("section", { key: "breakers", class: "panel" }, h("h2", {}, "Circuit breakers"),
     table(headings(["Name", "Node", "Circuit", "Details"], ["Rejected"]), h("tbody", {}, breakers.map(row))));
 }

@@ -1,10 +1,10 @@
-// How the streams of a running job are doing.
+// The metrics of the streams of a running job.
 
 import { bytes, count, counted, duration, h, span } from "./elements.js";
-import { chart, diagnosis, figure, flow, ranges, rate, route, subtasks } from "./figures.js";
+import { chart, diagnosis, metric, flow, ranges, rate, route, subtasks } from "./metrics.js";
 import { historyOf } from "./node.js";
 
-/** A section for each stream of a job; `page` has `render()`. */
+/** Renders a section for each stream of a job. `page` provides `render()`. */
 export function streamSections(job, page) {
   const { streams = [], operators = [], diagnoses = [] } = job.progress ?? {};
   return streams.map((stream, index) => {
@@ -15,46 +15,46 @@ export function streamSections(job, page) {
         h("h2", {}, stream.job, h("small", {}, stream.state === "stopping" ? "stopping" : "stream")), ranges(page)),
       route(stream),
       diagnosis(diagnoses[index] ?? []),
-      figures(stream, history.points, job),
+      metrics(stream, history.points, job),
       known.length ? flow(known, stream.writtenAt) : null,
       subtasks(known),
       checkpoints(history.checkpoints));
   });
 }
 
-function figures(stream, points, job) {
+function metrics(stream, points, job) {
   const { inputRecords, inputPerSecond, outputRecords, outputPerSecond, lagRecords, watermark, writtenAt } = stream;
   const rejected = stream.rejectedRecords > 0 ? `${count(stream.rejectedRecords)} rejected` : null;
   const late = stream.lateRecords > 0 ? `${count(stream.lateRecords)} late` : null;
-  return h("dl", { key: "figures", class: "figures" },
-    figure("Read", rate(inputPerSecond), `${counted(inputRecords ?? 0, "record")} in all`,
+  return h("dl", { key: "metrics", class: "metrics" },
+    metric("Read", rate(inputPerSecond), `${counted(inputRecords ?? 0, "record")} in total`,
       chart(points, "inputPerSecond", "records read per second")),
-    figure("Written", rate(outputPerSecond), `${counted(outputRecords ?? 0, "result")} since its start`,
+    metric("Written", rate(outputPerSecond), `${counted(outputRecords ?? 0, "result")} since the stream started`,
       chart(points, "outputPerSecond", "results written per second")),
-    figure("Waiting", lagRecords === null ? "not known" : count(lagRecords),
-      lagRecords === null ? "the source doesn't tell" : "records to be read",
-      lagRecords === null ? null : chart(points, "lagRecords", "records that wait")),
-    figure("Event time", watermark === null ? "none yet" : `${span(writtenAt - watermark)} behind`,
-      [late, rejected].filter(Boolean).join(", ") || "no record late or rejected"),
-    checkpointFigure(stream, job));
+    metric("Lag", lagRecords === null ? "unknown" : count(lagRecords),
+      lagRecords === null ? "not reported by the source" : "unread records",
+      lagRecords === null ? null : chart(points, "lagRecords", "unread records")),
+    metric("Event time", watermark === null ? "none yet" : `${span(writtenAt - watermark)} behind`,
+      [late, rejected].filter(Boolean).join(", ") || "no late or rejected records"),
+    checkpointMetric(stream, job));
 }
 
-function checkpointFigure(stream, job) {
+function checkpointMetric(stream, job) {
   if (stream.checkpoint === null) {
     const interval = stream.checkpointInterval;
-    return figure("Checkpoint", "none yet", interval ? `one is due every ${span(interval)}` : "");
+    return metric("Checkpoint", "none yet", interval ? `scheduled every ${span(interval)}` : "");
   }
   const holders = job.checkpoints?.find((checkpoint) => checkpoint.stream === stream.job)?.nodes ?? [];
   const facts = [
-    `number ${stream.checkpoint}`,
+    `#${stream.checkpoint}`,
     stream.checkpointBytes !== null && bytes(stream.checkpointBytes),
     stream.checkpointMilliseconds !== null && `took ${duration(stream.checkpointMilliseconds)}`,
     holders.length > 0 && `on node${holders.length > 1 ? "s" : ""} ${holders.toSorted((a, b) => a - b).join(", ")}`,
   ];
-  return figure("Checkpoint", `${span(stream.checkpointAge ?? 0)} ago`, facts.filter(Boolean).join(", "));
+  return metric("Checkpoint", `${span(stream.checkpointAge ?? 0)} ago`, facts.filter(Boolean).join(", "));
 }
 
-/** The newest that the node has seen, the last one first. */
+/** Lists the recent checkpoints that the node has recorded, newest first. */
 function checkpoints(known) {
   if (!known.length) return null;
   const row = ({ number, at, milliseconds, bytes: size }) => h("tr", { key: number },
@@ -65,7 +65,7 @@ function checkpoints(known) {
   return h("details", { key: "checkpoints" },
     h("summary", {}, "Checkpoints"),
     h("div", { class: "scroller" }, h("table", { class: "checkpoints" },
-      h("thead", {}, h("tr", {}, h("th", { scope: "col" }, "Number"), h("th", { scope: "col" }, "Complete"),
-        h("th", { scope: "col", class: "number" }, "Took"), h("th", { scope: "col", class: "number" }, "Size"))),
+      h("thead", {}, h("tr", {}, h("th", { scope: "col" }, "Number"), h("th", { scope: "col" }, "Completed"),
+        h("th", { scope: "col", class: "number" }, "Duration"), h("th", { scope: "col", class: "number" }, "Size"))),
       h("tbody", {}, known.toReversed().map(row)))));
 }

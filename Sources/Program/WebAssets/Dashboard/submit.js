@@ -1,7 +1,7 @@
-// A plain editor for a program.
+// The form for submitting a program.
 
 import { failure, h } from "./elements.js";
-import { ask } from "./node.js";
+import { request } from "./node.js";
 
 const EXAMPLE = `(define-mapreduce word-count
   :input (distributed-files (param "input"))
@@ -13,21 +13,21 @@ const DRAFT_KEY = "weir-draft";
 
 const EMPTY = { source: "", name: "program.fl", parameters: "", threads: "", from: "", overwrite: false };
 
-/** What was typed, also while another view is shown. */
-let draft = { ...EMPTY, ...kept() };
+/** The contents of the form, which are kept while another view is shown. */
+let draft = { ...EMPTY, ...savedDraft() };
 
-/** Counts whole drafts: each has fields of its own. */
+/** Increases whenever the draft is replaced, so that the form's fields are recreated. */
 let version = 0;
 
-/** How another job was submitted whose program this is: its id, what else it had, and the secrets that nobody is shown. */
-let model = null;
+/** The job that the draft was copied from: its ID, its other options, and the names of its secrets. */
+let original = null;
 
-/** Submitted again after a lost answer, the same program is the same job. */
+/** The idempotency key, which keeps a retry after a lost response from creating a second job. */
 let key = null;
 let state = { isBusy: false, problem: null };
 
-/** What a reload leaves; parameters may have secrets, and aren't kept. */
-function kept() {
+/** Returns the draft that was saved before a reload. Parameters are not saved, because they may contain secrets. */
+function savedDraft() {
   try {
     const { source, name } = JSON.parse(sessionStorage.getItem(DRAFT_KEY));
     return { source: String(source), name: String(name) };
@@ -36,35 +36,35 @@ function kept() {
   }
 }
 
-/** Takes over what a job was submitted with. */
+/** Fills the form with the program and options of an existing job. */
 export function edit(program, id) {
   const { source, name, args, secrets, overwrite, parallelism, job, workers, on, checkpointInterval, untilIdle } = program;
   const parameters = [...Object.entries(args), ...secrets.map((secret) => [secret, ""])];
-  begin({
+  replaceDraft({
     ...EMPTY, source, name, parameters: parameters.map(([parameter, value]) => `${parameter}=${value}`).join("\n"),
     threads: parallelism ? String(parallelism) : "", overwrite,
   }, { id, secrets, job, rest: { workers, on, checkpointInterval, untilIdle } });
 }
 
-function begin(newDraft, newModel) {
+function replaceDraft(newDraft, newOriginal) {
   draft = newDraft;
-  model = newModel;
+  original = newOriginal;
   version += 1;
   key = null;
   state = { isBusy: false, problem: null };
-  keep();
+  saveDraft();
 }
 
-function keep() {
+function saveDraft() {
   sessionStorage.setItem(DRAFT_KEY, JSON.stringify({ source: draft.source, name: draft.name }));
 }
 
-/** `page` has `render()`. */
+/** Renders the form. `page` provides `render()`. */
 export function submitView(page) {
   const change = (name, value) => {
     draft[name] = value;
     key = null;
-    keep();
+    saveDraft();
   };
   const field = (name, properties) => ({
     name, value: draft[name], spellcheck: "false", autocomplete: "off",
@@ -72,7 +72,7 @@ export function submitView(page) {
     ...properties,
   });
   const clear = () => {
-    begin({ ...EMPTY }, null);
+    replaceDraft({ ...EMPTY }, null);
     page.render();
   };
   const onsubmit = (event) => {
@@ -81,24 +81,24 @@ export function submitView(page) {
   };
   return [
     h("div", { key: "head", class: "head" }, h("h1", {}, "Submit a program")),
-    model ? h("div", { key: "model", class: "message model" }, h("p", {}, remark(model)),
-      h("button", { type: "button", onclick: clear }, "Begin anew")) : null,
+    original ? h("div", { key: "original", class: "message original" }, h("p", {}, remark(original)),
+      h("button", { type: "button", onclick: clear }, "Clear form")) : null,
     h("form", { key: `form ${version}`, class: "panel editor", onsubmit },
       h("label", { class: "source" }, "Program",
         h("textarea", field("source", { rows: 18, required: true, wrap: "off", placeholder: EXAMPLE }))),
       h("label", {}, "Name", h("input", field("name", { required: true }))),
-      h("label", {}, "Parameters, one name=value on each line",
+      h("label", {}, "Parameters (one name=value per line)",
         h("textarea", field("parameters", { rows: 4, wrap: "off", placeholder: PARAMETERS_EXAMPLE }))),
       h("div", { class: "pair" },
         h("label", {}, "Threads",
           h("input", field("threads", { type: "number", min: 1, max: 4096, placeholder: "all" }))),
-        h("label", {}, "Go on from",
-          h("input", field("from", { placeholder: "job-12, or a savepoint" })))),
+        h("label", {}, "Resume from",
+          h("input", field("from", { placeholder: "job-12 or a savepoint path" })))),
       h("label", { class: "check" },
         h("input", { type: "checkbox", name: "overwrite", checked: draft.overwrite,
           onchange: (event) => change("overwrite", event.target.checked) }),
-        "Replace what its output directory holds"),
-      h("p", { class: "quiet" }, "Write absolute paths. Files are read on the nodes that see them."),
+        "Overwrite the output directory"),
+      h("p", { class: "quiet" }, "Use absolute paths. Files are read by the nodes that have access to them."),
       h("div", { class: "buttons" },
         h("button", { class: "primary", disabled: state.isBusy }, state.isBusy ? "Submitting…" : "Submit"))),
     h("div", { key: "problem", role: "alert" }, state.problem ? failure(state.problem) : null),
@@ -108,30 +108,30 @@ export function submitView(page) {
 function remark({ id, secrets, job, rest }) {
   const other = Object.values(rest).some((value) => value !== undefined);
   return [
-    `The program of ${id}.`,
-    job && `Only ${job} of it was submitted there; here all of it is.`,
-    other && "Its workers, labels and times are taken over too.",
-    secrets.length > 0 && `Secrets aren't shown: fill in ${secrets.join(", ")}.`,
+    `This program was copied from ${id}.`,
+    job && `That job ran only ${job}, but this form submits the whole program.`,
+    other && "The worker count, node labels and timing options were also copied.",
+    secrets.length > 0 && `Secrets are not copied. Enter values for: ${secrets.join(", ")}.`,
   ].filter(Boolean).join(" ");
 }
 
-/** `name=value` lines as an object; throws the line that isn't one. */
+/** Parses `name=value` lines into an object. Throws an error that quotes the first malformed line. */
 function parameters(text) {
   const lines = text.split("\n").filter((line) => line.trim());
   return Object.fromEntries(lines.map((line) => {
     const end = line.indexOf("=");
-    if (end < 1) throw new Error(`can't read the parameter '${line}': write it as name=value`);
+    if (end < 1) throw new Error(`invalid parameter '${line}': use the form name=value`);
     return [line.slice(0, end).trim(), line.slice(end + 1).trim()];
   }));
 }
 
-/** What a node is sent. */
+/** Builds the body of the request. */
 function submission() {
   const args = parameters(draft.parameters);
-  const missing = model?.secrets.find((secret) => args[secret] === "");
-  if (missing) throw new Error(`can't submit it yet: '${missing}' has no value`);
+  const missing = original?.secrets.find((secret) => args[secret] === "");
+  if (missing) throw new Error(`cannot submit the program: the parameter '${missing}' has no value`);
   return {
-    ...model?.rest, source: draft.source, name: draft.name, args, overwrite: draft.overwrite,
+    ...original?.rest, source: draft.source, name: draft.name, args, overwrite: draft.overwrite,
     parallelism: draft.threads ? Number(draft.threads) : undefined, from: draft.from.trim() || undefined,
   };
 }
@@ -141,7 +141,7 @@ async function submit(page) {
   state = { isBusy: true, problem: null };
   page.render();
   try {
-    const job = await ask("POST", "/v1/jobs", { body: submission(), key });
+    const job = await request("POST", "/v1/jobs", { body: submission(), key });
     key = null;
     state = { isBusy: false, problem: null };
     location.hash = `#/jobs/${encodeURIComponent(job.id)}`;

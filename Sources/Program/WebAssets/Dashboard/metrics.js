@@ -1,4 +1,4 @@
-// What streams and batch jobs are shown with: figures, their plots, operators and subtasks.
+// The components that streams and batch jobs share: metrics, charts, operators and subtasks.
 
 import { bytes, count, counted, h, span } from "./elements.js";
 
@@ -6,35 +6,35 @@ const CHART_WIDTH = 240;
 const CHART_HEIGHT = 40;
 const CHART_MILLISECONDS = 60_000;
 
-/** Nothing is drawn over a longer time of which nobody knows anything. */
+/** A chart's line is interrupted if two samples are further apart than this. */
 const GAP_MILLISECONDS = 60_000;
 
-/** From so many percent on an operator is worth a look. */
+/** The busiest operator is highlighted only if it is at least this busy. */
 const BUSY_PERCENT = 30;
 
-/** How far back plots go, in minutes. */
+/** The time ranges of the charts, in minutes. */
 const RANGES = [[60, "1 h"], [5, "5 min"]];
 let range = RANGES[0][0];
 
-/** Chooses how far back plots go; `page` has `render()`. */
+/** Renders the time range selector. `page` provides `render()`. */
 export function ranges(page) {
   const choose = (minutes) => () => {
     range = minutes;
     page.render();
   };
-  return h("div", { key: "ranges", class: "choice", role: "group", "aria-label": "How far back plots go" },
+  return h("div", { key: "ranges", class: "choice", role: "group", "aria-label": "Time range of the charts" },
     RANGES.map(([minutes, text]) =>
       h("button", { key: text, type: "button", "aria-pressed": String(range === minutes), onclick: choose(minutes) },
         text)));
 }
 
-/** Why it is slow, late or stuck: the most important first. */
+/** Lists the reasons why a job is slow, lagging or stuck, most important first. */
 export function diagnosis(verdicts) {
   return h("ul", { key: "verdicts", class: "verdicts" },
     verdicts.map(({ weight, text }) => h("li", { class: `verdict ${weight}` }, text)));
 }
 
-/** What it reads and writes. */
+/** Renders the input and output of a job. */
 export function route({ input, output }) {
   if (!input && !output) return null;
   return h("p", { key: "route", class: "route" },
@@ -43,12 +43,12 @@ export function route({ input, output }) {
 
 export const rate = (value) => (value === null || value === undefined ? "–" : `${count(value)}/s`);
 
-export function figure(name, value, detail, drawing) {
+export function metric(name, value, detail, drawing) {
   return h("div", { key: name }, h("dt", {}, name), h("dd", { class: "value" }, value), h("dd", {}, detail),
     drawing ? h("dd", { class: "chart" }, drawing) : null);
 }
 
-/** A line from as long ago as the history goes, but a minute at least, to now; 0 is its bottom. */
+/** Renders the history as a line chart that spans at least a minute, with a y axis that starts at 0. */
 export function chart(history, name, what) {
   const now = history.at(-1)?.at ?? 0;
   const points = history.filter((point) => point.at >= now - range * 60_000);
@@ -56,7 +56,7 @@ export function chart(history, name, what) {
   const peak = Math.max(1, ...points.map((point) => point[name] ?? 0));
   const x = (point) => (CHART_WIDTH * (1 - (now - point.at) / time)).toFixed(1);
   const y = (point) => ((CHART_HEIGHT - 2) * (1 - (point[name] ?? 0) / peak) + 1).toFixed(1);
-  const runs = pieces(points).filter((run) => run.length > 1);
+  const runs = segments(points).filter((run) => run.length > 1);
   const line = (run) => `M${run.map((point) => `${x(point)} ${y(point)}`).join("L")}`;
   const area = (run) => `${line(run)}V${CHART_HEIGHT}H${x(run[0])}Z`;
   const minutes = `${Math.round(time / 60_000)} min`;
@@ -64,12 +64,12 @@ export function chart(history, name, what) {
   return [
     h("svg", { viewBox, preserveAspectRatio: "none", role: "img", "aria-label": `${what} in the last ${minutes}` },
       h("path", { class: "area", d: runs.map(area).join("") }), h("path", { class: "line", d: runs.map(line).join("") })),
-    h("span", {}, `last ${minutes}, at most ${count(peak)}`),
+    h("span", {}, `last ${minutes}, peak ${count(peak)}`),
   ];
 }
 
-/** Points between which none is missing. */
-function pieces(points) {
+/** Splits the points into segments without gaps. */
+function segments(points) {
   const runs = [];
   for (const point of points) {
     const last = runs.at(-1);
@@ -79,9 +79,9 @@ function pieces(points) {
   return runs;
 }
 
-// Operators, from the one that reads to the one that writes.
+// Operators, from the source to the sink.
 
-/** `now`: When it was so; null where there is no event time. */
+/** Renders the operators. `now` is the time of the measurement, or null if the job has no event time. */
 export function flow(operators, now) {
   const most = Math.max(...operators.map((operator) => operator.busyPercent));
   const busiest = most >= BUSY_PERCENT ? operators.findIndex((operator) => operator.busyPercent === most) : -1;
@@ -96,7 +96,7 @@ function box(operator, isBusiest, now) {
     h("p", {}, `${counted(operator.records, "record")}, ${bytes(operator.bytes)}`),
     bar("busy", operator.busyPercent),
     now === null ? null : bar("blocked", operator.pressurePercent),
-    now === null ? null : h("p", {}, hasTime ? `${span(now - operator.watermark)} behind` : "no event time yet"));
+    now === null ? null : h("p", {}, hasTime ? `${span(now - operator.watermark)} behind` : "no watermark yet"));
 }
 
 function bar(name, percent) {
@@ -108,7 +108,7 @@ export function track(percent) {
   return h("span", { class: "track" }, h("span", { style: { width: `${Math.min(percent, 100)}%` } }));
 }
 
-/** What came to each subtask: a key that has most of the records shows in it. */
+/** Renders the input of each subtask, which reveals key skew. */
 export function subtasks(operators) {
   const known = operators.filter((operator) => operator.subtasks?.length && operator.subtaskCount > 1);
   if (!known.length) return null;
@@ -121,7 +121,7 @@ export function subtasks(operators) {
       known.map((operator) => h("tbody", { key: operator.name }, operator.subtasks.map((subtask, index) =>
         subtaskRow(operator, subtask, index)))))),
     known.some((operator) => operator.subtaskCount > operator.subtasks.length)
-      ? h("p", { key: "rest", class: "quiet" }, "Of many subtasks those are shown to which most came.") : null);
+      ? h("p", { key: "rest", class: "quiet" }, "Only the subtasks that received the most input are shown.") : null);
 }
 
 function subtaskRow(operator, subtask, index) {
