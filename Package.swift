@@ -1,7 +1,7 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-/// The settings every target compiles with: change them here, never per target.
+/// The compiler settings of all targets. Change them here, never for a single target.
 let strict: [SwiftSetting] = [
     .swiftLanguageMode(.v6),
     .enableUpcomingFeature("ExistentialAny"),
@@ -10,14 +10,14 @@ let strict: [SwiftSetting] = [
     .enableUpcomingFeature("NonisolatedNonsendingByDefault"),
     .treatAllWarnings(as: .error),
     .strictMemorySafety(),
-    // Tests run against what users get, and see its internals.
+    // Tests run against the release build and need access to its internal declarations.
     .unsafeFlags(["-enable-testing"], .when(configuration: .release)),
 ]
 
 /// Compiles a target without optimisation, which takes a third of the time.
 let unoptimised = SwiftSetting.unsafeFlags(["-Onone"], .when(configuration: .release))
 
-/// A target in a folder below `Sources/`, named after that folder.
+/// Returns a target in a folder below `Sources/`, named after that folder.
 ///
 /// A cold target runs no code per record, message, key-value request or simulated step, so it is not optimised
 /// (`docs/decisions/0084-only-the-data-path-is-optimised.md`).
@@ -36,7 +36,7 @@ func target(
     )
 }
 
-/// C code, or a library of the system.
+/// Returns a C target that links the given system libraries.
 func cTarget(_ name: String, links libraries: String...) -> Target {
     .target(name: name, path: "Sources/Base/C/\(name)", linkerSettings: libraries.map { .linkedLibrary($0) })
 }
@@ -45,7 +45,7 @@ func systemLibrary(_ name: String, pkgConfig: String?, debian: String) -> Target
     .systemLibrary(name: name, path: "Sources/Base/C/\(name)", pkgConfig: pkgConfig, providers: [.apt([debian])])
 }
 
-/// A connector: a folder of `connectors/`, which is all of it.
+/// Returns the target of a connector, which is contained in one folder of `connectors/`.
 func connector(
     _ folder: String,
     _ name: String,
@@ -68,31 +68,31 @@ func connector(
     ]
 }
 
-/// A test target of `Tests/`.
+/// Returns a test target in `Tests/`.
 func tests(_ name: String, _ dependencies: [Target.Dependency], resources: [String] = []) -> Target {
     .testTarget(
         name: name,
         dependencies: dependencies,
         exclude: resources,
         swiftSettings: strict + [unoptimised],
-        // Unoptimised code calls libm to round, and a test of pure targets imports nothing else that links it.
+        // Unoptimised code calls libm for rounding, and tests of pure targets import nothing else that links it.
         linkerSettings: [.linkedLibrary("m")]
     )
 }
 
-/// What several tests use: a folder of `Tests/`.
+/// Returns a library in `Tests/` that several test targets share.
 func testKit(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
     .target(name: name, dependencies: dependencies, path: "Tests/\(name)", swiftSettings: strict)
 }
 
-/// A program that tests and scripts start: a folder of `Tests/`, whose name it has in small letters.
+/// Returns an executable in `Tests/` that tests and scripts run. Its name is the folder name in lower case.
 func testTool(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
     .executableTarget(name: name.lowercased(), dependencies: dependencies, path: "Tests/\(name)", swiftSettings: strict)
 }
 
-/// Links Swift's own libraries into the program.
+/// The linker flags that link the Swift runtime libraries statically.
 ///
-/// `--static-swift-stdlib` would do that to the tests as well, for which there are no such libraries.
+/// `--static-swift-stdlib` would also apply to the tests, whose libraries have no static versions.
 let withSwiftInside =
     ["-static-stdlib", "-Xlinker", "--start-group"]
     + [
@@ -119,11 +119,11 @@ let hummingbirdCore = Target.Dependency.product(name: "HummingbirdCore", package
 
 // The layers of `Sources/`. A layer may use those above it in this file, and `scripts/check-layers` enforces that.
 
-/// What `make` says is built: plain `swift build` knows no commit, as SwiftPM remembers what a manifest said before.
+/// The commit that `make` passes in. A plain `swift build` has none, because SwiftPM caches evaluated manifests.
 let commit = Context.environment["WEIR_COMMIT"].flatMap { $0.isEmpty ? nil : $0 }
 
 let cLibraries: [Target] = [
-    // Changes with each commit: nothing that takes long to compile may depend on it.
+    // This target changes with every commit, so no target that is slow to compile may depend on it.
     .target(
         name: "CCommit",
         path: "Sources/Base/C/CCommit",
@@ -291,7 +291,7 @@ let runtime: [Target] = [
 
 let programs: [Target] = [
     target("Program/WeirTool", ["ConnectorKit", "CommandLineTool"]),
-    // What the example package compiles by itself, so that each build checks it.
+    // The example package compiles these sources itself. They are also a target here so that every build checks them.
     .target(
         name: "ConnectorExample",
         dependencies: ["WeirTool", "ConnectorKit", "CoreTypes"],
@@ -347,7 +347,7 @@ let programs: [Target] = [
     ),
 ]
 
-/// What users and tests run cores in: a world that a seed draws.
+/// The deterministic simulation in which users and tests run the pure cores. A seed determines each run.
 let simulation: [Target] = [
     target("Simulation", ["CoreTypes", "RaftCore", "Linearizability", "Environment", "RaftStorage"])
 ]
@@ -520,7 +520,7 @@ let testTargets: [Target] = [
     tests("IntegrationTests", ["CoreTypes", "CRdkafka", "KafkaTestKit", "HTTPTestKit"]),
 ]
 
-/// A program without `main` that libFuzzer calls; built by `scripts/fuzz` alone, which sets the variable.
+/// Returns a libFuzzer target, which has no `main`. Only `scripts/fuzz` sets the variable that enables these targets.
 func fuzz(_ folder: String, _ dependencies: [Target.Dependency]) -> Target {
     .executableTarget(
         name: "Fuzz\(folder)",
@@ -559,7 +559,7 @@ let allTargets: [Target] =
     + connectors
     + testTargets + fuzzTargets
 
-/// The targets that one test target needs.
+/// Returns the targets that one test target needs.
 ///
 /// SwiftPM otherwise builds every target before it runs any test.
 @MainActor func targets(neededBy name: String) -> [Target] {
@@ -577,7 +577,7 @@ let allTargets: [Target] =
     return allTargets.filter { needed.contains($0.name) }
 }
 
-/// `make test-target` sets the variable.
+/// The targets to build if `make test-target` has set `WEIR_TEST_TARGET`.
 let selectedTargets = Context.environment["WEIR_TEST_TARGET"].map { targets(neededBy: $0) }
 
 let package = Package(
