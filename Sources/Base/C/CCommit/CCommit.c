@@ -1,6 +1,6 @@
 #include "CCommit.h"
 
-/* `make` names the commit of a working copy. `git archive` writes that of an archive into this file: see .gitattributes. */
+/* `make` defines the commit for a working copy. In an archive, `git archive` substitutes it here (see .gitattributes). */
 #ifndef WEIR_COMMIT
 #define WEIR_COMMIT "$Format:%h$"
 #endif

@@ -57,7 +57,7 @@ int weir_is_signed(const uint8_t *public_key, const uint8_t *message, size_t cou
     return is_signed;
 }
 
-/* A distinguished name with nothing but a common name, of which only 64 bytes are allowed. */
+/* Sets the common name, the only part of the distinguished name. It is limited to 64 bytes. */
 static int set_common_name(X509_NAME *name, const char *text) {
     size_t count = strlen(text);
     return name
@@ -76,7 +76,7 @@ static int add_extension(X509 *certificate, int kind, const char *value) {
     return done;
 }
 
-/* The name as a value of its own: text in OpenSSL's configuration syntax could bring other names along. */
+/* Adds the URI as a structured value, because a string in OpenSSL's configuration syntax could inject other names. */
 static int add_uri(X509 *certificate, const char *name) {
     GENERAL_NAMES *names = GENERAL_NAMES_new();
     GENERAL_NAME *entry = GENERAL_NAME_new();
@@ -145,7 +145,7 @@ size_t weir_make_certificate(
     return written;
 }
 
-/* NULL unless all the bytes are one certificate. */
+/* Parses a certificate. Returns NULL unless the input is exactly one certificate. */
 static X509 *certificate_of(const uint8_t *der, size_t count) {
     const uint8_t *end = der;
     X509 *certificate = count <= LONG_MAX ? d2i_X509(NULL, &end, (long)count) : NULL;
@@ -189,7 +189,7 @@ int weir_read_certificate(const uint8_t *der, size_t count, struct weir_certific
         && read_time(X509_get0_notBefore(certificate), &content->not_before)
         && read_time(X509_get0_notAfter(certificate), &content->not_after) && read_uri(certificate, content->name);
     if (done) {
-        /* Bits of an extension that libcrypto can't read make the whole certificate invalid. */
+        /* An extension that libcrypto cannot interpret makes the whole certificate invalid. */
         uint32_t flags = X509_get_extension_flags(certificate);
         content->is_authority = (flags & EXFLAG_CA) != 0;
         done = !(flags & (EXFLAG_INVALID | EXFLAG_CRITICAL));

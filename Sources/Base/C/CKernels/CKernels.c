@@ -18,7 +18,7 @@ static void class_masks_portable(const uint8_t *base, size_t blocks, const weir_
 }
 
 #if defined(__x86_64__)
-/* A 256-entry table fits four registers; two permutes of 128 entries each answer for the lower and upper half. */
+/* The 256-entry table fits in four registers. Two permutes of 128 entries each look up the lower and upper half. */
 WEIR_TARGET("avx512f,avx512bw,avx512vbmi")
 static void class_masks_avx512(const uint8_t *base, size_t blocks, const weir_byte_class *set, uint64_t *masks) {
     const __m512i t0 = _mm512_loadu_si512(set->member), t1 = _mm512_loadu_si512(set->member + 64);
@@ -32,7 +32,7 @@ static void class_masks_avx512(const uint8_t *base, size_t blocks, const weir_by
     }
 }
 
-/* Nibble lookup: for the low nibble, which high nibbles belong to the set (one bit each, eight a table). */
+/* Nibble lookup: the low nibble selects a bit set of the high nibbles that are in the set, eight for each table. */
 WEIR_TARGET("avx2")
 static void class_masks_avx2(const uint8_t *base, size_t blocks, const weir_byte_class *set, uint64_t *masks) {
     const __m256i lower = _mm256_broadcastsi128_si256(_mm_loadu_si128((const __m128i *)set->rows[0]));
@@ -81,8 +81,8 @@ void weir_class_masks(const uint8_t *base, size_t blocks, const weir_byte_class 
 
 typedef void class_masks(const uint8_t *base, size_t blocks, const weir_byte_class *set, uint64_t *masks);
 
-/* The mask of up to 64 bytes by a function for whole blocks. Bytes behind the text are read, and their bits cleared: an
-   address sanitizer must not look. */
+/* Computes the mask of up to 64 bytes with a function for whole blocks. It reads past the end of the input and clears
+   those bits, so AddressSanitizer must be disabled. */
 __attribute__((always_inline, no_sanitize("address")))
 static inline uint64_t partial_mask(class_masks *masks_of, const uint8_t *base, size_t count,
                                     const weir_byte_class *set) {
@@ -117,7 +117,7 @@ uint64_t weir_class_mask(const uint8_t *base, size_t count, const weir_byte_clas
     return partial_mask(class_masks_portable, base, count, set);
 }
 
-/* The compiler vectorises these loops for whatever the target allows. */
+/* The compiler vectorises these loops for each instruction set. */
 #if defined(__x86_64__)
 __attribute__((target_clones("avx512bw", "avx2", "default")))
 #endif
@@ -150,7 +150,7 @@ weir_lines weir_line_statistics(const uint8_t *base, size_t count) {
     weir_lines lines = {0, 0};
     size_t at = 0;
     while (at < count) {
-        /* Byte counters, which the compiler keeps in wide registers, are emptied before they can overflow. */
+        /* The byte counters, which the compiler keeps in vector registers, are flushed before they can overflow. */
         const size_t end = count - at > 255 * 64 ? at + 255 * 64 : count;
         uint8_t newlines[64] = {0}, returns[64] = {0};
         for (; at + 64 <= end; at += 64)
@@ -170,7 +170,7 @@ weir_lines weir_line_statistics(const uint8_t *base, size_t count) {
     return lines;
 }
 
-/* Bytes of the scalar at `base`, of which `left` are there, or 0 if it isn't well-formed. */
+/* Returns the length of the UTF-8 sequence at `base`, or 0 if it is malformed. `left` bytes are available. */
 static size_t scalar_length(const uint8_t *base, size_t left) {
     const uint8_t first = base[0];
     if (first < 0x80) return 1;
@@ -178,7 +178,7 @@ static size_t scalar_length(const uint8_t *base, size_t left) {
     if (length == 0 || length > left) return 0;
     for (size_t i = 1; i < length; i++)
         if ((base[i] & 0xC0) != 0x80) return 0;
-    /* Overlong forms, surrogates, and what lies beyond U+10FFFF. */
+    /* Reject overlong forms, surrogates, and values above U+10FFFF. */
     if ((first == 0xE0 && base[1] < 0xA0) || (first == 0xED && base[1] > 0x9F)) return 0;
     if ((first == 0xF0 && base[1] < 0x90) || (first == 0xF4 && base[1] > 0x8F)) return 0;
     return length;
@@ -208,15 +208,15 @@ int weir_is_utf8(const uint8_t *base, size_t count) {
 
 static const size_t huge_page_bytes = (size_t)2 << 20;
 
-/* Smaller tables come from the heap: there are many, they live shortly, and pages of their own take microseconds. */
+/* Smaller tables are allocated on the heap. They are numerous and short-lived, and mapping pages takes microseconds. */
 static const size_t heap_bytes = (size_t)64 << 10;
 static const size_t cache_line_bytes = 64;
 
-/* Tables up to here get their pages when they are made. A slot is looked at before it is written: page by page, each
-   would first be mapped as zeros, then copied, and every processor that runs a thread of ours told so. */
+/* Tables up to this size are prefaulted. A slot is read before it is written, so each page would otherwise be mapped
+   as the zero page and then copied, with a TLB shootdown on every processor that runs one of our threads. */
 static const size_t populated_bytes = (size_t)32 << 20;
 
-/* Bytes behind which the kernel may use huge pages lie where one begins. */
+/* Maps memory at a huge page boundary, so that the kernel can back it with huge pages. */
 static void *allocate_aligned(size_t bytes) {
     char *memory = mmap(NULL, bytes + huge_page_bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (memory == MAP_FAILED) return NULL;
@@ -237,7 +237,7 @@ void *weir_table_allocate(size_t bytes) {
     if (bytes >= huge_page_bytes) {
         table = allocate_aligned(bytes);
         if (table == NULL) return NULL;
-        /* Random access to small pages costs a translation miss each. The advice may be refused: that costs speed. */
+        /* Random access to small pages causes TLB misses. If the kernel rejects the advice, only speed is affected. */
         (void)madvise(table, bytes, MADV_HUGEPAGE);
     } else {
         table = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);

@@ -4,7 +4,7 @@
 #include <immintrin.h>
 #endif
 
-/* What 64 bytes have, a bit each. */
+/* The classification of 64 bytes, with one bit for each byte. */
 typedef struct {
     uint64_t quotes;
     /* Commas and opening braces. */
@@ -14,9 +14,9 @@ typedef struct {
     uint64_t stops;
 } masks;
 
-/* One loop for all processors: `look` finds the masks of 64 bytes, `spread` writes the positions of set bits. A quote
-   begins a field where a mark comes before it, with or without a space between: the two carries are those of the marks,
-   and of the spaces behind marks. */
+/* The loop that all instruction sets share. `look` computes the masks of 64 bytes, and `spread` writes the positions of
+   set bits. A quote starts a field if it follows a mark, with or without one space in between. The two carries pass
+   a trailing mark, and a trailing space after a mark, to the next block. */
 #define INDEX_LOOP(look, spread, popcount)                                                                   \
     weir_field_index index = {0, 0, 0, 0};                                                                   \
     uint64_t mark_carry = 0, space_carry = 0;                                                                \
@@ -93,8 +93,8 @@ WEIR_AVX2 static inline masks look_avx2(const uint8_t *base) {
     return found;
 }
 
-/* Six at a time, whether or not there are as many: how many there are is hard to predict, whether it is more than six
-   isn't. What is written too much is written over. */
+/* Writes six positions at a time, even if there are fewer. The exact count is hard for the branch predictor, but
+   whether it exceeds six is not. Excess positions are overwritten later. */
 WEIR_AVX2 static inline size_t spread_avx2(uint64_t bits, uint32_t at, uint32_t *positions, size_t count) {
     const size_t end = count + (size_t)_mm_popcnt_u64(bits);
     do {
@@ -112,7 +112,7 @@ WEIR_AVX2 static weir_field_index index_avx2(const uint8_t *base, size_t count, 
 }
 #endif
 
-/* Bytes behind the text are read, and what they are doesn't matter: an address sanitizer must not look. */
+/* This function reads past the end of the input and ignores those bytes, so AddressSanitizer must be disabled. */
 __attribute__((no_sanitize("address")))
 weir_field_index weir_index_fields(const uint8_t *base, size_t count, uint32_t *positions) {
     if (count > UINT32_MAX) count = UINT32_MAX;

@@ -21,10 +21,10 @@ int weir_pin_current_thread(int cpu) {
     return pthread_setaffinity_np(pthread_self(), sizeof set, &set);
 }
 
-/* The kernel refuses a set smaller than its own; machines with more than 8,192 processors aren't known. */
+/* The kernel rejects a CPU set that is smaller than its own. No known machine has more than 8,192 processors. */
 enum { largest_cpu_count = 8192 };
 
-/* The processors of the first thread, which is never pinned; NULL with errno set. */
+/* Returns the CPU set of the main thread, which is never pinned, or NULL with errno set. */
 static cpu_set_t *process_cpus(size_t *size) {
     cpu_set_t *set = CPU_ALLOC(largest_cpu_count);
     if (set == NULL) {
@@ -86,7 +86,7 @@ int weir_yield_to_other_threads(int nice) {
 }
 
 int weir_take_priority_of_parent(void) {
-    /* -1 is a priority, too. */
+    /* -1 is also a valid priority, so only errno indicates a failure. */
     errno = 0;
     int nice = getpriority(PRIO_PROCESS, (id_t)getppid());
     if (nice == -1 && errno != 0) return errno;
@@ -110,11 +110,11 @@ int weir_punch_hole(int descriptor, long long offset, long long length) {
 static int signal_pipe[2] = {-1, -1};
 static struct sigaction previous_interrupt, previous_terminate;
 
-/* Runs on whichever thread the kernel picks, between any two instructions: only write(2) and errno are allowed. */
+/* A signal handler can run on any thread at any point, so it uses only write(2) and errno. */
 static void report_signal(int number) {
     int saved = errno;
     unsigned char byte = (unsigned char)number;
-    /* A full pipe holds thousands of unread signals: one more says nothing new. */
+    /* A full pipe already holds thousands of unread signals, so a failed write can be ignored. */
     ssize_t written = write(signal_pipe[1], &byte, 1);
     (void)written;
     errno = saved;
@@ -144,12 +144,12 @@ void weir_accept_signals(void) {
 void weir_unwatch_signals(void) {
     sigaction(SIGINT, &previous_interrupt, NULL);
     sigaction(SIGTERM, &previous_terminate, NULL);
-    /* Closing the writing end wakes the reader; the reading end is the reader's to close. */
+    /* Closing the write end wakes the reader, which closes the read end. */
     close(signal_pipe[1]);
 }
 
 void weir_return_large_blocks(int bytes) {
-    /* Setting either also keeps malloc from raising both by itself with each large block that is freed. */
+    /* Setting either threshold also stops malloc from raising both whenever a large block is freed. */
     mallopt(M_MMAP_THRESHOLD, bytes);
     mallopt(M_TRIM_THRESHOLD, 2 * bytes);
 }
@@ -171,7 +171,7 @@ int weir_start_program(
     variables[count] = (char *)variable;
     variables[count + 1] = NULL;
 
-    /* Who ignores it, as a process may have been started to, isn't told how its children end: wait(2), NOTES. */
+    /* A process that ignores SIGCHLD, which it can inherit, cannot get the exit status of its children: wait(2), NOTES. */
     struct sigaction child;
     if (sigaction(SIGCHLD, NULL, &child) == 0 && child.sa_handler == SIG_IGN) signal(SIGCHLD, SIG_DFL);
 

@@ -8,7 +8,7 @@
 unsigned long long weir_inode_generation(int descriptor) {
     long generation = 0;
     if (ioctl(descriptor, FS_IOC_GETVERSION, &generation) == 0 && generation != 0) return (unsigned)generation;
-    /* OverlayFS does not pass the request on. A creation time is only as precise as the kernel's tick. */
+    /* OverlayFS does not forward this ioctl. Fall back to the creation time, which is only as precise as a kernel tick. */
     struct statx status;
     if (statx(descriptor, "", AT_EMPTY_PATH, STATX_BTIME, &status) != 0 || !(status.stx_mask & STATX_BTIME)) return 0;
     return (unsigned long long)status.stx_btime.tv_sec * 1000000000 + status.stx_btime.tv_nsec;

@@ -3,10 +3,10 @@
 #include <stdio.h>
 
 /*
- * The version that Weir is tested with, else whatever there is, the newest first: these functions are old ones.
+ * Opens the version that Weir is tested with, or else the newest one installed. Weir uses only long-established functions.
  *
- * Distributions call it librocksdb.so.9.10 (Debian, Ubuntu, Arch) or librocksdb.so.9 (what CMake makes); the name without a version
- * comes with what compilers need.
+ * The library is named librocksdb.so.9.10 (Debian, Ubuntu, Arch) or librocksdb.so.9 (CMake builds). The unversioned name
+ * is installed only with the development package.
  */
 static void *open_library(void) {
     enum { newest_major = 20, oldest_major = 6, newest_minor = 40 };
@@ -20,7 +20,7 @@ static void *open_library(void) {
             library = dlopen(name, RTLD_NOW | RTLD_LOCAL);
         }
     }
-    /* Last, as its error is the one that people are told. */
+    /* This name is tried last, because its error message is the one that users see. */
     return library ? library : dlopen("librocksdb.so", RTLD_NOW | RTLD_LOCAL);
 }
 

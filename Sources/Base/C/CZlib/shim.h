@@ -1,3 +1,3 @@
 #include <zlib.h>
-/* inflateInit2 is a macro, which Swift can't call. 15 + 32: detect gzip or zlib. */
+/* inflateInit2 is a macro, which Swift cannot call. 15 + 32 enables automatic detection of gzip and zlib headers. */
 static inline int weir_inflate_init(z_stream *stream) { return inflateInit2(stream, 15 + 32); }

@@ -3,5 +3,5 @@
 
 #include <stddef.h>
 
-/// Returns the contents of the file with this name and stores its size in `count`; null if there is no such file.
+/// Returns the contents of the named file and stores its size in `count`. Returns null if there is no such file.
 const unsigned char *_Nullable weir_web_asset(const char *_Nonnull name, size_t *_Nonnull count);

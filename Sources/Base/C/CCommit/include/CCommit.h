@@ -1,7 +1,7 @@
 #ifndef WEIR_CCOMMIT_H
 #define WEIR_CCOMMIT_H
 
-/* The commit that is built; it begins with '$' where nobody said which. Platform looks it up by this name. */
+/* The commit of this build. It starts with '$' if the commit is unknown. Platform looks up this symbol by name. */
 extern const char weir_commit[];
 
 #endif

@@ -8,49 +8,50 @@
 #include <emmintrin.h>
 #endif
 
-/* What Swift can't say: wide byte classification, prefetching, pages for large tables. Nothing here keeps state. */
+/* Operations that Swift cannot express: SIMD byte classification, prefetching, and page allocation for large tables.
+   All functions are stateless. */
 
-/* A set of byte values: member[b] is 0xFF where b belongs to the set, otherwise 0. `rows` says the same by nibbles, for
-   the lower and the upper half: bit h of rows[half][low] tells whether the byte with these nibbles belongs to the set. */
+/* A set of byte values. member[b] is 0xFF if b is in the set, and 0 otherwise. `rows` holds the same set by nibbles, for
+   the lower and upper 128 values: bit h of rows[half][low] is set if the byte with these nibbles is in the set. */
 typedef struct {
     uint8_t member[256];
     uint8_t rows[2][16];
 } weir_byte_class;
 
-/* Fills in `rows` from `member`; whoever changes `member` calls it before the set is used. */
+/* Computes `rows` from `member`. Call it after changing `member` and before using the set. */
 void weir_byte_class_prepare(weir_byte_class *set);
 
-/* For each of `blocks` runs of 64 bytes at `base`: bit i of masks[k] tells whether byte 64*k+i belongs to `set`.
+/* Classifies `blocks` blocks of 64 bytes at `base`: bit i of masks[k] is set if byte 64*k+i is in `set`.
    Reads exactly 64*blocks bytes. */
 void weir_class_masks(const uint8_t *base, size_t blocks, const weir_byte_class *set, uint64_t *masks);
 
-/* The same for the first 64 of `count` bytes, or all where they are fewer; bits behind them are 0. Reads no page that
-   holds none of the bytes. */
+/* Classifies the first 64 of `count` bytes, or all of them if there are fewer. The remaining bits are 0. Reads only
+   from pages that contain input bytes. */
 uint64_t weir_class_mask(const uint8_t *base, size_t count, const weir_byte_class *set);
 
-/* Copies `count` bytes, turning A-Z into a-z (or the reverse); answers 1 if all of them are ASCII. */
+/* Copies `count` bytes and converts A-Z to a-z (or the reverse). Returns 1 if all bytes are ASCII. */
 int weir_ascii_lower(const uint8_t *from, uint8_t *to, size_t count);
 int weir_ascii_upper(const uint8_t *from, uint8_t *to, size_t count);
 
-/* 1 if the bytes are well-formed UTF-8 (RFC 3629). */
+/* Returns 1 if the bytes are well-formed UTF-8 (RFC 3629). */
 int weir_is_utf8(const uint8_t *base, size_t count);
 
-/* 1 if all `count` bytes are below 0x80. */
+/* Returns 1 if all `count` bytes are below 0x80. */
 int weir_is_ascii(const uint8_t *base, size_t count);
 
-/* What lines of a text there are: newlines, and whether it has carriage returns at all. */
+/* The number of newlines in a buffer, and whether it contains any carriage returns. */
 typedef struct {
     size_t newlines;
     int carriage_returns;
 } weir_lines;
 weir_lines weir_line_statistics(const uint8_t *base, size_t count);
 
-/* Zeroed pages for a table, in huge pages where the system has them; NULL when memory is used up. */
+/* Allocates zeroed memory for a table, in huge pages if they are available. Returns NULL if memory is exhausted. */
 void *weir_table_allocate(size_t bytes);
 void weir_table_free(void *table, size_t bytes);
 
-/* All ones for the first `count` bytes (0 to 16) of a 16-byte load, in two words: a window over a constant costs two
-   loads, where comparing the length costs a branch that is mispredicted for every other word of a text. */
+/* Masks, as two words, for the first `count` bytes (0 to 16) of a 16-byte load. Reading them from a constant costs two
+   loads, whereas comparing the length costs a branch that is mispredicted for every other word of typical text. */
 static const uint8_t weir_length_window[32] = {255, 255, 255, 255, 255, 255, 255, 255, 255, 255, 255, 255, 255, 255, 255, 255};
 static inline uint64_t weir_length_mask_low(size_t count) {
     uint64_t mask;
@@ -63,11 +64,11 @@ static inline uint64_t weir_length_mask_high(size_t count) {
     return mask;
 }
 
-/* The C library's power function: Swift has none without a platform module. */
+/* Wraps pow(), which Swift does not provide without a platform module. */
 static inline double weir_pow(double number, double exponent) { return pow(number, exponent); }
 
-/* What decoders look for in the next bytes, as bit masks: bit i speaks of byte i. They are inlined into the loops that
-   call them, so they use what every processor of the architecture has, and not what is found out at run time. */
+/* Scanners for decoders. Each returns a mask in which bit i describes byte i. They are inlined into the calling loops,
+   so they use only the baseline instruction set of the architecture, without run-time feature detection. */
 #if defined(__SSE2__)
 static inline uint32_t weir_mask16(__m128i hits) { return (uint32_t)_mm_movemask_epi8(hits); }
 static inline __m128i weir_load16(const uint8_t *base) { return _mm_loadu_si128((const __m128i *)base); }
@@ -79,7 +80,7 @@ static inline uint32_t weir_string_stops16(const uint8_t *base) {
     return weir_mask16(_mm_or_si128(_mm_or_si128(control, quote), _mm_cmpeq_epi8(bytes, _mm_set1_epi8('\\'))));
 }
 
-/* Bytes that aren't decimal digits. Reads 16 bytes; bit 16 is always set. */
+/* Marks the bytes that are not decimal digits. Reads 16 bytes; bit 16 is always set. */
 static inline uint32_t weir_digit_stops(const uint8_t *base) {
     const __m128i digits = _mm_sub_epi8(weir_load16(base), _mm_set1_epi8('0'));
     return ~weir_mask16(_mm_cmpeq_epi8(_mm_min_epu8(digits, _mm_set1_epi8(9)), digits));
@@ -119,22 +120,22 @@ static inline uint32_t weir_hits16(const uint8_t *base, uint8_t byte) {
 }
 #endif
 
-/* Bytes that end a run of plain text in a JSON string: quotes, backslashes and control characters. Reads 32 bytes. */
+/* Marks the bytes that end plain text in a JSON string: quotes, backslashes and control characters. Reads 32 bytes. */
 static inline uint32_t weir_string_stops(const uint8_t *base) {
     return weir_string_stops16(base) | weir_string_stops16(base + 16) << 16;
 }
 
-/* Bytes that are equal in both. Reads 32 bytes of each. */
+/* Marks the bytes that are equal in both buffers. Reads 32 bytes of each. */
 static inline uint32_t weir_equal_mask(const uint8_t *left, const uint8_t *right) {
     return weir_equal16(left, right) | weir_equal16(left + 16, right + 16) << 16;
 }
 
-/* Occurrences of either of two bytes. Reads 16 bytes. */
+/* Marks the occurrences of either of two bytes. Reads 16 bytes. */
 static inline uint32_t weir_either16(const uint8_t *base, uint8_t one, uint8_t other) {
     return weir_hits16(base, one) | weir_hits16(base, other);
 }
 
-/* Bytes that matter outside of quotes in CSV: separators, line ends and quotes. Reads 64 bytes. */
+/* Marks the bytes that are significant outside quotes in CSV: separators, line ends and quotes. Reads 64 bytes. */
 static inline uint64_t weir_csv_stops(const uint8_t *base, uint8_t separator, uint8_t line_end) {
     uint64_t mask = 0;
     for (unsigned i = 0; i < 4; i++) {
@@ -144,45 +145,45 @@ static inline uint64_t weir_csv_stops(const uint8_t *base, uint8_t separator, ui
     return mask;
 }
 
-/* Occurrences of a byte. Reads 64 bytes. */
+/* Marks the occurrences of a byte. Reads 64 bytes. */
 static inline uint64_t weir_byte_mask(const uint8_t *base, uint8_t byte) {
     return (uint64_t)weir_hits16(base, byte) | (uint64_t)weir_hits16(base + 16, byte) << 16
            | (uint64_t)weir_hits16(base + 32, byte) << 32 | (uint64_t)weir_hits16(base + 48, byte) << 48;
 }
 
-/* Where the fields of a JSON object may begin, up to the text's first control character or backslash. */
+/* An index of the possible field starts in a JSON object, up to the first control character or backslash. */
 typedef struct {
-    /* Where that is, or the text's end. */
+    /* The offset of the first control character or backslash, or the end of the input. */
     size_t stop;
-    /* How many quotes before it come behind a comma or opening brace, with at most a space between: their positions. */
+    /* The number of positions written: the quotes before `stop` that follow a comma or `{` and at most one space. */
     size_t fields;
-    /* How many quotes there are before it. */
+    /* The total number of quotes before `stop`. */
     size_t quotes;
-    /* 0 where there were too many fields: then `stop` only says how far there is neither of the two. */
+    /* 0 if there were too many fields. Then `stop` only means that no control character or backslash precedes it. */
     int is_complete;
 } weir_field_index;
 
-/* More fields aren't indexed. */
+/* The maximum number of fields that are indexed. */
 #define WEIR_FIELD_LIMIT 256
-/* Positions that there must be room for: whole groups are written, and what is too much is written over. */
+/* The required capacity of `positions`. Positions are written in whole groups, and the excess is overwritten. */
 #define WEIR_FIELD_ROOM (WEIR_FIELD_LIMIT + 64)
 
-/* Looks at `count` bytes, and reads up to 63 bytes more, whatever they are. */
+/* Indexes `count` bytes. May read up to 63 bytes past the end, but ignores their values. */
 weir_field_index weir_index_fields(const uint8_t *base, size_t count, uint32_t *positions);
 
-/* Powers of ten that are exact as floats. */
+/* Returns a power of ten that a double represents exactly. */
 static inline double weir_exact_power_of_ten(size_t exponent) {
     static const double powers[] = {1e0,  1e1,  1e2,  1e3,  1e4,  1e5,  1e6,  1e7,  1e8,  1e9,  1e10, 1e11,
                                     1e12, 1e13, 1e14, 1e15, 1e16, 1e17, 1e18, 1e19, 1e20, 1e21, 1e22};
     return powers[exponent];
 }
 
-/* Where a byte first occurs among `count`, or `count`. */
+/* Returns the offset of the first occurrence of `byte`, or `count` if there is none. */
 static inline size_t weir_find_byte(const uint8_t *base, uint8_t byte, size_t count) {
     const uint8_t *found = (const uint8_t *)memchr(base, byte, count);
     return found ? (size_t)(found - base) : count;
 }
 
-/* Hints that `address` is soon read and written. */
+/* Hints that `address` will soon be read and written. */
 static inline void weir_prefetch(const void *address) { __builtin_prefetch(address, 1, 3); }
 #endif

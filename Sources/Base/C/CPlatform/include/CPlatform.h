@@ -1,84 +1,84 @@
 #ifndef WEIR_CPLATFORM_H
 #define WEIR_CPLATFORM_H
-/* What Glibc's Swift module can't express: macros and functions behind _GNU_SOURCE. */
+/* Wrappers for what Swift's Glibc module does not expose: macros, and functions that require _GNU_SOURCE. */
 #include <stddef.h>
 
-/* Pins the calling thread to one processor; 0 or an errno. */
+/* Pins the calling thread to one processor. Returns 0 or an errno. */
 int weir_pin_current_thread(int cpu);
 
-/* Lets the calling thread run on every processor of the process, whatever the one that made it was pinned to; 0 or an errno. */
+/* Lets the calling thread run on all processors of the process, even if its creator was pinned. Returns 0 or an errno. */
 int weir_unpin_current_thread(void);
 
 /*
- * The same for threads that are made from now on without attributes, as libraries make them; 0 or an errno. Without this they
- * keep to the processor of the thread that calls the library: pthread_create(3), "Linux-specific details".
+ * Unpins all future threads that are created with default attributes, as libraries do. Returns 0 or an errno. Such threads
+ * would otherwise inherit the affinity of the thread that calls the library: pthread_create(3), "Linux-specific details".
  */
 int weir_unpin_new_threads(void);
 
-/* Writes the processors that this process may use into `cpus`, at most `limit`; their number, or -1 with errno set. */
+/* Writes at most `limit` processors that this process may use to `cpus`. Returns their number, or -1 with errno set. */
 int weir_allowed_cpus(int *cpus, int limit);
 
-/* Names the calling thread as tools show it: at most 15 bytes count; 0 or an errno. */
+/* Sets the name of the calling thread, of which at most 15 bytes are used. Returns 0 or an errno. */
 int weir_name_current_thread(const char *name);
 
-/* Lets the calling thread have less of the processors than others want; 0 or an errno. */
+/* Sets the nice value of the calling thread to lower its priority. Returns 0 or an errno. */
 int weir_yield_to_other_threads(int nice);
 
-/* Gives the calling thread the nice value of the parent process's first thread; 0 or an errno. */
+/* Gives the calling thread the nice value of the parent process's main thread. Returns 0 or an errno. */
 int weir_take_priority_of_parent(void);
 
-/* "ENOSPC" for ENOSPC; NULL for a number that isn't one. */
+/* Returns the name of an errno, such as "ENOSPC", or NULL for an unknown number. */
 const char *weir_errno_name(int code);
 
-/* Opens a file without a name on the disk of `directory`; the descriptor, or -1 with errno set. */
+/* Opens an unnamed file on the file system of `directory`. Returns the descriptor, or -1 with errno set. */
 int weir_open_unnamed(const char *directory);
 
 /* Returns a number that distinguishes files that have had the same inode number, or 0 if the file system has none. */
 unsigned long long weir_inode_generation(int descriptor);
 
-/* Gives the space of a range of a file back to the disk; 0, or -1 with errno set. */
+/* Deallocates the disk space of a range of a file. Returns 0, or -1 with errno set. */
 int weir_punch_hole(int descriptor, long long offset, long long length);
 
 /*
- * Catches SIGINT and SIGTERM: from now on each writes its number, a byte, to a pipe, whose reading end is returned;
- * -1 with errno set. At most one watch at a time.
+ * Installs handlers for SIGINT and SIGTERM that write the signal number, as one byte, to a pipe. Returns the read end
+ * of the pipe, or -1 with errno set. Only one watch can be active at a time.
  */
 int weir_watch_signals(void);
 
-/* Lets SIGINT and SIGTERM come to the calling thread, even if whoever started the process had them blocked. */
+/* Unblocks SIGINT and SIGTERM in the calling thread, in case the parent process had blocked them. */
 void weir_accept_signals(void);
 
-/* Gives the signals their old meaning back and closes the writing end, so that the reader sees the end. */
+/* Restores the previous signal handlers and closes the write end of the pipe, so that the reader sees end of file. */
 void weir_unwatch_signals(void);
 
-/* Makes malloc give blocks of more than `bytes` back to the kernel when they are freed. */
+/* Makes malloc return blocks larger than `bytes` to the kernel when they are freed. */
 void weir_return_large_blocks(int bytes);
 
-/* Gives memory back to the kernel that malloc has free. */
+/* Returns malloc's free memory to the kernel. */
 void weir_return_free_memory(void);
 
-/* Makes a pipe that no other program gets, its reading end first; 0 or an errno. */
+/* Creates a close-on-exec pipe, with the read end in `ends[0]`. Returns 0 or an errno. */
 int weir_make_pipe(int ends[2]);
 
 /*
- * Starts a program with its arguments, NULL behind the last; 0 or an errno.
+ * Starts a program with a NULL-terminated list of arguments. Returns 0 or an errno.
  *
- * It gets the variables of this process and one more, `variable`, as NAME=value. Its standard input and output are /dev/null,
- * standard error is the descriptor `errors`, and no other descriptor is passed on: a connection or a lock of this process ends with it.
- * It has a process group of its own, so that Ctrl-C reaches only this process.
+ * The child inherits the environment plus `variable`, given as NAME=value. Its standard input and output are /dev/null,
+ * and its standard error is `errors`. It inherits no other descriptors, so it cannot keep a connection or lock of this
+ * process open. It has its own process group, so that Ctrl-C reaches only this process.
  */
 int weir_start_program(
     const char *path, char *const arguments[], const char *variable, int errors, int *identifier
 );
 
-/* Makes the kernel end this process before others where memory runs out; 0 or an errno. */
+/* Makes this process the preferred victim of the kernel's OOM killer. Returns 0 or an errno. */
 int weir_offer_to_out_of_memory(void);
 
 /*
- * How many bytes a second the network took of a TCP connection lately; 0 where that isn't known, or whoever sends was slower.
+ * Returns the recent delivery rate of a TCP connection in bytes per second, or 0 if it is unknown or limited by the sender.
  */
 long long weir_network_rate(int descriptor);
 
-/* The width of the terminal behind a descriptor in columns; 0 where it is none or doesn't say. */
+/* Returns the width of a terminal in columns, or 0 if the descriptor is not a terminal or the width is unknown. */
 int weir_terminal_width(int descriptor);
 #endif

@@ -1,8 +1,8 @@
 #ifndef WEIR_CROCKSDB_H
 #define WEIR_CROCKSDB_H
 /*
- * RocksDB, loaded when it is first asked for: linking it would cost every run the time and memory of starting it, and
- * most runs never need it. Names and types are those of rocksdb/c.h without the prefix `rocksdb_`.
+ * RocksDB is loaded on first use. Linking it would add startup time and memory to every run, although most runs never
+ * need it. The names and types are those of rocksdb/c.h, without the prefix `rocksdb_`.
  */
 #include <rocksdb/c.h>
 
@@ -51,8 +51,8 @@ struct weir_rocksdb {
 };
 
 /*
- * Fills `functions`: 1, or 0 with `*problem` set to what the dynamic linker says. Any thread, any number of times; the
- * library stays loaded.
+ * Fills in `functions` and returns 1, or returns 0 and sets `*problem` to the dynamic linker's error message. It can be
+ * called repeatedly and from any thread. The library is never unloaded.
  */
 int weir_rocksdb_load(struct weir_rocksdb *_Nonnull functions, const char *_Nullable *_Nonnull problem);
 #endif

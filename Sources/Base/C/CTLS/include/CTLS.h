@@ -30,13 +30,13 @@ typedef struct {
     void *owner;
     /// Copies at most `capacity` bytes of ciphertext that the peer has sent, and returns their number.
     size_t (*read)(void *owner, void *bytes, size_t capacity);
-    /// Takes ciphertext for the peer.
+    /// Receives ciphertext to send to the peer.
     void (*write)(void *owner, const void *bytes, size_t count);
     /// Verifies the peer's certificate and the one after it, in DER. `issuer` is null if the peer sent only one.
     bool (*verify)(void *owner, const uint8_t *leaf, size_t leaf_count, const uint8_t *_Nullable issuer, size_t issuer_count);
 } weir_tls_callbacks;
 
-/// Classifies the newest failure on this thread, describes it in `text`, and clears it.
+/// Classifies the latest error on this thread, describes it in `text`, and clears it.
 weir_tls_error weir_tls_take_error(char *text, size_t capacity);
 
 /// The versions are protocol numbers: 0x0304 is TLS 1.3.
