@@ -64,7 +64,7 @@ export function chart(history, name, what) {
   return [
     h("svg", { viewBox, preserveAspectRatio: "none", role: "img", "aria-label": `${what} in the last ${minutes}` },
       h("path", { class: "area", d: runs.map(area).join("") }), h("path", { class: "line", d: runs.map(line).join("") })),
-    h("span", {}, `last ${minutes}, peak ${count(peak)}`),
+    h("span", {}, `last ${minutes}, scale 0–${count(peak)}`),
   ];
 }
 
