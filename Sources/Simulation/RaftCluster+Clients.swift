@@ -202,7 +202,7 @@ extension RaftCluster {
         self.reply(waiting, .refused(leader))
     }
 
-    private func response(_ waiting: Waiting, _ result: ClientReply.Result) {
+    private func reply(_ waiting: Waiting, _ result: ClientReply.Result) {
         switch waiting.requester {
         case .client(let client, let attempt):
             let reply = ClientReply(client: client, attempt: attempt, result: result)

@@ -75,11 +75,11 @@ struct ActorReference {
         _ type: Value,
         of program: Value,
         key: Value?,
-        askingFor request: Value? = nil,
+        askingFor message: Value? = nil,
         request: Int64? = nil,
         in arena: inout Arena
     ) -> Value? {
-        let count = 2 + (key == nil ? 0 : 1) + (request == nil ? 0 : 1) + (query == nil ? 0 : 1)
+        let count = 2 + (key == nil ? 0 : 1) + (message == nil ? 0 : 1) + (request == nil ? 0 : 1)
         guard let pairs = arena.makeElements(2 * count) else { return nil }
         var index = 0
         func add(_ name: StaticString, _ value: Value) {
@@ -90,8 +90,8 @@ struct ActorReference {
         add("actor", type)
         add("program", program)
         if let key { add("key", key) }
-        if let request { add("reply", request) }
-        if let query { add("question", Value(query)) }
+        if let message { add("reply", message) }
+        if let request { add("question", Value(request)) }
         return Value(.map, of: pairs)
     }
 }
