@@ -48,8 +48,7 @@ struct CheckCommand: ToolCommand {
     var parameters: [ParameterDefinition] = []
 
     @Flag(
-        help: "Print all diagnostics as a JSON array. With --combiner, print an object with the diagnostics and the "
-            + "combiner results."
+        help: "Print all diagnostics as a JSON array, or with --combiner as an object that also has its results."
     )
     var json = false
 

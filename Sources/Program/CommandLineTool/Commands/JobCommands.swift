@@ -82,7 +82,8 @@ struct SubmitCommand: ToolCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Fail the job after this many consecutive restarts without progress. (default: 7, batch jobs 10)",
+            "Fail a stream after this many consecutive restarts without progress, or a batch job after this many "
+                + "restarts in all. (default: 7 for streams, 10 for batch jobs)",
             valueName: "n"
         )
     )

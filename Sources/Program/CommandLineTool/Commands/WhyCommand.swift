@@ -30,8 +30,7 @@ struct WhyCommand: ToolCommand {
     )
 
     @Argument(
-        help: "The directory given to --state, the subdirectory of one stream, a job ID as listed by weir jobs, or a "
-            + "service.",
+        help: "The directory given to --state, the subdirectory of one stream, a job ID, or a service.",
         completion: JobCompletion.kindOrDirectory
     )
     var place: String

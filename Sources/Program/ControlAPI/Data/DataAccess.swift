@@ -138,7 +138,7 @@ struct DataAccess: Sendable {
     private var missingCopy: Problem? {
         get async {
             let status = await self.node.status
-            let voters = status.nodes.filter { $0.votes && $0.replies && !$0.http.isEmpty }
+            let voters = status.nodes.filter { $0.votes && $0.answers && !$0.http.isEmpty }
             guard let other = voters.first, !voters.contains(where: { $0.id == status.node }) else { return nil }
             return Problem(
                 .temporaryRedirect,

@@ -1,6 +1,8 @@
 /// The policy for how often and after what delay a program restarts if it fails or its worker is lost.
 package struct RestartPolicy: Hashable, Sendable {
-    /// The number of consecutive restarts without progress after which the job fails, or nil for the default.
+    /// The number of restarts after which the job fails, or nil for the default.
+    ///
+    /// For a stream, only consecutive restarts without progress are counted.
     package var limit: UInt32?
 
     /// The range of the restart delay in milliseconds, or nil for the default.

@@ -22,7 +22,7 @@ struct TaskTable {
         var address: TransientID?
 
         /// The request that the task awaits, and the time at which `await` fails.
-        var query: (number: Int64, receiver: TransientID?, deadline: Int64)?
+        var awaited: (number: Int64, receiver: TransientID?, deadline: Int64)?
         var ticket: Int64?
 
         /// The replies that arrived before the task awaited them.
@@ -92,7 +92,7 @@ extension TransientActors {
         guard let task = self.tasks.byAddress[address], case .message(.message(let content, _), _) = signal,
             let reply = NumberedReply(content)
         else { return }
-        if task.request?.number == reply.request {
+        if task.awaited?.number == reply.request {
             self.wake(task, with: .reply(reply.message))
         } else if task.earlyReplies.count < ActorLimits.effects {
             task.earlyReplies[reply.request] = reply.message
@@ -102,7 +102,7 @@ extension TransientActors {
     /// Fails the `await` of each task whose actor is unreachable.
     mutating func failTasks(awaiting isLost: (TransientID) -> Bool, because reason: String) {
         for task in self.tasks.all.values.sorted(by: { $0.number < $1.number }) {
-            guard let receiver = task.request?.receiver, isLost(receiver) else { continue }
+            guard let receiver = task.awaited?.receiver, isLost(receiver) else { continue }
             self.wake(task, with: .failure("\(self.types[receiver.type].name): \(reason)"))
         }
     }
@@ -117,13 +117,13 @@ extension TransientActors {
                 self.effects.append(.finish(task.request.origin, self.shard.abandon(task: task.clause, as: .timedOut)))
                 continue
             }
-            if let request = task.request, request.deadline <= now {
+            if let awaited = task.awaited, awaited.deadline <= now {
                 self.wake(
                     task,
                     with: .outcome(.failure(.call(CallFailure(.timeout, "await: the actor did not reply in time"))))
                 )
             }
-            next = min(next, task.clause.taskDeadline, task.request?.deadline ?? .max)
+            next = min(next, task.clause.taskDeadline, task.awaited?.deadline ?? .max)
         }
         self.tasks.nextDeadline = next == .max ? nil : max(next, now + Self.scanMilliseconds)
     }
@@ -135,7 +135,7 @@ extension TransientActors {
     }
 
     private mutating func wake(_ task: TaskTable.Suspended, with event: ClauseEvent) {
-        task.request = nil
+        task.awaited = nil
         self.tasks.ready.append((task, event))
     }
 
@@ -190,7 +190,7 @@ extension TransientActors {
             }
             let limit = task.clause.deadline
             let deadline = limit == .max ? self.moment.now + Self.awaitMilliseconds : limit
-            task.request = (request, receiver, deadline)
+            task.awaited = (request, receiver, deadline)
             return self.checkTasks(by: deadline)
         case .thread: return self.tasks.preempted.prepend(task)
         case .commit(let work): self.effects.append(.commit(ticket: ticket, work.transaction))

@@ -87,7 +87,7 @@ package final class ProgramReport: RunObserver {
     /// A human-readable summary of the progress of the running batch jobs.
     package var situation: String {
         let running = self.state.withLock { $0.running }
-        guard !running.isEmpty else { return self.actorActivity ?? "evaluates its program" }
+        guard !running.isEmpty else { return self.actorActivity ?? "is evaluating its program" }
         return running.map { $0.snapshot().situation }.joined(separator: "; ")
     }
 

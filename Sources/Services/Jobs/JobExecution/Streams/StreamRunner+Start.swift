@@ -43,7 +43,7 @@ extension StreamRunner {
         for place: String,
         _ body: @escaping @Sendable () throws(ConnectorError) -> Value
     ) throws(ConnectorError) -> Value {
-        self.job.state.withLock { $0.startWait = "waits for \(place)" }
+        self.job.state.withLock { $0.startWait = "is waiting for \(place)" }
         let outcome = OutsideOutcome<Value>()
         do throws(EnvironmentError) {
             try DetachedThread.start(name: "weir-start") { [wakeup = self.job.wakeup] in

@@ -132,7 +132,7 @@ struct ClusterFiles: SpreadSource {
             if !nodes.isEmpty { return nodes }
             // If no nodes are known yet, this node is the only candidate.
             guard let want = self.workers.want, self.survey.isAwaited(own) else { return [own] }
-            if !hasNoted { note("waits for \(want)") }
+            if !hasNoted { note("is waiting for \(want)") }
             hasNoted = true
             Wakeup().wait(milliseconds: Self.waitMilliseconds)
         }

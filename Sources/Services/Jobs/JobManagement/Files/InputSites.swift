@@ -53,7 +53,7 @@ final class InputSites: Sendable {
     /// A human-readable description of the nodes that the run is waiting for, if any.
     var want: String? {
         self.state.withLock { $0.missing }.map { nodes in
-            "waits for \(nodes.count == 1 ? "node" : "one of nodes") \(nodes.list): some of its input is stored only "
+            "is waiting for \(nodes.count == 1 ? "node" : "one of nodes") \(nodes.list): some of its input is stored only "
                 + "there"
         }
     }

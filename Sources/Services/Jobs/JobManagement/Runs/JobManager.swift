@@ -284,7 +284,7 @@ package final class JobManager: NodeService {
         case .order(let order):
             self.workers.add(order, from: node)
             self.wakeup.signal()
-        case .update(let worker, let end): self.workers.heard(of: worker, end: end)
+        case .event(let worker, let end): self.workers.heard(of: worker, end: end)
         case nil: break
         }
     }
