@@ -1,7 +1,7 @@
-// Lets a process take longer to make its files durable, as on a disk that is failing or shared with too many.
+// Delays the file syncs of a process, to simulate a failing or overloaded disk.
 //
-// LD_PRELOAD this library, and name a file in WEIR_SLOW_DISK: while it is there, each fsync and fdatasync waits for as many
-// milliseconds as it says.
+// LD_PRELOAD this library, and name a file in WEIR_SLOW_DISK: while the file exists, each fsync and fdatasync waits for
+// the number of milliseconds that it contains.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <stdio.h>

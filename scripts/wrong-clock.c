@@ -1,6 +1,6 @@
-// Lets the time of day of a process be wrong, as on a machine whose clock nobody has set.
+// Shifts the wall clock of a process, to simulate a machine whose clock is not synchronised.
 //
-// LD_PRELOAD this library, and put the seconds that the clock is ahead into WEIR_WRONG_CLOCK.
+// LD_PRELOAD this library, and set WEIR_WRONG_CLOCK to the number of seconds by which the clock is ahead.
 #define _GNU_SOURCE
 #include <stdlib.h>
 #include <sys/syscall.h>

@@ -1,4 +1,4 @@
-"""What the end-to-end tests share. scripts/test-end-to-end names the binary in WEIR."""
+"""Shared base classes of the end-to-end tests. scripts/test-end-to-end names the binary in WEIR."""
 import contextlib
 import os
 import pathlib

@@ -69,26 +69,26 @@ class Cluster(harness.WithCluster):
         self.addresses("backend")
         return job, self.addresses("front")
 
-    def answering_nodes(self, front):
+    def responding_nodes(self, front):
         return {serving.request(front, "GET", "/where").json for _ in range(40)}
 
     def test_calls_spread_over_the_instances_and_avoid_unhealthy_ones(self):
         _, (front, *_) = self.start_both()
         self.addCleanup(self.evaluate, '(for (n [1 2 3]) (remove! (distributed-map "flags") n))')
-        self.assertEqual(self.answering_nodes(front), {1, 2, 3})
+        self.assertEqual(self.responding_nodes(front), {1, 2, 3})
         self.evaluate('(put! (distributed-map "flags") 2 true)')
-        serving.eventually(lambda: self.answering_nodes(front) == {1, 3}, "node 2 receives no calls")
+        serving.eventually(lambda: self.responding_nodes(front) == {1, 3}, "node 2 receives no calls")
         self.assertRegex(self.weir("why", "backend").stdout, r"(?s)2 of 3 instances healthy.*flag: failing on node 2 since")
         self.evaluate('(for (n [1 3]) (put! (distributed-map "flags") n true))')
-        serving.eventually(lambda: self.answering_nodes(front) == {1, 2, 3}, "all receive calls if all are failing")
+        serving.eventually(lambda: self.responding_nodes(front) == {1, 2, 3}, "all receive calls if all are failing")
 
     def test_why_explains_an_open_circuit(self):
         job, (front, *_) = self.start_both()
         for _ in range(3):
             serving.request(front, "GET", "/fail")
-        story = r"backend-breaker: circuit open since [\d:]+ UTC on node 1; the last 2 calls failed, "
-        story += ".*backend/fail: uncaught throw: declined"
-        self.assertRegex(self.weir("why", job).stdout, story)
+        pattern = r"backend-breaker: circuit open since [\d:]+ UTC on node 1; the last 2 calls failed, "
+        pattern += ".*backend/fail: uncaught throw: declined"
+        self.assertRegex(self.weir("why", job).stdout, pattern)
         self.assertRegex(self.weir("services").stdout, r"front +1 +job-\d+ +http://127.0.0.1:\d+ +healthy")
 
     def test_one_trace_covers_both_services_and_the_actor(self):
@@ -96,7 +96,7 @@ class Cluster(harness.WithCluster):
         trace = "0af7651916cd43dd8448eb211c80319c"
         serving.request(front, "GET", "/tally", headers={"traceparent": f"00-{trace}-b7ad6b7169203331-01"})
         names = ("front GET /tally", "backend tally", "tally add")
-        serving.eventually(lambda: all(name in self.weir("trace", trace, check=False).stdout for name in names), "the trace is whole", 10)
+        serving.eventually(lambda: all(name in self.weir("trace", trace, check=False).stdout for name in names), "all spans arrive", 10)
 
     def test_a_second_program_cannot_take_the_name_of_a_service(self):
         self.submit("backend.fl", BACKEND)

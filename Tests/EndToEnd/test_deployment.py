@@ -25,7 +25,7 @@ class Deployments(harness.WithCluster):
         source = self.write(f"{name}.json", '{"n":1}\n')
         return source, STREAM % (source, options, self.directory / name)
 
-    def test_actors_answer_as_soon_as_submit_returns(self):
+    def test_actors_reply_as_soon_as_submit_returns(self):
         for number in range(3):
             self.submit(f"early{number}.fl", ACTOR % (f"early{number}", 1))
             self.assertEqual(self.ask(f"early{number}/a?wait=20s").text, "7\n")
@@ -53,10 +53,10 @@ class Deployments(harness.WithCluster):
         self.assertEqual(self.ask("cart/a?program=shpo.fl").status, 202)
         self.assertEqual(self.ask("cart/a?wait=20s").text, "7\n")
 
-    def test_an_empty_question_is_refused(self):
+    def test_an_empty_request_to_an_actor_is_refused(self):
         self.assertEqual(serving.request(self.nodes[0].http, "POST", "/v1/actors/any/a?program=any.fl&wait=1s", "[]").status, 400)
 
-    def test_a_message_waits_for_a_program_that_is_still_to_come(self):
+    def test_a_message_waits_for_a_program_that_is_submitted_later(self):
         self.ask("later/a?program=later.fl")
         self.submit("later.fl", "(define-distributed-actor later :placement 'keyed :state 0 (receive ((next) (become 1))))")
         serving.eventually(lambda: serving.request(self.nodes[0].http, "GET", "/v1/actors/later/a").json["state"] == 1, "delivery")
@@ -85,7 +85,7 @@ class Deployments(harness.WithCluster):
         self.assertNotIn("^^^", listed)
         self.assertIn(":on-error 'skip", " ".join(listed.split()))
         self.assertLessEqual(max(len(line) for line in listed.splitlines()[2:]), 120)
-        self.assertRegex(self.weir("job", job).stdout, r"running +\(starts again soon\)\n  1 restart\n")
+        self.assertRegex(self.weir("job", job).stdout, r"running +\(is restarting\)\n  1 restart\n")
 
     def test_the_advice_for_a_failing_record_works(self):
         source, text = self.stream("skipping", ":on-error 'skip")

@@ -53,7 +53,7 @@ class FastPath(harness.WithCluster):
             return connection.makefile("rb").read().decode("latin-1")
 
     def outcome(self, seed, name, marker):
-        """The responses without what depends on time, and the entries that remain."""
+        """Returns the responses without their time-dependent parts, and the remaining entries."""
         received = self.exchange(conversation(seed, name, marker)).replace(name, "NAME")
         responses = []
         while received:
@@ -72,7 +72,7 @@ class FastPath(harness.WithCluster):
     def test_a_key_of_slashes_names_the_group(self):
         self.assertIn('"items"', self.exchange(text("GET", "/v1/raft/fast//")))
 
-    def test_a_write_is_answered_before_a_malformed_request(self):
+    def test_a_write_gets_its_response_before_a_malformed_request(self):
         received = self.exchange(text("PUT", "/v1/maps/m/k", "7") + "GET /a b c\r\n\r\n")
         self.assertEqual(re.findall(r"HTTP/1.1 (\d+)", received), ["200", "400"])
 

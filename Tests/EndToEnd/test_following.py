@@ -54,8 +54,8 @@ class InDirectory(unittest.TestCase):
         (self.directory / "job.fl").write_text(program)
         done = subprocess.run([WEIR, "run", "job.fl", *options], cwd=self.directory, input=stdin, capture_output=True, timeout=60,
                               check=False)
-        self.notes = done.stderr.decode()
-        self.assertEqual(done.returncode, code, self.notes)
+        self.stderr = done.stderr.decode()
+        self.assertEqual(done.returncode, code, self.stderr)
         return sorted(done.stdout.decode().splitlines())
 
     def resume(self, program, *options, code=0):
@@ -84,7 +84,7 @@ class Rotations(InDirectory):
         self.append(text(120, 130))
 
         self.assertEqual(self.resume(stream()), entries(100, 130))
-        self.assertNotIn("warning", self.notes)
+        self.assertNotIn("warning", self.stderr)
 
     def test_a_log_that_is_removed_without_a_copy_gets_one_warning(self):
         self.append(text(0, 2))
@@ -93,12 +93,12 @@ class Rotations(InDirectory):
         self.append(text(5, 6))
 
         self.assertEqual(self.resume(stream()), entries(5, 6))
-        self.assertIn("warning: stream lines: 'logs/app.log' was removed or truncated", self.notes)
-        self.assertIn("after byte 44 is lost", self.notes)
+        self.assertIn("warning: stream lines: 'logs/app.log' was removed or truncated", self.stderr)
+        self.assertIn("after byte 44 is lost", self.stderr)
         self.assertEqual(self.resume(stream()), [])
-        self.assertNotIn("warning", self.notes)
+        self.assertNotIn("warning", self.stderr)
 
-    def test_worker_processes_follow_copytruncate_behind_a_symbolic_link(self):
+    def test_worker_processes_follow_copytruncate_through_a_symbolic_link(self):
         self.append(text(0, 10))
         (self.directory / "service.log").symlink_to("logs/app.log")
         (self.directory / "job.fl").write_text(stream('"service.log" :follow true'))
@@ -128,7 +128,7 @@ class Rotations(InDirectory):
                 self.append(text(40, 50))
 
                 self.assertEqual(self.resume((self.directory / "job.fl").read_text()), entries(30, 50))
-                self.assertNotIn("warning", self.notes)
+                self.assertNotIn("warning", self.stderr)
 
 
 class Options(InDirectory):
@@ -147,7 +147,7 @@ class Options(InDirectory):
 
         self.run_program(stream('"logs" :from \'latest'), code=1)
 
-        self.assertIn(":from applies only with :follow true", self.notes)
+        self.assertIn(":from applies only with :follow true", self.stderr)
 
     def test_records_have_their_file_and_the_fields_of_their_folders(self):
         for kind, first, second in [("'json", b'{"n":1}\n', b'{"n":2}\n'), ("'csv :header true", b"n\n1\n", b"n\n2\n")]:
@@ -170,7 +170,7 @@ class DamagedLines(InDirectory):
         self.assertEqual(self.run_program(stream('"logs/app.log"')), entries(0, 6))
         self.assertEqual(self.resume(stream()), entries(0, 6))
 
-    def test_an_oversized_line_is_skipped_by_every_reader_if_the_program_says_so(self):
+    def test_an_oversized_line_is_skipped_by_every_reader_with_on_error_skip(self):
         data = text(0, 2) + OVERSIZED + b"\n" + text(2, 4)
         self.append(data)
         skip = ":on-error 'skip"
@@ -180,7 +180,7 @@ class DamagedLines(InDirectory):
         self.assertEqual(self.run_program(stream('"logs/app.log"', skip)), entries(0, 4))
         self.assertEqual(self.run_program(piped, stdin=data), entries(0, 4))
         self.assertEqual(self.resume(stream(options=skip)), entries(0, 4))
-        self.assertIn("offset 44: the line is longer than 16777216 bytes", self.notes)
+        self.assertIn("offset 44: the line is longer than 16777216 bytes", self.stderr)
 
     def test_an_oversized_line_of_json_is_skipped(self):
         self.append(b'{"n":1}\n' + json.dumps({"n": OVERSIZED.decode()}).encode() + b'\n{"n":3}\n')
@@ -195,6 +195,6 @@ class DamagedLines(InDirectory):
         for program in [batch(), stream()]:
             self.run_program(program, code=1)
 
-            self.assertIn("logs/app.log, offset 44", self.notes)
-            self.assertIn("the line is longer than 16777216 bytes", self.notes)
-            self.assertIn(":on-error 'skip", self.notes)
+            self.assertIn("logs/app.log, offset 44", self.stderr)
+            self.assertIn("the line is longer than 16777216 bytes", self.stderr)
+            self.assertIn(":on-error 'skip", self.stderr)

@@ -20,7 +20,7 @@ import serving
 SUM = ":reduce (lambda (key values) (emit key (sum values)))"
 MAX = ":reduce (lambda (key values) (emit key (max values)))"
 INFER = ":header true :types 'infer"
-# More than the 64 KiB that decide about a pipe.
+# More than the 64 KiB from which the types of a pipe are inferred.
 FILLER = "a,2\n" * 20_000
 
 
@@ -50,26 +50,26 @@ class Formats(unittest.TestCase):
         self.write("job.fl", program)
         done = subprocess.run([harness.WEIR, command, "job.fl", *options], cwd=self.directory, input=piped.encode(),
                               capture_output=True, timeout=60)
-        done.output, done.said = done.stdout.decode(), done.stderr.decode()
+        done.output, done.stderr_text = done.stdout.decode(), done.stderr.decode()
         done.lines = sorted(done.output.split("\n")[:-1])
-        done.warnings = [line for line in done.said.splitlines() if line.startswith("warning")]
+        done.warnings = [line for line in done.stderr_text.splitlines() if line.startswith("warning")]
         return done
 
     def expect(self, done, lines, *warning):
-        """The job succeeds with these lines, and with one warning that has all the words or else with none."""
-        self.assertEqual(done.returncode, 0, done.said)
+        """Checks that the job succeeds with these lines, and with one warning that contains the given words, or none without words."""
+        self.assertEqual(done.returncode, 0, done.stderr_text)
         self.assertEqual(done.lines, sorted(lines))
-        self.assertEqual(len(done.warnings), 1 if warning else 0, done.said)
+        self.assertEqual(len(done.warnings), 1 if warning else 0, done.stderr_text)
         for words in warning:
             self.assertIn(words, done.warnings[0])
 
     def expect_error(self, done, *words):
-        self.assertNotEqual(done.returncode, 0, done.said)
+        self.assertNotEqual(done.returncode, 0, done.stderr_text)
         for text in words:
-            self.assertIn(text, done.said)
+            self.assertIn(text, done.stderr_text)
 
     def fifo(self, *contents):
-        """Makes a FIFO for each content; one writer fills them one after the other."""
+        """Creates a FIFO for each content; one writer fills them one after the other."""
         paths = [self.directory / f"pipe{index}" for index in range(len(contents))]
         for path in paths:
             os.mkfifo(path)
@@ -86,7 +86,7 @@ class Inference(Formats):
     def types(self, *cells):
         self.write("in.csv", "k,v\n" + "".join(f'{index},"{cell}"\n' for index, cell in enumerate(cells)))
         done = self.weir(job(table(INFER), output="(stdout :format 'json)"))
-        self.assertEqual(done.returncode, 0, done.said)
+        self.assertEqual(done.returncode, 0, done.stderr_text)
         return [json.loads(line)["value"] for line in done.lines]
 
     def test_a_column_has_one_type_in_all_files(self):
@@ -101,8 +101,8 @@ class Inference(Formats):
         self.write("in/b.csv", "k,v\n7,2\nx,4\n")
         for options in ([], ["--processes", "2"]):
             done = self.weir(stream(table(INFER, "in"), "(sum :v)"), *options)
-            self.assertEqual({row["k"]: row["r"] for row in map(json.loads, done.lines)}, {"7": 4, "x": 4}, done.said)
-            self.assertEqual(len(done.warnings), 1, done.said)
+            self.assertEqual({row["k"]: row["r"] for row in map(json.loads, done.lines)}, {"7": 4, "x": 4}, done.stderr_text)
+            self.assertEqual(len(done.warnings), 1, done.stderr_text)
 
     def test_a_lookup_table_has_one_type_in_all_files(self):
         self.write("t/a.csv", "id,n\na,1\n")
@@ -153,7 +153,7 @@ class Inference(Formats):
 
 
 class Layout(Formats):
-    def test_blanks_after_separators_are_dropped_beside_quoted_commas(self):
+    def test_blanks_after_separators_are_dropped_next_to_quoted_commas(self):
         self.write("in.csv", 'id, v, k\n1, "Lee, Ann", Rome\n2, Bob, Oslo\n')
         self.expect(self.weir(job(table())), ["Oslo\tBob", "Rome\tLee, Ann"])
 
@@ -201,14 +201,14 @@ class Layout(Formats):
         self.expect_error(self.weir(job(table())), "the line is longer than")
         self.assertEqual(self.weir(job(table(), rest=":on-error 'skip")).lines, ["a\t1", "c\t3"])
 
-    def test_a_quoted_field_of_several_lines_is_no_reason_for_a_warning(self):
+    def test_a_quoted_field_of_several_lines_causes_no_warning(self):
         self.write("in.csv", 'k\tv\na\t"x\ny"\n')
         self.expect(self.weir(job(table())), ["a\tx\\ny"])
 
     def test_a_quote_in_a_field_does_not_join_the_lines_of_a_stream(self):
         for options, cell in (("", '12"'), (":quote false", '"Til')):
             done = self.weir(stream(f"(stdin :format 'csv :header true {options})", "(count)"), piped=f"k,v\na,{cell}\na,x\na,y\n")
-            self.assertEqual(json.loads(done.output)["r"], 3, done.said)
+            self.assertEqual(json.loads(done.output)["r"], 3, done.stderr_text)
 
     def test_folders_provide_columns_that_the_header_lacks(self):
         self.write("in/k=7/a.csv", "v\n1\n")
@@ -261,16 +261,16 @@ class Advice(Formats):
             source = f"(stdin :format 'csv {options})" if is_piped else table(options)
             return self.weir(job(source, emitted, rest), piped=content if is_piped else "")
 
-        said = run(options, rest).said
-        found = re.findall(pattern, said)
-        self.assertTrue(found, said)
+        messages = run(options, rest).stderr_text
+        found = re.findall(pattern, messages)
+        self.assertTrue(found, messages)
         advice = found[choice]
         if ":on-error 'skip" in advice:
             advice, rest = advice.replace(":on-error 'skip", "").removesuffix(" and "), rest + " :on-error 'skip"
         if advice.startswith(":types"):
             options = re.sub(r":types ('infer|\{[^}]*\})", "", options)
         done = run(f"{options} {advice}", rest)
-        self.assertEqual((done.returncode, done.lines), (0, sorted(lines)), done.said)
+        self.assertEqual((done.returncode, done.lines), (0, sorted(lines)), done.stderr_text)
         self.assertNotIn(found[choice], "".join(done.warnings))
 
     def test_an_odd_cell(self):
@@ -332,8 +332,8 @@ class Advice(Formats):
     def test_inferred_types_of_a_followed_file(self):
         text = "(define-stream-processor copy :source (distributed-files \"in.csv\" :format 'csv :follow true %s) :sink (stdout))"
         refused = self.weir(text % INFER, command="check")
-        self.assertEqual(refused.returncode, 2, refused.said)
-        advice = re.findall(self.TYPES, refused.said)[-1]
+        self.assertEqual(refused.returncode, 2, refused.stderr_text)
+        advice = re.findall(self.TYPES, refused.stderr_text)[-1]
         self.assertEqual(self.weir(text % f":header true {advice}", command="check").returncode, 0)
 
     def test_two_possible_separators(self):
@@ -358,21 +358,21 @@ class Advice(Formats):
 
     def test_another_encoding(self):
         self.write("in.csv", "k,v\nKöln,1\n".encode("cp1252"))
-        said = self.weir(job(table(), "1 1")).said
-        self.expect(self.weir(job(table(":header true " + re.search(r':encoding "[^"]+"', said)[0]))), ["Köln\t1"])
+        messages = self.weir(job(table(), "1 1")).stderr_text
+        self.expect(self.weir(job(table(":header true " + re.search(r':encoding "[^"]+"', messages)[0]))), ["Köln\t1"])
 
     def test_a_missing_column(self):
         self.write("in.csv", "k\na\n")
-        said = self.weir(job(table(), '(get row :k) (nil? (get row "unit price"))')).said
-        advice = re.search(r"\(get row [^)]* nil\)", said)[0]
+        messages = self.weir(job(table(), '(get row :k) (nil? (get row "unit price"))')).stderr_text
+        advice = re.search(r"\(get row [^)]* nil\)", messages)[0]
         self.expect(self.weir(job(table(), f"(get row :k) (nil? {advice})")), ["a\ttrue"])
 
     def test_types_without_a_header(self):
         self.follow("a,1\na,2\n", ":types {:price 'float}", r":types \{:column[^}]*\}", ["a\t3.0"], "(first row) (last row)", SUM)
 
     def test_types_of_messages(self):
-        said = self.weir(stream(f"(stdin :format 'csv {INFER})", "(sum :price)"), piped="k,price\na,1\n").said
-        source = f"(stdin :format 'csv :header true {re.search(self.TYPES, said)[0]})"
+        messages = self.weir(stream(f"(stdin :format 'csv {INFER})", "(sum :price)"), piped="k,price\na,1\n").stderr_text
+        source = f"(stdin :format 'csv :header true {re.search(self.TYPES, messages)[0]})"
         self.assertEqual(json.loads(self.weir(stream(source, "(sum :price)"), piped="k,price\na,1\n").output)["r"], 1)
 
     def test_commands_that_unpack(self):
@@ -384,7 +384,7 @@ class Advice(Formats):
             self.write("packed", content)
             done = self.weir(job('(distributed-files "packed")', "1 1", SUM))
             self.expect_error(done, "compressed")
-            subprocess.run(re.search("`(.*)`", done.said)[1], shell=True, cwd=self.directory, check=True)
+            subprocess.run(re.search("`(.*)`", done.stderr_text)[1], shell=True, cwd=self.directory, check=True)
             self.expect(self.weir(job('(distributed-files "unpacked")', "1 1", SUM)), ["1\t500"])
 
 
@@ -393,10 +393,10 @@ class Bytes(Formats):
         self.write("in", content)
         option = f':encoding "{encoding}"' if encoding else ""
         done = self.weir(job(f'(distributed-files "in" {option})', "1 row", output="(stdout :format 'json)"))
-        self.assertEqual(done.returncode, 0, done.said)
+        self.assertEqual(done.returncode, 0, done.stderr_text)
         return [json.loads(line)["value"] for line in done.output.split("\n")[:-1]]
 
-    def test_characters_of_a_vendor_are_read(self):
+    def test_vendor_specific_characters_are_read(self):
         self.assertEqual(self.read(b"one \xa2\xe8\ntwo \xa2\xe8", "euc-kr"), ["one ㉾", "two ㉾"])
         self.assertEqual(self.read(b"\xad\xa1" + "東京都".encode("euc-jp"), "euc-jp"), ["①東京都"])
         self.assertEqual(self.read("€台北".encode("cp950"), "big5"), ["€台北"])
@@ -406,7 +406,7 @@ class Bytes(Formats):
         for encoding, pair in (("euc-kr", b"\xc9\xa1"), ("shift_jis", b"\x85\x9f"), ("euc-jp", b"\xa9\xa1")):
             self.assertEqual(self.read(pair + "東京".encode(encoding), encoding), ["\ufffd東京"], encoding)
 
-    def test_a_bad_byte_never_takes_a_line_end(self):
+    def test_a_bad_byte_never_consumes_a_line_end(self):
         for encoding in ("euc-kr", "shift_jis", "euc-jp", "big5", "gb18030", "euc-tw", "johab", "iso-2022-jp", "windows-1258"):
             lines = [b"a%c%s" % (lead, rest) for lead in range(0x80, 0x100) for rest in (b"", b"0", b"\xa1", b"\xe8")]
             found = self.read(b"\n".join(lines) + b"\n\x8f\n\x81", encoding)
@@ -415,11 +415,11 @@ class Bytes(Formats):
     def test_a_replacement_follows_the_letter_before_it(self):
         self.assertEqual(self.read(b"a\x81b\n", "windows-1258"), ["a\ufffdb"])
 
-    def test_text_that_begins_like_zlib_is_read(self):
+    def test_text_that_starts_like_zlib_is_read(self):
         self.assertEqual(self.read("x^2 ± 1\n".encode()), ["x^2 ± 1"])
 
     @unittest.skipUnless(shutil.which("lz4"), "needs lz4")
-    def test_lz4_may_begin_with_a_skippable_frame(self):
+    def test_lz4_may_start_with_a_skippable_frame(self):
         packed = subprocess.run(["lz4"], input=b"a\n", capture_output=True, check=True).stdout
         self.assertEqual(self.read(b"\x50\x2a\x4d\x18\x03\0\0\0abc" + packed), ["a"])
 
@@ -451,7 +451,7 @@ class Pipes(Formats):
     def test_a_stream_reads_a_fifo(self):
         self.fifo('{"k": "a", "v": 1}\n{"k": "a", "v": 2}\n')
         done = self.weir(stream("(distributed-files \"pipe0\" :format 'json)", "(sum :v)"))
-        self.assertEqual(json.loads(done.output)["r"], 3, done.said)
+        self.assertEqual(json.loads(done.output)["r"], 3, done.stderr_text)
 
     def test_a_pipe_is_not_read_twice(self):
         source = '(distributed-files "/dev/stdin")'
@@ -472,13 +472,13 @@ class Output(Formats):
         done = self.csv("(get row :k) (get row :v)", "")
         self.assertEqual((done.output, len(done.warnings)), (plain, 1))
         escaped = "'=1+1,-5\r\n'@SUM(A1),\"'-1,2+3\"\r\n-,+49\r\n"
-        for option, output in zip(re.findall(r":escape-formulas \w+", done.said), (escaped, plain), strict=True):
+        for option, output in zip(re.findall(r":escape-formulas \w+", done.stderr_text), (escaped, plain), strict=True):
             done = self.csv("(get row :k) (get row :v)", option)
             self.assertEqual((done.output, done.warnings), (output, []))
 
     def test_a_stream_escapes_formulas(self):
         self.write("in.csv", "k,v\n=1,x\n")
-        self.assertIn("formula", self.weir(stream(table(), "(count)", "(stdout :format 'csv)")).said)
+        self.assertIn("formula", self.weir(stream(table(), "(count)", "(stdout :format 'csv)")).stderr_text)
         self.assertTrue(self.weir(stream(table(), "(count)", "(stdout :format 'csv :escape-formulas true)")).output.startswith("'=1"))
 
     def test_a_key_that_is_a_list_has_a_column_for_each_element(self):

@@ -38,7 +38,7 @@ class IdempotencyKeys(harness.WithCluster):
         return serving.request(self.nodes[0].http, "POST", f"/v1/actors/tally/{actor}?wait=20s", '"total"').json
 
     def check_retries(self, method, path, template="%s"):
-        """Retries go to the node without a vote."""
+        """Retries go to the non-voting node."""
         first = self.send(method, path, template % ORDER)
         retry = self.send(method, path, template % RESPELLED, node=1)
         other = self.send(method, path, template % DIFFERENT, node=1)

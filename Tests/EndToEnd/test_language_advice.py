@@ -1,4 +1,4 @@
-"""Each case is a wrong program, the advice that it gets, and the edit that follows the advice."""
+"""Each case is an invalid program, the advice that it gets, and the edit that follows the advice."""
 
 import harness
 
@@ -47,7 +47,7 @@ class Advice(harness.WithDirectory):
                 ("(println (1 2))", "write [1 2]", "(1 2)", "[1 2]", "[1 2]"),
                 (
                     "(if true (println 1) (println 2) 3)",
-                    "put several forms into (do …)",
+                    "wrap multiple forms in (do …)",
                     "(println 1) (println 2)",
                     "(do (println 1) (println 2))",
                     "1\n2",
@@ -61,7 +61,7 @@ class Advice(harness.WithDirectory):
                     "[1 [2]]",
                 ),
                 ('(println (split "a b"))', "write (split text separator)", '"a b"', '"a b" " "', '["a" "b"]'),
-                ('(println (re-match #"(" "("))', "with a backslash before it", '#"("', '#"\\("', "("),
+                ('(println (re-match #"(" "("))', "put a backslash before it", '#"("', '#"\\("', "("),
                 ('(println (match "a" (#"a" 1)))', '(when text (re-match #"…" text))', '#"a"', '(when text (re-match #"a" text))', "1"),
                 ("(println ((fn ((a b)) (+ a b)) [1 2]))", "patterns [a b]", "((a b))", "([a b])", "3"),
                 ("(println (let [{a :a} {:a 1}] a))", "write {:name pattern}", "{a :a}", "{:a a}", "1"),
@@ -77,7 +77,7 @@ class Advice(harness.WithDirectory):
                 ("(println (nth [1] 5))", "give a default as the last argument", "5", "5 0", "0"),
                 ("(println (match 1 (2 3)))", "add a clause with _", "(2 3)", "(2 3) (_ 4)", "4"),
                 ("(println (* 9223372036854775807 2))", "use floats", " 2)", " 2.0)", "e+19"),
-                ("(println (get {:user 1} 'user))", "write :user", "'user", ":user", "1"),
+                ("(println (get {:user 1} 'user))", "use :user", "'user", ":user", "1"),
                 ('(println (param "p"))', '(param "p" "…")', '"p"', '"p" "x"', "x"),
                 ("(println x) (define x 1)", "move its define above", "(println x) (define x 1)", "(define x 1) (println x)", "1"),
                 ("(println (put! {} 1 2))", "(assoc m key value)", "put!", "assoc", "{1 2}"),
@@ -108,7 +108,7 @@ class Advice(harness.WithDirectory):
                     FILES,
                     "a\t1",
                 ),
-                (job("(println r)"), "emit what is to be seen", "(println r)", "(emit (get r :k) 1)", "a\t1"),
+                (job("(println r)"), "use emit to produce output", "(println r)", "(emit (get r :k) 1)", "a\t1"),
                 (
                     "(define t 0) " + job("(emit 1 (> (now) t))"),
                     "define its value at the top level",

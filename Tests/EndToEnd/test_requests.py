@@ -108,14 +108,14 @@ class Requests(harness.WithDirectory):
             connection.sendall(b"POST /echo HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n")
             self.assertEqual(connection.recv(100), b"HTTP/1.1 100 Continue\r\n\r\n")
 
-    def test_a_request_that_offers_an_upgrade_is_answered_with_its_body(self):
+    def test_a_request_that_offers_an_upgrade_is_served_with_its_body(self):
         head = b"POST /echo HTTP/1.1\r\nConnection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nContent-Length: 2\r\n\r\n"
         self.assertRegex(self.exchange(head + b"hi", closes_output=False), rb"Connection: close\r\n\r\nhi$")
 
     def test_an_absolute_target_and_http_1_0_are_accepted(self):
         self.assertTrue(self.exchange(b"GET http://localhost/users/me HTTP/1.0\r\n\r\n", closes_output=False).endswith(b"me"))
 
-    def test_pipelined_requests_are_answered_in_order(self):
+    def test_pipelined_requests_get_their_responses_in_order(self):
         paths = ["/sum/100000", "/count/none", "/sum/1"] * 200
         received = self.exchange("".join(f"GET {path} HTTP/1.1\r\n\r\n" for path in paths).encode())
         self.assertEqual(re.findall(rb"\r\n\r\n(\d+)", received), [b"5000050000", b"0", b"1"] * 200)
@@ -295,7 +295,7 @@ class Requests(harness.WithDirectory):
         self.assertEqual(self.guarded("POST", "/operations/double", 21).json, 42)
         self.assertEqual(self.guarded("POST", "/operations/add", [1, 2]).json, 3)
 
-    def test_a_preflight_is_answered_before_the_token_is_checked(self):
+    def test_a_preflight_is_handled_before_the_token_is_checked(self):
         headers = {"Origin": "https://a.example", "Access-Control-Request-Method": "PUT", "Access-Control-Request-Headers": "authorization"}
         response = self.ask("OPTIONS", "/", headers=headers, service="guarded")
         self.assertEqual((response.status, response.headers["Access-Control-Allow-Headers"]), (204, "authorization"))

@@ -21,7 +21,7 @@ class Deadlines(harness.WithDirectory):
 
         self.assertEqual(self.printed(f"{SESSIONS} (println (keys sessions))", *state), ['["long"]'])
 
-    def test_a_stored_clock_and_a_stored_timer_open(self):
+    def test_a_stored_clock_and_a_stored_timer_can_be_read(self):
         with tarfile.open(harness.ROOT / "Tests/Released/store-clock/data.tar.xz") as archive:
             archive.extractall(self.directory, filter="data")
 
@@ -42,7 +42,7 @@ class NamedTimers(harness.WithDirectory):
                     {more} {" ".join(f"(! (actor a) {message})" for message in messages)}"""
                 self.assertEqual(self.printed(program), expected)
 
-    def test_a_timer_replaces_the_one_of_its_name(self):
+    def test_a_timer_replaces_the_one_with_the_same_name(self):
         self.check('((set) (send-after "1 h" (self) (ring "old") :name :t) (send-after 1 (self) (ring "new") :name :t))',
                    ["(set)"], ["new"])
 
@@ -73,7 +73,7 @@ class NamedTimers(harness.WithDirectory):
 
 
 class Actors(harness.WithDirectory):
-    def test_an_upgrade_learns_the_version_of_the_old_state(self):
+    def test_an_upgrade_receives_the_version_of_the_old_state(self):
         def run(options, keys):
             return self.printed(f"""
                 (define-distributed-actor a :placement 'keyed :state 0 {options} (receive ((show reply-to) (! reply-to state))))
@@ -106,7 +106,7 @@ class Actors(harness.WithDirectory):
             (define-invariant one-seat (lambda () (not (and (contains? seats 1) (contains? seats 2)))))
             (! (actor guest 1) (come 2)) (! (actor guest 2) (come 1))""", command="sim")
 
-        self.assertIn("one-seat doesn't hold", done.stdout)
+        self.assertIn("one-seat does not hold", done.stdout)
 
     def test_a_simulation_fails_if_a_message_fails_in_every_run(self):
         done = self.run_program("""(define-distributed-actor a :placement 'singleton (receive ((go) (throw "no"))))
@@ -150,7 +150,7 @@ class OneNode(harness.WithCluster):
 
         self.assertEqual(status, 404)
 
-    def test_a_sum_beyond_the_floats_is_refused(self):
+    def test_a_sum_beyond_the_float_range_is_refused(self):
         add = {"operations": [{"op": "add", "map": "sums", "key": "k", "value": 1e308}]}
 
         statuses = [self.send("POST", "/v1/transactions", add)[0] for _ in range(2)]
@@ -161,7 +161,7 @@ class OneNode(harness.WithCluster):
         for entry in ({"key": "k", "value": [1] * 200_000}, {"key": "k", "value": 1, "milliseconds": -5}):
             done = self.weir("data", "import", "map:imported", self.write("entries.jsonl", json.dumps(entry)), check=False)
 
-            self.assertIn("can't import line 1", done.stderr)
+            self.assertIn("cannot import line 1", done.stderr)
 
     def test_versions_after_a_restore_exceed_all_that_the_original_has_issued(self):
         self.send("PUT", "/v1/maps/saved/k", 0)
@@ -186,7 +186,7 @@ class OneNode(harness.WithCluster):
         entry = serving.eventually(counts, "the actor starts")[0]
         self.assertEqual((entry["letters"], entry["delayedLetters"]), (0, 1))
 
-    def test_slow_transactions_commit_beside_a_hot_key_and_no_write_is_lost(self):
+    def test_slow_transactions_commit_despite_a_hot_key_and_no_write_is_lost(self):
         slow = """(define hot (distributed-map "hot"))
                   (define (compute n) (if (= n 0) 0 (compute (dec n))))
                   (define (audit) (let ((n (get hot "k"))) (put! hot "copy" (+ n (compute 1000000)))))"""
@@ -208,10 +208,10 @@ class OneNode(harness.WithCluster):
             writes = pool.submit(write)
             try:
                 self.evaluate(slow + "(distributed-transaction audit)")
-                answers = [self.send("POST", f"/v1/actors/{name}?program=audit.fl&wait=30s", "go") for name in ("durable", "transient")]
+                replies = [self.send("POST", f"/v1/actors/{name}?program=audit.fl&wait=30s", "go") for name in ("durable", "transient")]
             finally:
                 done.set()
 
-        self.assertEqual(answers, [(200, 1), (200, 1)])
+        self.assertEqual(replies, [(200, 1), (200, 1)])
         self.assertEqual(set(writes.result()), {200})
         self.assertEqual(self.send("GET", "/v1/maps/hot/k")[1], 1 + len(writes.result()))

@@ -35,7 +35,7 @@ class Messages(harness.WithDirectory):
         subprocess.run(["kcat", "-P", "-b", cls.address, "-t", "payments", "-K", "|", *headers], input=lines, check=True)
 
     def written(self, clauses, *options):
-        """Runs a processor in which TOPIC stands for a new topic, and returns its keys and headers in the order of their values."""
+        """Runs a processor in which TOPIC is replaced by a new topic, and returns its keys and headers in the order of their values."""
         topic = self._testMethodName
         broker.create_topic(self.address, topic, 1)
         program = f'(define-stream-processor copy :source (kafka-topic "payments") {clauses})'.replace("TOPIC", f'kafka-topic "{topic}"')
@@ -105,14 +105,14 @@ class NamedTimers(WithEvents):
             yield {"key": key, "ts": time, "writes": generator.random() < 0.4, "changes": changes}
 
     @staticmethod
-    def model(events, life):
+    def model(events, ttl):
         named, states, unnamed, fired = collections.defaultdict(dict), {}, set(), []
 
         def fire(key, before):
             while due := [name for name, time in named[key].items() if time < before]:
                 name = min(due, key=named[key].get)
                 time = named[key].pop(name)
-                fired.append([key, time, name, states[key] if key in states and time < states[key] + life else None])
+                fired.append([key, time, name, states[key] if key in states and time < states[key] + ttl else None])
                 if name == "a":
                     named[key].pop("b", None)
 
@@ -133,14 +133,14 @@ class NamedTimers(WithEvents):
         return sorted(map(json.dumps, fired + [[key, time, None, None] for key, time in unnamed]))
 
     def test_timers_fire_as_in_a_model_across_restarts_and_rescaling(self):
-        for seed, life in [(1, None), (2, 30)]:
+        for seed, ttl in [(1, None), (2, 30)]:
             events, lines = list(self.history(seed)), []
             for end, options in [(500, ["--parallelism", "1"]), (1000, ["--parallelism", "3"]), (1500, ["--drain"])]:
                 source = self.events(events[:end], seed, ":follow true")
-                program = self.COMMANDS.replace("SOURCE", source).replace("TTL", f":ttl {life}" if life else "")
+                program = self.COMMANDS.replace("SOURCE", source).replace("TTL", f":ttl {ttl}" if ttl else "")
                 lines += self.printed(program, *self.resumable(seed), *options)
             fired = sorted(json.dumps(json.loads(line)["fired"]) for line in lines)
-            self.assertEqual(fired, self.model(events, life or float("inf")), f"seed {seed}")
+            self.assertEqual(fired, self.model(events, ttl or float("inf")), f"seed {seed}")
 
     def test_a_timer_that_each_record_moves_fires_once_for_each_silence(self):
         times = [START + 200 * n for n in range(11_000)] + [START + 9_000_000]
@@ -169,14 +169,14 @@ class NilKeys(WithEvents):
 
     def test_nil_keys_are_counted_and_reported(self):
         for key, options in [(":id", []), ("[:ts :id]", ["--parallelism", "2", "--processes", "2"])]:
-            passed, said = self.deduplicated(key, "", *options)
+            passed, errors = self.deduplicated(key, "", *options)
             self.assertEqual(passed, [1, 2, 6])
-            self.assertIn("3 records had nil in the key of the deduplicate in line 2", said)
+            self.assertIn("3 records had nil in the key of the deduplicate in line 2", errors)
 
     def test_each_suggested_option_works_and_ends_the_warning(self):
         for policy, expected in [("pass", [1, 2, 4, 5, 6]), ("drop", [1, 6]), ("match", [1, 2, 6])]:
-            passed, said = self.deduplicated(":id", f":nil-key '{policy}")
-            self.assertEqual((passed, "had nil" in said), (expected, False), policy)
+            passed, errors = self.deduplicated(":id", f":nil-key '{policy}")
+            self.assertEqual((passed, "had nil" in errors), (expected, False), policy)
 
     def test_a_join_reports_nil_keys_or_leaves_them_unmatched(self):
         left = self.events([{"id": 1, "l": 1, "ts": START}, {"l": 2, "ts": START}], "left")

@@ -80,7 +80,7 @@ class Reading(WithValues):
             ]
         )
 
-    def test_a_contradictory_or_ambiguous_text_is_nil(self):
+    def test_a_contradictory_or_ambiguous_string_is_nil(self):
         self.assert_values(
             [
                 (f"(parse-time {arguments})", None)
