@@ -58,7 +58,19 @@ package struct NodeStatus: Codable, Hashable, Sendable {
     package static let ofOne = NodeStatus(
         cluster: "",
         node: 1,
-        nodes: [Node(id: 1, address: "", http: "", status: "up", reachable: true, answers: true, votes: true, leads: true, works: true)],
+        nodes: [
+            Node(
+                id: 1,
+                address: "",
+                http: "",
+                status: "up",
+                reachable: true,
+                answers: true,
+                votes: true,
+                leads: true,
+                works: true
+            )
+        ],
         groups: []
     )
 

@@ -7,7 +7,7 @@
 /// |     33 |    64 | signature by that key, over authority and name  |
 /// |     97 |     – | name of the node, up to the end, 1…63 bytes     |
 ///
-/// Source: docs/decisions/0021-a-cluster-has-one-authority-and-ed25519-keys.md
+/// Source: docs/decisions/0021-a-cluster-has-one-certificate-authority-and-uses-ed25519-keys.md
 package struct CertificateRequest: Hashable, Sendable {
     package let key: PublicKey
     package let name: NodeName

@@ -4,7 +4,7 @@
 /// bytes), the secret (16 bytes) and a checksum (the first 4 bytes of a digest of both). The joining node uses the
 /// fingerprint to authenticate the cluster before it sends the secret. The checksum detects copying errors.
 ///
-/// Source: docs/decisions/0021-a-cluster-has-one-authority-and-ed25519-keys.md
+/// Source: docs/decisions/0021-a-cluster-has-one-certificate-authority-and-uses-ed25519-keys.md
 package struct JoinToken: Hashable, Sendable, CustomStringConvertible, CustomReflectable {
     package static let secretByteCount = 16
     private static let checkByteCount = 4

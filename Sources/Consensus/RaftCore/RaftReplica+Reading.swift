@@ -42,7 +42,8 @@ extension RaftReplica {
     mutating func confirmReads() {
         guard let batch = self.leadership.confirming else { return }
         let isConfirmed = self.membership.hasQuorum { voter in
-            voter == self.id || self.leadership.followers.contains { $0.id == voter && $0.acknowledgedRound >= batch.round }
+            voter == self.id
+                || self.leadership.followers.contains { $0.id == voter && $0.acknowledgedRound >= batch.round }
         }
         guard isConfirmed || self.configuration.plantedBugs.contains(.readsWithoutQuorum) else { return }
         self.leadership.confirming = nil

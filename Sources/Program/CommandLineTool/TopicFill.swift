@@ -53,7 +53,9 @@ struct TopicFill: Hashable, Sendable {
                 guard readCount > 0 else { break }
                 bytes += Int64(readCount)
                 guard cutter.add(chunk.prefix(readCount), isLast: bytes >= size, to: block) else {
-                    throw self.failure("a line is longer than \(Quantity.bytes(Int64(Self.lineBytesLimit))); shorten it")
+                    throw self.failure(
+                        "a line is longer than \(Quantity.bytes(Int64(Self.lineBytesLimit))); shorten it"
+                    )
                 }
                 count += Int64(block.count)
                 try Self.write(block, to: writer, wakeup)

@@ -10,7 +10,7 @@ import ServingService
 /// All other requests go to the router.
 ///
 /// Clients send tens of thousands of these requests, and tasks, middleware and routing would take more time than the
-/// log (`docs/decisions/0073-plain-requests-for-keys-pass-by-the-router.md`).
+/// log (`docs/decisions/0073-simple-key-requests-bypass-the-router.md`).
 final class PlainKeyRequests: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias InboundOut = HTTPServerRequestPart

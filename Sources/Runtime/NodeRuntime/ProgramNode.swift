@@ -182,7 +182,8 @@ final class ProgramNode: ClusterMembership {
     /// Returns the seed that this program should act as: a local address on which nothing is listening yet.
     private static func ownSeed(_ joinParameters: JoinParameters) -> NodeAddress? {
         let candidates = joinParameters.seeds.filter { seed in
-            (joinParameters.port == nil || joinParameters.port == seed.port) && (joinParameters.host == nil || joinParameters.host == seed.host)
+            (joinParameters.port == nil || joinParameters.port == seed.port)
+                && (joinParameters.host == nil || joinParameters.host == seed.host)
         }
         return AwaitedValue {
             for seed in candidates where await ClusterNode.canListen(on: seed) { return seed }

@@ -83,7 +83,9 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
             let usableBytes = min(block.capacity, most)
             filled += try self.fill(block, filled..<usableBytes)
             if filled < usableBytes { break }
-            guard usableBytes < most else { throw self.tooLong("the file is", limit: limit, offset: 0, unit: "whole files") }
+            guard usableBytes < most else {
+                throw self.tooLong("the file is", limit: limit, offset: 0, unit: "whole files")
+            }
             block.grow(to: min(block.capacity * 2, most), preserving: filled)
         }
         block.count = filled
@@ -131,7 +133,9 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
             }
             (searched, reach) = (filled, most)
             guard filled >= usableBytes else { continue }
-            guard usableBytes < most else { return try self.deliverOversizedLine(in: block, filled: filled, limit: limit) }
+            guard usableBytes < most else {
+                return try self.deliverOversizedLine(in: block, filled: filled, limit: limit)
+            }
             block.grow(to: min(block.capacity * 2, most), preserving: filled)
         }
     }

@@ -285,7 +285,7 @@ struct OutputDirectory {
                     + "program has already written there; give each job its own directory, submit the job only once, "
                     + "or set :overwrite true to keep only the last output"
                 : "cannot write to '\(self.path)': the directory is not empty (\(shown)); choose another one, remove "
-                    + "it, or set :overwrite true"
+                    + "it, set :overwrite true, or pass --overwrite"
             throw ConnectorError(.user, retry: .never, message)
         }
         for name in names where !name.hasPrefix(".") && !dated.contains(name) {

@@ -153,7 +153,9 @@ final class LibraryConverter: TextConverter {
             }
             let next = unsafe Array(input[consumed...].prefix(CharacterFraming.lengthLimit))
             let needsInput = !isLast && (code == EINVAL || next.count < CharacterFraming.lengthLimit)
-            guard code != E2BIG, !needsInput, !next.isEmpty, output.count - produced >= Self.outputBytesNeeded else { break }
+            guard code != E2BIG, !needsInput, !next.isEmpty, output.count - produced >= Self.outputBytesNeeded else {
+                break
+            }
             // Encodings with combining marks buffer the previous character.
             if self.framing == .singleByte { unsafe self.flush(output, &produced) }
             let length = self.framing.invalidLength(next)

@@ -115,7 +115,9 @@ package struct TransactionHistory: Sendable {
         guard operations.count == range.count else { throw .otherOperation(min(operations.count, range.count)) }
         var growth = 0
         for (index, operation) in zip(range, operations) {
-            guard self.operations[index].isInvoked(by: operation) else { throw .otherOperation(index - range.lowerBound) }
+            guard self.operations[index].isInvoked(by: operation) else {
+                throw .otherOperation(index - range.lowerBound)
+            }
             if case .read(let list?, let key) = operation { growth += max(0, list.count - self.lists[key].count) }
         }
         try self.reserve(growth)

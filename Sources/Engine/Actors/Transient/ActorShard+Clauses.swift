@@ -108,7 +108,9 @@ extension ActorShard {
             }
             self.cells.setState(state, at: slot)
         }
-        guard isTaken, self.machine.host.isPlain else { return .ended(self.machine.host.takeClauseEffects(isTaken: isTaken)) }
+        guard isTaken, self.machine.host.isPlain else {
+            return .ended(self.machine.host.takeClauseEffects(isTaken: isTaken))
+        }
         self.send(self.machine.host.messages.rows.bytes)
         if !self.machine.host.replies.isEmpty { self.replies += self.machine.host.replies }
         return nil

@@ -122,7 +122,11 @@ struct TransientHost: ~Copyable, MachineHost {
         step.stops = self.stops
         defer { self.messages.rows.removeAll() }
         (self.sendCount, self.replyBytes, self.hasUsedBase) = (0, 0, false)
-        return ClauseEffects(step: step, rows: self.messages.rows.bytes.array, replies: exchange(&self.replies, with: []))
+        return ClauseEffects(
+            step: step,
+            rows: self.messages.rows.bytes.array,
+            replies: exchange(&self.replies, with: [])
+        )
     }
 
     mutating func isSuspending(after code: EvaluationError.Code) -> Bool {
@@ -165,7 +169,8 @@ struct TransientHost: ~Copyable, MachineHost {
         case .state: return self.state
         case .now: return Value(self.world.millisecondsSince1970)
         case .groupKey: value = self.ownKey(in: &arena)
-        case .selfAddress: value = self.ownKey(in: &arena).flatMap { self.messages.reference(self.type, $0, in: &arena) }
+        case .selfAddress:
+            value = self.ownKey(in: &arena).flatMap { self.messages.reference(self.type, $0, in: &arena) }
         case .actorAddress: value = unsafe self.messages.reference(arguments, in: &arena)
         case .become:
             try self.become(unsafe arguments[0], at: range)

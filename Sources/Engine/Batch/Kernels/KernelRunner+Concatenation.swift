@@ -71,7 +71,11 @@ extension KernelRunner {
                 rows: selection.rows + first,
                 count: min(Self.rowsPerGroup, selection.count - first)
             )
-            let target = unsafe PartTarget(memory: memory + first * strideBytes, strideBytes: strideBytes, lengths: lengths)
+            let target = unsafe PartTarget(
+                memory: memory + first * strideBytes,
+                strideBytes: strideBytes,
+                lengths: lengths
+            )
             Self.append(parts, some, to: target)
         }
         return unsafe TextReference(base: UnsafePointer(memory), starts: starts, lengths: lengths, isInBlock: false)

@@ -33,7 +33,9 @@ package enum JSONLayout: Sendable {
         let end = JSONScan.valueEnd(text, start, limit: lineEnd ?? text.count, depth: 1)
         let endsOnLine = lineEnd == nil || (end >= 0 && end <= lineEnd ?? 0)
         if !endsOnLine {
-            self = Self.continuesOnNextLine(text.slice(start, text.count), isWhole: isWhole && !isArray) ? .document : .lines
+            self =
+                Self.continuesOnNextLine(text.slice(start, text.count), isWhole: isWhole && !isArray)
+                ? .document : .lines
         } else {
             let isOpened = isArray && Self.holdsRecords(text, start, use, lineEnd: lineEnd)
             self = isOpened ? .document : .lines

@@ -30,7 +30,8 @@ struct TableExpectation {
             }
             self.valueCounts[index] = Self.learned(set.count, self.valueCounts[index])
             guard !set.keepsRepeats else { continue }
-            self.areUnique[index] = set.count >= Self.minimumSampleCount && set.repeatCount * Self.repeatLimit < set.count
+            self.areUnique[index] =
+                set.count >= Self.minimumSampleCount && set.repeatCount * Self.repeatLimit < set.count
         }
         self.unseenCount = (self.unseenCount + 1) % Self.duplicateCheckInterval
     }

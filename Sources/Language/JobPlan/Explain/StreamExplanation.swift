@@ -212,7 +212,8 @@ extension StreamDefinition.Settings {
         let bound = self.outOfOrdernessBound.map { "\(TimeSpan.text(of: $0)) behind the newest event time" }
         let drift = self.driftLimit.map { ", splits pause when \(TimeSpan.text(of: $0)) ahead" } ?? ""
         let specifiesLateness = self.allowedLateness > 0 || self.late != nil
-        let standard = "the source's default delay\(specifiesLateness ? "" : ", no late records if all sources are files")"
+        let standard =
+            "the source's default delay\(specifiesLateness ? "" : ", no late records if all sources are files")"
         return "\(bound ?? standard), idle after \(TimeSpan.text(of: self.idleAfter))"
             + drift
     }

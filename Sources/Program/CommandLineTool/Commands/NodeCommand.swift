@@ -192,7 +192,9 @@ struct NodeCommand: ToolCommand {
     ///
     /// `/proc` is included because it exposes the environment and memory of the node's processes.
     private var guardedPaths: [String] {
-        let names = ["credentials", "eventual", "groups", "metadata", "streams", "identity.json", "lock", "store-relay"]
+        let names = [
+            "credentials", "eventual", "groups", "metadata", "streams", "identity.json", "lock", "store-relay",
+        ]
         let state = names.map { "\(self.data)/\($0)" }
         return state + [self.httpKey, self.httpTokens, self.config].compactMap(\.self) + ["/proc"]
     }

@@ -60,7 +60,13 @@ extension ActorBuiltins {
     ) -> Bool {
         let shardCount = local.system.shardCount
         guard
-            let row = local.messages.row(of: message, to: target, asker: asker?.value, shardCount: shardCount, in: &arena)
+            let row = local.messages.row(
+                of: message,
+                to: target,
+                asker: asker?.value,
+                shardCount: shardCount,
+                in: &arena
+            )
         else { return false }
         guard let request = asker?.request else { return local.system.offer(row.bytes, to: row.shard) }
         guard local.system.offer(row.bytes, to: row.shard, asking: request) else { return false }

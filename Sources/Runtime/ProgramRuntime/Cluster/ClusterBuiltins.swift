@@ -133,7 +133,11 @@ struct ClusterBuiltins {
         guard arguments[0].isText else {
             throw self.invalid(.clusterJoin, "the cluster's name must be a string", at: range)
         }
-        let joinParameters = try self.joinParameters(arguments[0].text.string, arguments.count > 1 ? arguments[1] : .nil, at: range)
+        let joinParameters = try self.joinParameters(
+            arguments[0].text.string,
+            arguments.count > 1 ? arguments[1] : .nil,
+            at: range
+        )
         guard let joining = self.context.options.joining else {
             try self.checkIsMember(of: joinParameters.clusterName, at: range)
             return .nil
@@ -162,7 +166,11 @@ struct ClusterBuiltins {
         )
     }
 
-    private func joinParameters(_ name: String, _ options: Value, at range: SourceRange) throws(EvaluationError) -> JoinParameters {
+    private func joinParameters(
+        _ name: String,
+        _ options: Value,
+        at range: SourceRange
+    ) throws(EvaluationError) -> JoinParameters {
         var joinParameters = JoinParameters(clusterName: name)
         guard options.tag == .map else { return joinParameters }
         if let seeds = options.member("seeds") {

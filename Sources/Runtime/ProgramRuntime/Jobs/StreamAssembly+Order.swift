@@ -12,7 +12,8 @@ extension StreamAssembly {
     /// - Returns: Nil if records may be late or nothing depends on time.
     static func order(of plan: StreamPlan, _ sources: StreamSources, allowsRestart: Bool) -> TimeOrder? {
         let settings = plan.definition.settings
-        let specifiesLateness = settings.outOfOrdernessBound != nil || settings.allowedLateness > 0 || settings.late != nil
+        let specifiesLateness =
+            settings.outOfOrdernessBound != nil || settings.allowedLateness > 0 || settings.late != nil
         guard sources.areComplete, !specifiesLateness, plan.dependsOnTime else { return nil }
         // Early results are wanted immediately and may be delivered, because they are not final.
         let firesEarly = settings.trigger.earlyCount != nil || settings.trigger.earlyMilliseconds != nil

@@ -142,7 +142,8 @@ package final class ActorNodeService: NodeService, DataFollower {
     package func received(_ message: [UInt8], from node: ReplicaID) {
         let addressed = JobFrame(message)
         guard let (program, typeCount, frame) = ActorFrame.read(addressed?.frame ?? message),
-            let host = self.hosts.withLock({ $0[program] }), host.incarnation == self.state.withLock({ $0.incarnation }),
+            let host = self.hosts.withLock({ $0[program] }),
+            host.incarnation == self.state.withLock({ $0.incarnation }),
             addressed == nil || addressed?.job == host.job
         else { return }
         host.system?.transients?.receive(frame, typeCount: typeCount, from: node.node)

@@ -195,7 +195,8 @@ package final class ActorSystem: DataFollower {
             state.metrics.activeCount = state.scheduler.activeCount
             return state.metrics
         }
-        if let shards = self.transients?.board.state.withLock({ ($0.schedule.messageCount, $0.schedule.refusalCount) }) {
+        if let shards = self.transients?.board.state.withLock({ ($0.schedule.messageCount, $0.schedule.refusalCount) })
+        {
             metrics.messageCount += shards.0
             metrics.refusalCount += shards.1
         }

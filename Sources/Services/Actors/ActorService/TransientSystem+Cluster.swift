@@ -75,7 +75,9 @@ extension TransientSystem {
         var nextTick = self.context.transmit == nil ? Int64.max : self.now
         while true {
             let now = self.now
-            if self.board.state.withLock({ $0.failureNotices.nextScan.map { $0 <= now } ?? false }) { self.deliverFailureNotices(now) }
+            if self.board.state.withLock({ $0.failureNotices.nextScan.map { $0 <= now } ?? false }) {
+                self.deliverFailureNotices(now)
+            }
             let isTick = nextTick <= now
             if isTick { nextTick = now + ActorLinks.tickMilliseconds }
             let alarm = self.board.change { state -> Int64? in

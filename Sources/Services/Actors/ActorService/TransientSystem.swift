@@ -21,7 +21,8 @@ package final class TransientSystem: Sendable {
     private final class Shard: Sendable {
         let actors: Mutex<TransientActors>
 
-        init(_ actors: CompiledActors, _ setting: ActorShard.Setting, seed: UInt64, source: LogCopy, board: ShardBoard) {
+        init(_ actors: CompiledActors, _ setting: ActorShard.Setting, seed: UInt64, source: LogCopy, board: ShardBoard)
+        {
             // Other shards must not wait for a long-running clause.
             self.actors = Mutex(TransientActors(actors, setting, seed: seed) { board.summon() })
             self.actors.withLock { $0.read(from: source) }

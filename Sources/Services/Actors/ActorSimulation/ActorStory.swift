@@ -41,7 +41,11 @@ package struct ActorStory: Sendable {
         self.authors[version] = StoryText.program
         let actions = transaction.operations.compactMap { self.text($0, of: nil, before) }
         guard let first = actions.first else { return }
-        if actions.count == 1 { self.add("the program \(first)") } else { self.add("the program, atomically:", actions) }
+        if actions.count == 1 {
+            self.add("the program \(first)")
+        } else {
+            self.add("the program, atomically:", actions)
+        }
     }
 
     mutating func add(_ turn: Turn, _ transaction: DataTransaction, as version: UInt64, before: DataStore) {

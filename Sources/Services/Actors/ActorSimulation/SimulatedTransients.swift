@@ -37,7 +37,9 @@ final class SimulatedTransients {
     private let seed: UInt64
 
     init(_ actors: CompiledActors, of program: String, limits: MachineLimits, seed: UInt64) {
-        self.actors = TransientActors(actors, ActorShard.Setting(program: program, limits: limits), seed: seed) { false }
+        self.actors = TransientActors(actors, ActorShard.Setting(program: program, limits: limits), seed: seed) {
+            false
+        }
         self.types = actors.types
         (self.program, self.compiled, self.limits, self.seed) = (program, actors, limits, seed)
     }

@@ -407,7 +407,7 @@ package struct ActorTurn: Sendable {
 
     static func reason(of error: EvaluationError) -> String {
         guard case .stepLimit(let steps) = error.code else { return error.code.message }
-        return "the clause took more than \(steps) steps; is there an endless loop or recursion?"
+        return "the clause took more than \(steps) steps; is there an infinite loop or recursion?"
     }
 
     /// Records and logs a rejection.

@@ -56,7 +56,7 @@ extension DataTransaction {
     }
 }
 
-/// The keys that transactions with priority have reserved (`docs/decisions/0103-transactions-that-keep-losing-reserve-their-reads.md`).
+/// The keys that transactions with priority have reserved (`docs/decisions/0103-starving-transactions-reserve-their-reads.md`).
 ///
 /// A transaction is deferred only by reservations that are older than its own, so the oldest one always proceeds.
 struct Reservations: Sendable {

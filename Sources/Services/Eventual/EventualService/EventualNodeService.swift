@@ -55,7 +55,9 @@ package final class EventualNodeService: NodeService {
         }
         let send: @Sendable ([UInt8], UInt32) -> Void = { message, number in
             // The directory is empty after a restart without a leader, but the node still knows the addresses.
-            node.post { $0.notify(message, to: $0.directory.nodes[number]?.id ?? ReplicaID(node: number), of: .eventual) }
+            node.post {
+                $0.notify(message, to: $0.directory.nodes[number]?.id ?? ReplicaID(node: number), of: .eventual)
+            }
         }
         configuration.link = (id.node, send)
         let store = try LocalEventualStore(configuration)

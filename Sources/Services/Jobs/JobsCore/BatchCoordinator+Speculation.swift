@@ -107,7 +107,10 @@ extension BatchCoordinator {
         return true
     }
 
-    mutating func retireSpeculative(_ effects: inout [Effect], where isMeant: (SubtaskExecution) -> Bool = { _ in true }) {
+    mutating func retireSpeculative(
+        _ effects: inout [Effect],
+        where isMeant: (SubtaskExecution) -> Bool = { _ in true }
+    ) {
         for (position, copy) in self.speculative.sorted(by: { $0.key < $1.key }) where isMeant(copy) {
             self.retireCopy(at: position, &effects)
         }

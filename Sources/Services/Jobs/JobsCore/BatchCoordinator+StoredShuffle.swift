@@ -30,7 +30,9 @@ extension BatchCoordinator {
     /// Responds to a reader that has nothing left to read, or marks it idle if the response has to wait.
     mutating func reply(_ position: Int, _ effects: inout [Effect]) {
         let execution = self.subtasks[position]
-        if !execution.readSplits.isEmpty, self.isOutputDue(execution) { return effects.append(.store(execution.current)) }
+        if !execution.readSplits.isEmpty, self.isOutputDue(execution) {
+            return effects.append(.store(execution.current))
+        }
         let group = self.takeSplits(for: execution.current)
         if !group.isEmpty {
             if execution.readSplits.isEmpty { self.subtasks[position].startedAt = self.now }
@@ -202,7 +204,8 @@ extension BatchCoordinator {
         let copied = Set(self.subtasks.compactMap(\.original))
         var slow = self.readers.filter { position in
             let execution = self.subtasks[position]
-            return execution.state == .running && execution.original == nil && !copied.contains(execution.id) && self.isSlow(execution)
+            return execution.state == .running && execution.original == nil && !copied.contains(execution.id)
+                && self.isSlow(execution)
         }
         guard !slow.isEmpty else { return }
         slow.sort { (self.subtasks[$0].startedAt, $0) < (self.subtasks[$1].startedAt, $1) }

@@ -153,7 +153,8 @@ extension BatchCoordinator {
     /// Whether a subtask must restart when any other subtask fails.
     func isRestarting(_ execution: SubtaskExecution) -> Bool {
         guard self.stages.count > 1 else { return false }
-        return !self.storesShuffle || !self.configuration.isRepeatable || (!execution.readsSplits && !execution.hasInput)
+        return !self.storesShuffle || !self.configuration.isRepeatable
+            || (!execution.readsSplits && !execution.hasInput)
     }
 
     private mutating func failJob(_ failure: JobFailure, _ effects: inout [Effect]) {

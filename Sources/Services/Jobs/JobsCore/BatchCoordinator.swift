@@ -151,7 +151,8 @@ package struct BatchCoordinator: Sendable {
         let position = self.position(of: attempt.subtask)
         let executions = [self.subtasks[position], self.speculative[position]].compactMap(\.self)
         return executions.contains { execution in
-            execution.current == attempt && (execution.state == .finished || (!execution.hasEnded && execution.state != .cancelling))
+            execution.current == attempt
+                && (execution.state == .finished || (!execution.hasEnded && execution.state != .cancelling))
         }
     }
 

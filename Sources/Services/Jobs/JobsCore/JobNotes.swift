@@ -5,7 +5,7 @@ package import CoreTypes
 ///
 /// In the log, each annotation is encoded as an additional parameter. Nodes of older versions can read such an entry
 /// and preserve the names that they do not know, whereas they would reject any other encoding
-/// (`docs/decisions/0067-notes-of-a-job-stay-among-its-parameters.md`). No other code depends on these names and
+/// (`docs/decisions/0067-job-metadata-is-stored-as-reserved-parameters.md`). No other code depends on these names and
 /// values.
 struct JobNotes: Hashable, Sendable {
     enum Name: String, CaseIterable {

@@ -46,7 +46,8 @@ extension StreamDiagnosis.Verdict: CustomStringConvertible {
                 + "closes when a record with an event time of \(Timestamp.text(time)) or later arrives"
                 + Self.text(ofSilent: silentCount, milliseconds)
         case .stopping: "the stream is stopping: it is taking a final checkpoint or firing its windows"
-        case .sourceUnavailable(let reason): "the source cannot be read at present: \(reason); it is retried automatically"
+        case .sourceUnavailable(let reason):
+            "the source cannot be read at present: \(reason); it is retried automatically"
         case .checkpointsFailing(let reason):
             "checkpoints are failing: \(reason); the stream keeps running and will attempt the next checkpoint"
         case .checkpointOverdue(let age):

@@ -307,7 +307,8 @@ package struct StreamSupervisor: Sendable {
             other != node && self.committed.values.allSatisfy { $0.holders.contains(other) }
         }
         guard self.freeSlots.isWorthLeaving(node, for: others) else { return [] }
-        return [.endWorker(incarnation: self.incarnation)] + self.lose("another node has more free slots", isNodeLost: true)
+        return [.endWorker(incarnation: self.incarnation)]
+            + self.lose("another node has more free slots", isNodeLost: true)
     }
 
     /// A checkpoint whose holders are all down, if there is one.

@@ -104,7 +104,11 @@ package struct CallRouter: Sendable {
         case .announced(let announcement, let node):
             let hasRestarted = self.peers[node].map { $0.announcement.incarnation != announcement.incarnation } ?? false
             let effects = hasRestarted ? self.lose(node, wereSent: true, at: now) : []
-            self.peers[node] = Peer(announcement: announcement, announcedAt: now, inFlight: self.peers[node]?.inFlight ?? 0)
+            self.peers[node] = Peer(
+                announcement: announcement,
+                announcedAt: now,
+                inFlight: self.peers[node]?.inFlight ?? 0
+            )
             for instance in announcement.instances { self.orphans[instance.service] = nil }
             return effects + self.dispatchWaiting(at: now)
         case .replied(let attempt, let reply): return self.conclude(attempt, reply, at: now)

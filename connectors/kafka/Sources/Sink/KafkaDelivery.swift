@@ -8,7 +8,7 @@ internal import ConnectorKit
 ///
 /// A delivery that has lost its transactional ID to another run never takes it back.
 ///
-/// Source: docs/decisions/0009-kafka-delivers-checkpoints-with-their-marker.md
+/// Source: docs/decisions/0009-kafka-output-is-committed-together-with-a-checkpoint-marker.md
 final class KafkaDelivery: StreamDelivery {
     private let topic: String
     private let identity: DeliveryIdentity

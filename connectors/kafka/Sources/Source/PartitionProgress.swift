@@ -7,7 +7,7 @@ internal import CoreTypes
 /// different records precede the offset and would silently be skipped. Whenever a log is in doubt, reading therefore
 /// starts one record earlier, and the last record read must still be there with the same timestamp.
 ///
-/// Source: docs/decisions/0048-a-log-is-known-by-its-last-record.md
+/// Source: docs/decisions/0048-a-replaced-kafka-topic-is-detected-by-the-last-record-read.md
 struct PartitionProgress {
     /// The action to take for a received record or event.
     enum Outcome: Hashable {

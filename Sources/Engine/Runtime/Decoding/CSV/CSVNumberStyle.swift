@@ -69,7 +69,8 @@ enum CSVNumberStyle: Hashable {
         guard text.count <= Self.textBytesLimit else { return nil }
         // Allow one extra byte for a zero that is missing next to the decimal separator.
         return unsafe withUnsafeTemporaryAllocation(of: UInt8.self, capacity: text.count + 1) { scratch in
-            guard let count = unsafe self.writePlainDigits(of: text, to: scratch), let start = scratch.baseAddress else {
+            guard let count = unsafe self.writePlainDigits(of: text, to: scratch), let start = scratch.baseAddress
+            else {
                 return nil
             }
             return body(unsafe Bytes(start: start, count: count))

@@ -220,7 +220,11 @@ enum RecordRouting: Sendable {
         case .items(let queue): return .append(queue, value, milliseconds: 0)
         case .messages(let first, let isKeyed, let envelope):
             let mailbox = isKeyed ? try Self.key(first.space, Array(first.key) + key) : first
-            return .append(mailbox, MailboxMessage.message(StoredRecord.message(value), envelope).encoded, milliseconds: 0)
+            return .append(
+                mailbox,
+                MailboxMessage.message(StoredRecord.message(value), envelope).encoded,
+                milliseconds: 0
+            )
         }
     }
 

@@ -69,7 +69,8 @@ package struct FailureNotice: Hashable, Sendable {
         guard store.bytes[space] != nil else { return [] }
         var transactions: [DataTransaction] = []
         for key in store.keys(in: space, prefix: []) where transactions.count < self.executedLimit {
-            guard let row = store[key], let failureNotice = FailureNotice(row.value), isDue(key, failureNotice.maker) else { continue }
+            guard let row = store[key], let failureNotice = FailureNotice(row.value), isDue(key, failureNotice.maker)
+            else { continue }
             var transaction = DataTransaction(
                 reads: [DataTransaction.Read(key, version: row.version)],
                 operations: [.remove(key)]
@@ -93,7 +94,8 @@ extension FailureNotice {
     private init?(_ bytes: [UInt8]) {
         var reader = MessageReader(bytes)
         guard let maker = try? Maker(node: reader.read(), incarnation: reader.read(), turn: reader.read()),
-            let recipient = (try? reader.readBytes()).flatMap({ DataKey(bytes: $0) }), let content = try? reader.readBytes()
+            let recipient = (try? reader.readBytes()).flatMap({ DataKey(bytes: $0) }),
+            let content = try? reader.readBytes()
         else { return nil }
         self.init(maker: maker, recipient: recipient, content: content)
     }
@@ -102,7 +104,8 @@ extension FailureNotice {
 extension ActorRequest {
     /// Returns the operations that deliver a transient actor's reply to a client.
     package func operations(giving reply: ActorReply, in program: String) -> [DataTransaction.Operation] {
-        let failureNotice = FailureNotice.key(of: self, in: program).map { [DataTransaction.Operation.remove($0)] } ?? []
+        let failureNotice =
+            FailureNotice.key(of: self, in: program).map { [DataTransaction.Operation.remove($0)] } ?? []
         return [.set(self.replyKey, reply.encoded, milliseconds: Self.replyMilliseconds)] + failureNotice
     }
 }

@@ -59,7 +59,9 @@ package struct FailureNoticeExecutor: Sendable {
         let (up, doubts) = (homes.nodes?.up ?? [homes.itself], Set(self.doubts))
         let transactions = FailureNotice.executions(of: self.program, in: store) { [due] key, maker in
             guard !due.contains(key) else { return true }
-            guard maker.node != homes.itself else { return maker.incarnation != self.incarnation || doubts.contains(maker.turn) }
+            guard maker.node != homes.itself else {
+                return maker.incarnation != self.incarnation || doubts.contains(maker.turn)
+            }
             // A disconnected node does not know which nodes are up.
             return !up.isEmpty && !up.contains(maker.node)
         }

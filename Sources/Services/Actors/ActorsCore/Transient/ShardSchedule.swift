@@ -95,7 +95,9 @@ package struct ShardSchedule: Sendable {
     /// Whether messages from the log and from other nodes are accepted.
     ///
     /// These include replies, which shorten backlogs.
-    package var hasCapacity: Bool { self.queuedBytes <= Self.crowdBytes && self.waitingBytes <= ActorLimits.waitingBytes }
+    package var hasCapacity: Bool {
+        self.queuedBytes <= Self.crowdBytes && self.waitingBytes <= ActorLimits.waitingBytes
+    }
 
     package mutating func add(_ batch: [UInt8], to shard: Int) {
         guard !batch.isEmpty else { return }
@@ -130,7 +132,9 @@ package struct ShardSchedule: Sendable {
     /// Queues an input for one shard, or for all shards if `shard` is nil.
     package mutating func add(_ input: TransientActors.Input, to shard: Int? = nil) {
         if case .homes(let homes) = input, homes != .unknown { self.knowsHomes = true }
-        for place in self.shards.indices where shard == nil || place == shard { self.shards[place].inputs.append(input) }
+        for place in self.shards.indices where shard == nil || place == shard {
+            self.shards[place].inputs.append(input)
+        }
     }
 
     package mutating func add(_ tasks: [TaskRequest]) { self.newTasks.append(contentsOf: tasks) }
@@ -157,7 +161,9 @@ package struct ShardSchedule: Sendable {
         for offset in self.shards.indices {
             let shard = (self.next + offset) % self.shards.count
             guard self.shards[shard].isFree || (self.hasNewTasks && !self.shards[shard].isTaken) else { continue }
-            guard !isBrief || (self.shards[shard].inputs.isEmpty && !self.shards[shard].status.hasWork) else { continue }
+            guard !isBrief || (self.shards[shard].inputs.isEmpty && !self.shards[shard].status.hasWork) else {
+                continue
+            }
             let batches = exchange(&self.shards[shard].batches, with: [])
             for batch in batches { self.shards[shard].status.queuedBytes += batch.count }
             (self.shards[shard].isTaken, self.shards[shard].takenBatches) = (true, batches)

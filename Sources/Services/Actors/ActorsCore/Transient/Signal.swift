@@ -107,7 +107,10 @@ package enum Signal: Hashable, Sendable {
         switch try reader.read(UInt8.self) {
         case Tag.message:
             let message = try MailboxMessage(try reader.readBytes())
-            return .message(message, failureNotice: try reader.readOptional { reader throws(MessageError) in try reader.read() })
+            return .message(
+                message,
+                failureNotice: try reader.readOptional { reader throws(MessageError) in try reader.read() }
+            )
         case Tag.down: return .down(try reader.readTransient(typeCount), reason: try reader.readText())
         case Tag.probe:
             let request: Int64 = try reader.read()
@@ -119,7 +122,8 @@ package enum Signal: Hashable, Sendable {
             var migration = MigrationState(state: try reader.readBytes())
             migration.first = try reader.readOptional { reader throws(MessageError) in try reader.readBytes() }
             migration.hasCopy = try reader.readFlag()
-            migration.watched = try reader.readArray { reader throws(MessageError) in try reader.readTransient(typeCount)
+            migration.watched = try reader.readArray { reader throws(MessageError) in
+                try reader.readTransient(typeCount)
             }
             guard reader.count > 0 else { return .arrival(migration) }
             migration.timers = try reader.readArray { reader throws(MessageError) in

@@ -124,7 +124,9 @@ extension TransientActors {
             return resident.watchers.append(watcher)
         }
         // A watcher is notified only once.
-        if let failureNotice = self.failureNoticeKey(of: watcher) { self.effects.append(.write([.remove(failureNotice)])) }
+        if let failureNotice = self.failureNoticeKey(of: watcher) {
+            self.effects.append(.write([.remove(failureNotice)]))
+        }
     }
 
     func failureNoticeKey(of watcher: Resident.Watcher) -> DataKey? {
@@ -138,7 +140,9 @@ extension TransientActors {
         }
         guard let mailbox = watcher.address.dataKey else { return }
         let notice = MailboxMessage.message(ActorMessage.down(self.address(of: actor), reason: reason)).encoded
-        self.effects.append(.write([.append(mailbox, notice, milliseconds: 0)] + (failureNotice.map { [.remove($0)] } ?? [])))
+        self.effects.append(
+            .write([.append(mailbox, notice, milliseconds: 0)] + (failureNotice.map { [.remove($0)] } ?? []))
+        )
     }
 
     // MARK: Ending

@@ -94,7 +94,8 @@ extension TransientActors {
         guard self.shard.state(of: actor) != nil || self.admit(actor, for: signal) else { return }
         switch signal {
         case .message(.message(let content, let envelope), _): self.give(content, envelope, to: actor)
-        case .message(.watch(let watcher), let failureNotice): self.add(Resident.Watcher(address: watcher, failureNotice: failureNotice), to: actor)
+        case .message(.watch(let watcher), let failureNotice):
+            self.add(Resident.Watcher(address: watcher, failureNotice: failureNotice), to: actor)
         case .message(.restart, _): self.restart(actor)
         case .down(let other, let reason):
             // The actor has already been notified if the other actor's node was reported lost.

@@ -31,7 +31,7 @@ struct Removals {
 }
 
 /// The migration of keyed actors and singletons, which follow their keys
-/// (`docs/decisions/0083-actors-in-memory-follow-their-keys.md`).
+/// (`docs/decisions/0083-transient-actors-migrate-with-their-keys.md`).
 ///
 /// The old node stops an actor and forwards its messages, including those from senders that learn of the change late.
 /// It sends the state last. The new node holds all messages until the state arrives, and delivers the forwarded ones
@@ -137,7 +137,8 @@ extension TransientActors {
 
     private mutating func passOn(_ watcher: Resident.Watcher, of actor: TransientID) {
         let message = MailboxMessage.watch(watcher.address)
-        guard let failureNotice = self.failureNoticeKey(of: watcher), let mailbox = self.address(of: actor).dataKey else {
+        guard let failureNotice = self.failureNoticeKey(of: watcher), let mailbox = self.address(of: actor).dataKey
+        else {
             return self.passOn(.message(message), to: actor)
         }
         // The node that removes the watch request from the log writes its own failure notice.
@@ -156,7 +157,9 @@ extension TransientActors {
             return false
         }
         self.removals.departure = nil
-        for (actor, migration) in exchange(&self.removals.leaving, with: []) { self.send(.arrival(migration), to: actor) }
+        for (actor, migration) in exchange(&self.removals.leaving, with: []) {
+            self.send(.arrival(migration), to: actor)
+        }
         return true
     }
 

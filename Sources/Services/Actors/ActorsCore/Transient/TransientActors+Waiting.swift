@@ -169,7 +169,9 @@ extension TransientActors {
                 self.send(.probe(request: waiting.number, path: [actor]), to: receiver)
             }
         }
-        self.nextScan = self.waitingActors.map { self.dueTime(of: $0) }.min().map { max($0, now + Self.scanIntervalMilliseconds) }
+        self.nextScan = self.waitingActors.map { self.dueTime(of: $0) }.min().map {
+            max($0, now + Self.scanIntervalMilliseconds)
+        }
     }
 
     private func dueTime(of actor: TransientID) -> Int64 {

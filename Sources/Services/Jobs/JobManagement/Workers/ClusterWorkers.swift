@@ -419,7 +419,9 @@ final class ClusterWorkers: Sendable {
         }
     }
 
-    private static func name(of order: WorkerProcessCommand) -> String { "worker \(order.place), incarnation \(order.incarnation)" }
+    private static func name(of order: WorkerProcessCommand) -> String {
+        "worker \(order.place), incarnation \(order.incarnation)"
+    }
 
     private func noteEnd(of worker: RunningWorker, _ end: ProcessEnd) {
         self.state.withLock { state in

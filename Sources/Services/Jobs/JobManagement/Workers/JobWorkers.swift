@@ -137,7 +137,9 @@ final class JobWorkers: WorkerLauncher {
     func retryPlacement() {
         let now = self.clock.now
         let isDue = self.state.withLock { state in
-            guard state.plan != nil, state.surveyedAt.map({ now - $0 >= Self.surveyInterval }) ?? true else { return false }
+            guard state.plan != nil, state.surveyedAt.map({ now - $0 >= Self.surveyInterval }) ?? true else {
+                return false
+            }
             state.surveyedAt = now
             return true
         }

@@ -60,7 +60,9 @@ enum WorkerMessage: Hashable, Sendable {
         switch self {
         case .order(let order): message.workerOrder = order.message
         case .event(let number, let end):
-            message.workerEvent = .with { ($0.number, $0.isRunning, $0.end) = (number, end == nil, end?.wireText ?? "") }
+            message.workerEvent = .with {
+                ($0.number, $0.isRunning, $0.end) = (number, end == nil, end?.wireText ?? "")
+            }
         }
         // Only messages with required fields can fail.
         return message.serializedBytes()

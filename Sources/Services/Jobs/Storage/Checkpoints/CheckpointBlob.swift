@@ -74,7 +74,9 @@ enum CheckpointBlob {
         _ codec: inout ZstdBlockDecompressor
     ) throws -> [UInt8] {
         let content = try unsafe [UInt8](unsafeUninitializedCapacity: count) { storage, found in
-            let target = unsafe UnsafeMutableRawBufferPointer(rebasing: UnsafeMutableRawBufferPointer(storage)[..<count])
+            let target = unsafe UnsafeMutableRawBufferPointer(
+                rebasing: UnsafeMutableRawBufferPointer(storage)[..<count]
+            )
             found = try unsafe frame.withUnsafeBytes { bytes in try unsafe codec.decompress(bytes, into: target) }
         }
         guard content.count == count else { throw CompressionError.corrupt(offset: 0, reason: "a frame is too short") }
@@ -232,7 +234,9 @@ final class BlobFrames {
         let file = self.file
         let offset = self.offset
         let bytes = try unsafe [UInt8](unsafeUninitializedCapacity: count) { storage, found in
-            let target = unsafe UnsafeMutableRawBufferPointer(rebasing: UnsafeMutableRawBufferPointer(storage)[..<count])
+            let target = unsafe UnsafeMutableRawBufferPointer(
+                rebasing: UnsafeMutableRawBufferPointer(storage)[..<count]
+            )
             found = try unsafe file.read(at: offset, into: target)
         }
         guard bytes.count == count else { throw CheckpointError.damaged(self.path, "it is truncated") }

@@ -4,7 +4,7 @@ internal import Engine
 /// The dynamically loaded functions of RocksDB.
 ///
 /// The library is loaded when state is first moved to disk. For the cost that linking it would add to every run, see
-/// `docs/decisions/0013-user-state-goes-to-rocksdb.md`.
+/// `docs/decisions/0013-keyed-state-spills-to-rocksdb.md`.
 // SAFETY: pointers to functions that are loaded once and never unloaded; they may be called from any thread.
 @safe
 struct RocksLibrary: @unchecked Sendable {

@@ -36,7 +36,10 @@ struct StageProgress {
             late: now.late - self.published.late,
             rejected: now.rejected - self.published.rejected
         )
-        counters.addSpills(now.spills.tables - self.published.spills.tables, now.spills.bytes - self.published.spills.bytes)
+        counters.addSpills(
+            now.spills.tables - self.published.spills.tables,
+            now.spills.bytes - self.published.spills.bytes
+        )
         counters.setState(self.slot, bytes: now.bytes, keyCount: now.keyCount, nextOpenEnd: now.nextOpenEnd)
         if let findings = now.findings { counters.setFindings(findings, slot: self.slot) }
         self.published = now

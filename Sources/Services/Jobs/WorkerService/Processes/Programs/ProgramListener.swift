@@ -71,7 +71,9 @@ package final class ProgramListener: Sendable {
 
     private func take(_ event: ProgramEvent, from connection: Connection) throws {
         guard !connection.isKnown else { return self.receive(event) { self.send($0) } }
-        guard case .join(self.token, self.incarnation) = event, let link = connection.link else { throw ExchangeError.otherJob }
+        guard case .join(self.token, self.incarnation) = event, let link = connection.link else {
+            throw ExchangeError.otherJob
+        }
         let isFirst = self.link.withLock { held in
             defer { held = held ?? link }
             return held == nil

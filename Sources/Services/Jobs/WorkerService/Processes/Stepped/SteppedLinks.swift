@@ -19,7 +19,9 @@ struct SteppedLinks: RegionLinks {
 
     /// Fails the routes to another worker that has been lost.
     func lose(_ place: Int) {
-        for route in self.routes where self.plan.consumers[route.channel] == place { route.fail("worker \(place) was lost") }
+        for route in self.routes where self.plan.consumers[route.channel] == place {
+            route.fail("worker \(place) was lost")
+        }
     }
 }
 

@@ -99,7 +99,10 @@ struct ManagerDisk: ReadOnlyDisk {
         EnvironmentError("\(attempt) on the stream's manager", reason: .other(code: 0), detail: detail)
     }
 
-    fileprivate func ask(_ request: StreamWorkerRequest, _ attempt: String) throws(EnvironmentError) -> StreamWorkerReply {
+    fileprivate func ask(
+        _ request: StreamWorkerRequest,
+        _ attempt: String
+    ) throws(EnvironmentError) -> StreamWorkerReply {
         do {
             return try self.requests.ask(request)
         } catch {

@@ -87,7 +87,9 @@ final class StreamMember: Sendable {
         case .open(let opening): try self.open(opening)
         case .begin(let addresses): self.begin(addresses)
         case .post(let message, let subtask):
-            guard self.state.withLock({ $0.subtasks }).contains(subtask) else { throw StreamWorkerCommandError.unknownSubtask }
+            guard self.state.withLock({ $0.subtasks }).contains(subtask) else {
+                throw StreamWorkerCommandError.unknownSubtask
+            }
             self.worker?.post(message, to: subtask)
         case .settle(let checkpoint, let isStored):
             self.states.settle(checkpoint) { self.worker?.settle(checkpoint, isStored: isStored) }
