@@ -3,7 +3,7 @@ import CoreTypes
 import Engine
 import Testing
 
-/// Keys change hands under load, and each node hears of it at its own time.
+/// Tests rebalancing of keys under load, with each node learning of the change at a different time.
 @Suite struct MovingActorsTests {
     private static let program = """
         (define-distributed-actor judge :placement 'keyed :durable false :state {}
@@ -17,7 +17,7 @@ import Testing
             ((close) (for (key (range \(Cluster.keyCount))) (! (actor judge key) (total))))))
         """
 
-    /// Three lanes, with links that keep their order and take their time.
+    /// Three simulated nodes, connected by links that delay batches but keep their order.
     private final class Cluster {
         private final class Node {
             var actors: TransientActors
@@ -32,7 +32,7 @@ import Testing
         private var nodes: [Node] = []
         private var now: Int64 = 0
 
-        /// By sender and receiver: when each batch comes.
+        /// The batches in flight and their arrival times, by sender and receiver.
         private var links: [[UInt32]: [(time: Int64, batch: [UInt8])]] = [:]
         private var event: [(time: Int64, node: UInt32, owners: [UInt32])] = []
         private(set) var lines: [String] = []
@@ -55,7 +55,9 @@ import Testing
             self.step(node, [], [TransientMessage(to: Self.sender(on: node), message).row])
         }
 
-        /// Each node hears of it within so long.
+        /// Reassigns the keys at random.
+        ///
+        /// Each node is notified within `milliseconds`.
         func share(within milliseconds: Int) {
             let owners = (0..<4).map { _ in Self.numbers[self.random.next(in: 0..<3)] }
             for node in Self.numbers {
@@ -98,7 +100,7 @@ import Testing
         }
     }
 
-    /// - Returns: What was printed, and how many messages each judge was sent.
+    /// Returns the printed lines and the number of messages sent to each judge.
     private static func run(seed: UInt64, lag: Int, roundsBetween: Int) throws -> (lines: [String], sentCount: Int) {
         let cluster = try Cluster(try SimulatedProgram(self.program), seed: seed)
         let messages = try Cluster.numbers.map { try SimulatedProgram.encoded("'(next \($0))") }
@@ -115,14 +117,14 @@ import Testing
     }
 
     @Test(arguments: 0..<10 as Range<UInt64>)
-    func `nothing is lost, doubled or overtaken where nodes soon agree`(seed: UInt64) throws {
+    func `no message is lost, duplicated or reordered if nodes agree on owners quickly`(seed: UInt64) throws {
         let (lines, sentCount) = try Self.run(seed: seed, lag: 150, roundsBetween: 90)
 
         #expect(lines == Array(repeating: "\(sentCount)", count: Cluster.keyCount), "seed \(seed): \(lines.prefix(14))")
     }
 
     @Test(arguments: 0..<10 as Range<UInt64>, [[2_500, 110], [150, 10], [150, 40], [600, 30]])
-    func `nothing is doubled or overtaken where they are slow to, or keys change hands again at once`(
+    func `no message is duplicated or reordered if nodes agree slowly or keys move again soon`(
         seed: UInt64,
         times: [Int]
     ) throws {

@@ -7,7 +7,7 @@ import Testing
 @testable import ActorSimulation
 
 @Suite struct SimulatedActorsTests {
-    /// Tokens go from one to the next, and come back in the end.
+    /// A ring of actors that pass tokens on until each token's count reaches zero.
     private static let ring = """
         (define-distributed-actor player
           :placement 'keyed
@@ -19,7 +19,7 @@ import Testing
           (lambda () (<= (sum (map (lambda (k) (state-of (actor player k))) (range 4))) 6)))
         """
 
-    /// A customer looks whether there is a seat, and takes it when he has the answer.
+    /// A program with a race: a customer asks whether a seat is free, and takes it after the reply.
     private static let race = """
         (define-distributed-actor seats
           :placement 'singleton
@@ -68,7 +68,7 @@ import Testing
     private static let customers = (0..<3).map { (type: "customer", key: Int64($0), message: "(come)") }
 
     @Test(arguments: 0..<UInt64(60))
-    func `no message is lost or doubled, whatever happens to hosts`(seed: UInt64) throws {
+    func `no message is lost or duplicated under host failures`(seed: UInt64) throws {
         let program = try SimulatedProgram(Self.ring)
 
         let run = try Self.run(program, SimulatedSchedule(seed: seed), Self.tokens)
@@ -77,7 +77,7 @@ import Testing
         #expect(run.states.map(SimulatedProgram.integer).reduce(0, +) == 6, "seed \(seed)")
     }
 
-    @Test func `a seed gives the same run twice`() throws {
+    @Test func `the same seed produces the same run`() throws {
         let program = try SimulatedProgram(Self.ring)
 
         for seed in 0..<UInt64(10) {
@@ -86,7 +86,7 @@ import Testing
         }
     }
 
-    @Test func `a race is found by some order of messages, and by none that is calm`() throws {
+    @Test func `some schedule finds a race that the fault-free schedule misses`() throws {
         let program = try SimulatedProgram(Self.race)
 
         let calm = try Self.run(program, .calm, Self.customers)
@@ -98,7 +98,7 @@ import Testing
         #expect(found != nil)
     }
 
-    @Test func `a failing schedule is made short, and tells who got which message`() throws {
+    @Test func `a failing schedule is shrunk, and its trace shows which actor received each message`() throws {
         let program = try SimulatedProgram(Self.race)
         let failure = SimulatedActors.Failure.broken(invariant: "not-overbooked", reason: nil)
         let seed = try #require(

@@ -4,7 +4,7 @@ import Testing
 @testable import ActorSimulation
 
 @Suite struct SimulatedLogTests {
-    @Test func `a reader that is behind has what was, until it is let on`() throws {
+    @Test func `a lagging reader sees the old state until it is advanced`() throws {
         var log = SimulatedLog(readerCount: 2)
         let key = try #require(DataKey("map:m", "k".utf8))
 

@@ -3,7 +3,7 @@ import DataCore
 import Engine
 import FluentSyntax
 
-/// The actors and invariants of a text.
+/// The actors and invariants compiled from a program's source.
 struct SimulatedProgram {
     struct Refusal: Error {
         let reason: String
@@ -36,7 +36,7 @@ struct SimulatedProgram {
         self.actors = try CompiledActors(definitions, invariants: invariants)
     }
 
-    /// `message`: A list as it is written.
+    /// Returns a transaction that sends `message`, the source text of a list, to an actor.
     static func sending(_ message: String, to type: String, _ key: Int64) throws -> DataTransaction {
         let place = try self.encoded("\(key)")
         guard let mailbox = ActorAddress(program: "test.fl", type: type, key: place).dataKey else {
@@ -51,7 +51,7 @@ struct SimulatedProgram {
         return (try? ValueCodec.decode(encoding, in: &arena))?.integer ?? 0
     }
 
-    /// The value of an expression.
+    /// Evaluates an expression and returns its encoded value.
     static func encoded(_ text: String) throws -> [UInt8] {
         guard let program = Frontend.check(SourceFile(name: "value.fl", text: text)).program else {
             throw Refusal(reason: "\(text) is no expression")
@@ -68,7 +68,7 @@ struct SimulatedProgram {
     }
 }
 
-/// Notes what a program defines.
+/// A host that records the definitions of a program.
 private struct DefinitionHost: MachineHost {
     struct Found {
         let name: String

@@ -4,7 +4,7 @@ import DataCore
 import Engine
 import Testing
 
-/// The lanes of two nodes, with a clock and a network that the test moves.
+/// Tests transient actors on two nodes, with a clock and a network that the test controls.
 @Suite struct TransientActorsTests {
     private final class Node {
         var actors: TransientActors
@@ -23,7 +23,9 @@ import Testing
         private(set) var lines: [String] = []
         private(set) var deadLetterCount = 0
 
-        /// Keyed actors are on node 1, and spawned ones where their keys say.
+        /// Creates two nodes.
+        ///
+        /// Keyed actors run on node 1, and spawned actors on the node named in their key.
         init(_ text: String) throws {
             let program = try SimulatedProgram(text)
             self.nodes = [Node(program, 1), Node(program, 2)]
@@ -37,7 +39,7 @@ import Testing
             }
         }
 
-        /// To the keyed actor 0 of the first type.
+        /// Sends a message to the actor of the first type that has the key 0.
         func send(_ message: String, on node: UInt32 = 1) throws {
             let receiver = TransientID(type: 0, key: try SimulatedProgram.encoded("0"))
             self.step(node, [], [TransientMessage(to: receiver, try SimulatedProgram.encoded("'\(message)")).row])
@@ -48,7 +50,7 @@ import Testing
             for node in UInt32(1)...2 { self.step(node, [], []) }
         }
 
-        /// Rounds until the node has nothing to do at once.
+        /// Runs rounds until the node has no work ready.
         func step(_ number: UInt32, _ inputs: [TransientActors.Input], _ batches: [[UInt8]]) {
             let node = self.nodes[Int(number) - 1]
             let moment = TransientActors.Moment(now: self.now, version: 0, self.world)
@@ -79,7 +81,7 @@ import Testing
           (receive ((ping reply-to) (! reply-to "pong")) ((ping) (println "ping")) ((mute _reply-to) nil) ((quit) (stop))))
         """
 
-    @Test func `an actor waits for one on another node`() throws {
+    @Test func `an actor awaits a reply from an actor on another node`() throws {
         let nodes = try Nodes(Self.program)
 
         try nodes.send("(hire)")
@@ -89,7 +91,7 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `whoever waits for or watches an actor is told once when its node is lost`(isDown: Bool) throws {
+    func `callers and watchers of an actor are notified once when its node is lost`(isDown: Bool) throws {
         let nodes = try Nodes(Self.program)
         try nodes.send("(hire)")
         try nodes.send("(ask mute)")
@@ -111,7 +113,7 @@ import Testing
         #expect(nodes.deadLetterCount == 1)
     }
 
-    @Test func `await gives up after a minute, and the actor takes what has come meanwhile`() throws {
+    @Test func `await times out after a minute, and the actor then handles its queued messages`() throws {
         let nodes = try Nodes(Self.program)
         for message in ["(hire)", "(ask mute)", "(show)"] { try nodes.send(message) }
 
@@ -137,7 +139,7 @@ import Testing
         #expect(nodes.lines == ["worker didn't take ping: there is no such actor any more"])
     }
 
-    @Test func `an actor follows its key with its state and whom it watches, and takes the messages that were early`()
+    @Test func `an actor moves with its key, keeps its state and watches, and handles early messages`()
         throws
     {
         let nodes = try Nodes(Self.program)
@@ -154,7 +156,7 @@ import Testing
         #expect(nodes.nodes[0].actors.states.isEmpty)
     }
 
-    @Test func `an actor begins anew where its state doesn't come, and at once where its node is down`() throws {
+    @Test func `a moved actor restarts if its state does not arrive, immediately if its old node is down`() throws {
         let (silent, down) = (try Nodes(Self.program), try Nodes(Self.program))
         for nodes in [silent, down] { try nodes.send("(hire)") }
 
@@ -168,7 +170,7 @@ import Testing
         #expect(before.isEmpty && silent.lines == ["true"] && down.lines == ["true"])
     }
 
-    @Test func `a clause that waits fails when its actor moves, and the messages behind it go along`() throws {
+    @Test func `a waiting clause fails when its actor moves, and queued messages move with the actor`() throws {
         let nodes = try Nodes(Self.program)
         for message in ["(hire)", "(ask mute)", "(show)"] { try nodes.send(message) }
 
@@ -178,7 +180,7 @@ import Testing
         #expect(nodes.lines == ["boss didn't take ask: it has moved to another node meanwhile", "false"])
     }
 
-    @Test func `a brief round leaves a long clause to the next one, which runs it once`() throws {
+    @Test func `a short round defers a long clause to the next round, which runs it once`() throws {
         let nodes = try Nodes(Self.program)
         try nodes.send("(count 1)")
 
@@ -193,7 +195,7 @@ import Testing
         #expect(nodes.lines == ["1", "2", "100000"])
     }
 
-    @Test func `a clause that sends while too much waits fails, and says what to do`() throws {
+    @Test func `a clause that sends on an overloaded node fails with an overload error`() throws {
         let nodes = try Nodes(Self.program)
         try nodes.send("(hire)")
 
@@ -203,7 +205,7 @@ import Testing
         #expect(nodes.lines.count == 1 && nodes.lines[0].contains("overloaded"), "\(nodes.lines)")
     }
 
-    @Test func `keys are spread evenly over nodes, and over the lanes of each`() throws {
+    @Test func `keys are spread evenly over nodes and over the shards of each node`() throws {
         let types = try SimulatedProgram(Self.program).actors.types
         let homes = TransientPlacement(itself: 1, nodes: ActorNodes(up: [1, 2, 3], names: [:]), owners: [1, 2, 3])
         var counts: [[Int]: Int] = [:]
@@ -216,7 +218,7 @@ import Testing
         #expect(counts.count == 12 && counts.values.allSatisfy { (850..<1_150).contains($0) }, "\(counts)")
     }
 
-    @Test func `a lane finds the actors that a list has, however they come and go`() throws {
+    @Test func `a shard agrees with a model as actors are added and removed`() throws {
         let setting = ActorShard.Setting(program: "test.fl", limits: MachineLimits())
         var shard = ActorShard(try SimulatedProgram(Self.program).actors, setting, seed: 1) { false }
         var random = SplitMix64(seed: 26)

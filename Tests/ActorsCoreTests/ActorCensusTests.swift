@@ -5,7 +5,7 @@ import Testing
 @testable import ActorsCore
 
 @Suite struct ActorCensusTests {
-    @Test func `actors, letters and dead letters are counted by program and type`() throws {
+    @Test func `actors, messages and dead letters are counted by program and type`() throws {
         var store = DataStore()
         let address = { (program: String, type: String, key: String) in
             ActorAddress(program: program, type: type, textKey: key)

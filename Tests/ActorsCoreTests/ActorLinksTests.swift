@@ -3,7 +3,7 @@ import Testing
 
 @testable import ActorsCore
 
-/// Two nodes that send each other numbers, over a network that a seed draws.
+/// Tests two nodes that send each other numbers over a seeded, unreliable network.
 @Suite struct ActorLinksTests {
     private struct World {
         var random: SplitMix64
@@ -12,7 +12,7 @@ import Testing
         var sentCounts = [0, 0]
         var received: [[Int]] = [[], []]
 
-        /// In which life of its sender each batch was sent.
+        /// The incarnation of the sender in which each batch was sent.
         var incarnations: [[Int]] = [[], []]
         var incarnationCount = [0, 0]
         var lostCounts = [0, 0]
@@ -29,7 +29,7 @@ import Testing
             self.step(end, .peers([UInt32(1 - end)]))
         }
 
-        /// The other node is down for a moment, as far as this one knows.
+        /// Makes one node briefly consider the other node down.
         mutating func forgetPeer(of end: Int) {
             for peers in [[], [UInt32(1 - end)]] { self.step(end, .peers(peers)) }
         }
@@ -57,7 +57,7 @@ import Testing
             self.step(end, .received(frame, from: UInt32(1 - end), hasCapacity: hasCapacity))
         }
 
-        /// Frames are lost, overtake each other, and find no room.
+        /// Takes a random step, which may drop or reorder a frame, or deliver it to a full receiver.
         mutating func disturb() {
             let end = self.random.next(in: 0..<2)
             switch self.random.next(in: 0..<10) {
@@ -78,7 +78,7 @@ import Testing
         }
     }
 
-    @Test func `every batch comes once and in order, whatever happens to frames`() {
+    @Test func `every batch is delivered once and in order despite lost and reordered frames`() {
         for seed in UInt64(0)..<200 {
             var world = World(seed: seed)
 
@@ -90,7 +90,7 @@ import Testing
         }
     }
 
-    @Test func `no batch comes twice or late where nodes begin again, and later ones come`() {
+    @Test func `no batch is duplicated or reordered across restarts, and later batches are delivered`() {
         for seed in UInt64(0)..<2_000 {
             var world = World(seed: seed)
 
@@ -112,7 +112,7 @@ import Testing
         }
     }
 
-    @Test func `a node that has nothing to say learns that the other one has begun again`() {
+    @Test func `an idle node detects that its peer has restarted`() {
         var world = World(seed: 1)
         world.calm()
 
@@ -122,7 +122,7 @@ import Testing
         #expect(world.lostCounts == [1, 0])
     }
 
-    @Test func `no more than a window is under way`() {
+    @Test func `at most one window of data is in flight`() {
         var world = World(seed: 1)
         world.calm()
 

@@ -11,7 +11,7 @@ import Testing
         TransientPlacement(itself: node, nodes: ActorNodes(up: up, names: [:]), owners: up)
     }
 
-    /// With the will of a question, made by the first turn of life 7 of node 2.
+    /// Returns a store with the failure notice for a request, written by turn 1 of incarnation 7 of node 2.
     private static func makeStore() throws -> DataStore {
         let notice = FailureNotice(maker: FailureNotice.Maker(node: 2, incarnation: 7, turn: 1), heir: self.request.replyKey, content: [9])
         let key = try #require(FailureNotice.key(of: self.request, in: "shop.fl"))
@@ -26,7 +26,7 @@ import Testing
             (2, 7, [1, 2], false), (2, 8, [1, 2], true),
         ] as [(node: UInt32, incarnation: UInt64, up: [UInt32], isDue: Bool)]
     )
-    func `a will is due where its node is down, or has begun again`(
+    func `a failure notice is due if its node is down or has restarted`(
         row: (node: UInt32, incarnation: UInt64, up: [UInt32], isDue: Bool)
     ) throws {
         var executor = FailureNoticeExecutor(program: "shop.fl", incarnation: row.incarnation)
@@ -37,7 +37,7 @@ import Testing
         #expect(transactions.count == (row.isDue ? 1 : 0))
     }
 
-    @Test func `a will is due whose actor has ended while its node was out of touch`() throws {
+    @Test func `a failure notice is due if its actor stopped while its node was disconnected`() throws {
         var executor = FailureNoticeExecutor(program: "shop.fl", incarnation: 7)
         executor.use(Self.homes(of: 2, up: [1, 2]))
 
@@ -46,7 +46,7 @@ import Testing
         #expect(executor.inspect(at: try Self.makeStore(), now: 0).count == 1)
     }
 
-    @Test func `a will is due whose own turn is in doubt, and counts once`() throws {
+    @Test func `a failure notice is due if its turn has an unknown outcome, and takes effect once`() throws {
         var store = try Self.makeStore()
         var executor = FailureNoticeExecutor(program: "shop.fl", incarnation: 7)
         executor.use(Self.homes(of: 2, up: [1, 2]))

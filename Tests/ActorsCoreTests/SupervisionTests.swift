@@ -6,14 +6,16 @@ import Testing
 @testable import ActorsCore
 
 @Suite struct SupervisionTests {
-    /// `top` has `a`, `inner` and `d`, and `inner` has `b` and `c`.
+    /// Returns the actors that restart with `child`.
+    ///
+    /// `top` supervises `a`, `inner` and `d`, and `inner` supervises `b` and `c`.
     private static func restarted(with child: String, _ strategy: SupervisorStrategy) -> [String] {
         let top = ActorSupervisor(name: "top", strategy: strategy, children: ["a", "inner", "d"])
         let inner = ActorSupervisor(name: "inner", children: ["b", "c"])
         return Supervision(types: [], supervisors: [inner, top]).restarted(with: child, by: 1)
     }
 
-    @Test func `actors are restarted once each, also those whose first message still waits`() throws {
+    @Test func `each actor is restarted once, including those whose first message is still queued`() throws {
         let keys = try (0..<300).map { try #require(ActorAddress(program: "p", type: "a", textKey: "\($0)").dataKey) }
         let states = keys.prefix(200).map { DataTransaction.Operation.set($0, [1], milliseconds: nil) }
         let messages = keys.suffix(200).map { DataTransaction.Operation.append($0, [1], milliseconds: 0) }
@@ -30,19 +32,19 @@ import Testing
         #expect(found.sorted() == keys.sorted())
     }
 
-    @Test func `an actor begins again alone, with all others, or with those behind it`() {
+    @Test func `an actor restarts alone, with all siblings, or with the siblings after it`() {
         #expect(Self.restarted(with: "a", .oneForOne) == [])
         #expect(Self.restarted(with: "d", .oneForAll) == ["a", "b", "c", "d"])
         #expect(Self.restarted(with: "a", .restForOne) == ["b", "c", "d"])
         #expect(Self.restarted(with: "d", .restForOne) == [])
     }
 
-    @Test func `a supervisor begins again with all that it has`() {
+    @Test func `a supervisor restarts with all its children`() {
         #expect(Self.restarted(with: "inner", .oneForOne) == ["b", "c"])
         #expect(Self.restarted(with: "inner", .restForOne) == ["b", "c", "d"])
     }
 
-    @Test func `restarts count as long as their time isn't over`() throws {
+    @Test func `restarts count towards the limit until their time window expires`() throws {
         let supervisor = ActorSupervisor(name: "s", restartLimit: 2, milliseconds: 100)
         var history = RestartHistory()
 
@@ -52,7 +54,7 @@ import Testing
         #expect(try RestartHistory(history.encoded) == history)
     }
 
-    @Test func `a restart that isn't allowed isn't counted`() {
+    @Test func `a refused restart is not recorded`() {
         var history = RestartHistory()
 
         let counts = history.add(0, for: ActorSupervisor(name: "s", restartLimit: 0))
@@ -61,7 +63,7 @@ import Testing
         #expect(history.moments.isEmpty)
     }
 
-    @Test func `letters and records of supervised actors read back`() throws {
+    @Test func `messages and records of supervised actors round-trip`() throws {
         var record = ActorRecord(version: 2, state: [1])
         #expect(try ActorRecord(record.encoded) == record)
         record.first = [2]

@@ -5,7 +5,7 @@ import Testing
 
 @testable import ActorsCore
 
-/// A log, and who shares the work on it.
+/// A store and the processes that share the work on it.
 private struct World {
     var store = DataStore()
     var index: UInt64 = 0
@@ -42,7 +42,7 @@ extension TurnScheduler {
 }
 
 @Suite struct TurnSchedulerTests {
-    @Test func `an actor has one turn at a time, and then the letters that came meanwhile`() throws {
+    @Test func `an actor runs one turn at a time, and the next turn takes the newly queued messages`() throws {
         var world = World(1)
         var scheduler = TurnScheduler(program: "p")
         _ = try world.write(to: "a")
@@ -58,7 +58,7 @@ extension TurnScheduler {
         #expect(scheduler.turns(world.store, world.places[0]).isEmpty && scheduler.isIdle)
     }
 
-    @Test func `the next turn waits until this process has seen the one before`() throws {
+    @Test func `the next turn waits until this process has seen the previous turn commit`() throws {
         var world = World(1)
         var scheduler = TurnScheduler(program: "p")
         _ = try world.write(to: "a")
@@ -71,7 +71,7 @@ extension TurnScheduler {
         #expect(scheduler.turns(world.store, world.places[0]).isEmpty && scheduler.isIdle)
     }
 
-    @Test func `a turn knows that the one before it was in vain`() throws {
+    @Test func `a turn after a conflict is marked as a retry`() throws {
         var world = World(1)
         var scheduler = TurnScheduler(program: "p")
         _ = try world.write(to: "a")
@@ -85,7 +85,7 @@ extension TurnScheduler {
         #expect(turns.filter(\.isRepeated).map(\.mailbox) == [first.mailbox] && turns.count == 2)
     }
 
-    @Test func `processes share the actors, and take over those of one that is gone`() throws {
+    @Test func `processes share the actors and take over those of a lost process`() throws {
         var world = World(3)
         let keys = (0..<300).map(String.init)
         for key in keys { _ = try world.write(to: key) }

@@ -16,15 +16,15 @@ import Testing
         #expect(Self.pollCount(gapNanoseconds: 1_000_000, succeeds: true) == 0)
     }
 
-    @Test func `a rapid exchange is polled after each message but the first`() {
+    @Test func `a rapid exchange causes polling after each message except the first`() {
         #expect(Self.pollCount(gapNanoseconds: 100_000, succeeds: true) == 9_999)
     }
 
-    @Test func `polling that fails becomes rare`() {
+    @Test func `polling backs off when it finds nothing`() {
         #expect(Self.pollCount(gapNanoseconds: 300_000, succeeds: false) < 25)
     }
 
-    @Test func `polling that loses its processor becomes rare`() {
+    @Test func `polling backs off when its thread is preempted`() {
         #expect(Self.pollCount(gapNanoseconds: 300_000, succeeds: true, takes: 3_000_000) < 25)
     }
 

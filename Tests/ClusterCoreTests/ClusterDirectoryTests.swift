@@ -14,7 +14,7 @@ import Testing
         #expect(directory.sortedNodes.map(\.id.node) == [1, 2])
     }
 
-    @Test func `a newcomer that asks again gets the same number`() {
+    @Test func `a joining node that retries gets the same number`() {
         var directory = ClusterDirectory()
         _ = directory.admit(1)
 
@@ -22,7 +22,7 @@ import Testing
         #expect(directory.nodes.count == 1)
     }
 
-    @Test func `a judgement is a fencing epoch: the index that made it`() {
+    @Test func `a status change records its log index as a fencing epoch`() {
         var directory = ClusterDirectory()
         _ = directory.admit(1)
 
@@ -33,7 +33,7 @@ import Testing
         #expect(directory.nodes[1]?.since == LogIndex(rawValue: 5))
     }
 
-    @Test func `who left doesn't come back in this life`() {
+    @Test func `a node that has left cannot be marked up again`() {
         var directory = ClusterDirectory()
         _ = directory.admit(1)
         _ = directory.perform(.judge(self.first, .left), at: 2)
@@ -42,7 +42,7 @@ import Testing
         #expect(directory.nodes[1]?.status == .left)
     }
 
-    @Test func `who left makes room for others, and is still known to have left`() {
+    @Test func `a node that has left frees its slot and is still known to have left`() {
         var directory = ClusterDirectory()
         for number in 0..<ClusterDirectory.nodesLimit {
             let birth = IdempotencyKey(bytes: [UInt8(number >> 8), UInt8(number & 255)])
@@ -59,7 +59,7 @@ import Testing
         #expect(!directory.hasLeft(UInt32(ClusterDirectory.nodesLimit) + 2))
     }
 
-    @Test func `who was asked to go can only go`() {
+    @Test func `a leaving node can only change to left`() {
         var directory = ClusterDirectory()
         _ = directory.admit(1)
         _ = directory.perform(.judge(self.first, .leaving), at: 2)
@@ -70,7 +70,7 @@ import Testing
         #expect(directory.nodes[1]?.status == .left)
     }
 
-    @Test func `labels stay with a node, also through a snapshot`() throws {
+    @Test func `node labels survive a snapshot`() throws {
         let labels = try NodeLabels(["zone=a", "gpu=yes"])
         var directory = ClusterDirectory()
         _ = directory.admit(1)
@@ -88,14 +88,14 @@ import Testing
         #expect(restored.nodes[2]?.labels.isEmpty == true)
     }
 
-    @Test func `times with which no leader would last are refused`() {
+    @Test func `timeouts that would prevent a stable leader are refused`() {
         #expect(GroupTimes(electionTimeout: 150, heartbeatInterval: 50) != nil)
         #expect(GroupTimes(electionTimeout: 150, heartbeatInterval: 100) == nil)
         #expect(GroupTimes(electionTimeout: 150, heartbeatInterval: 0) == nil)
         #expect(GroupTimes(electionTimeout: 20, heartbeatInterval: 10) == nil)
     }
 
-    @Test func `a group keeps the founders it was made with`() {
+    @Test func `a group keeps its original founders`() {
         var directory = ClusterDirectory()
         _ = directory.perform(.createGroup(name: "a", service: "maps", founders: [self.first], times: nil), at: 1)
         _ = directory.perform(.createGroup(name: "a", service: "maps", founders: [], times: nil), at: 2)
@@ -105,7 +105,7 @@ import Testing
         #expect(directory.reply(Array("b".utf8)) == [])
     }
 
-    @Test func `a group belongs to the service that it was made for`() throws {
+    @Test func `a group belongs to the service for which it was created`() throws {
         var directory = ClusterDirectory()
         let make = DirectoryCommand.createGroup(name: "a", service: "counters", founders: [self.first], times: nil)
         let command = try #require(DirectoryCommand(make.encoded))
@@ -121,14 +121,14 @@ import Testing
     }
 
     @Test(arguments: [("settings", "maps"), (".jobs", "jobs")])
-    func `versions that know no services can read the groups of jobs and maps`(name: String, service: String) {
+    func `versions that predate services can read the groups of jobs and maps`(name: String, service: String) {
         let command = DirectoryCommand.createGroup(name: name, service: service, founders: [self.first], times: nil)
 
         #expect(command.encoded.first == 4)
         #expect(DirectoryCommand(command.encoded) == command)
     }
 
-    @Test func `a directory that is restored from its part is the same`() throws {
+    @Test func `a directory restored from its snapshot part equals the original`() throws {
         var directory = ClusterDirectory()
         for birth in 1...5 as ClosedRange<UInt8> { _ = directory.admit(birth) }
         _ = directory.perform(.judge(self.first, .down), at: 8)
@@ -148,7 +148,7 @@ import Testing
     }
 
     @Test(arguments: 0..<200 as Range<UInt64>)
-    func `a damaged part is refused or read, and a refused one changes nothing`(seed: UInt64) throws {
+    func `a corrupt snapshot part is either read or refused without changing the directory`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var directory = ClusterDirectory()
         for birth in 1...3 as ClosedRange<UInt8> { _ = directory.admit(birth) }

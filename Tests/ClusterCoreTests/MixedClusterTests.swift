@@ -3,11 +3,13 @@ import Testing
 
 @testable import ClusterCore
 
-/// Directories of clusters that are being upgraded: some members are of a release that knows nothing of versions.
+/// Tests the directory during a rolling upgrade, when some members run a release that does not report service versions.
 @Suite struct MixedClusterTests {
     private static let makeShop = DirectoryCommand.createGroup(name: "a", service: "shops", founders: [], times: nil)
 
-    /// Of members that say so much; nil for those that say nothing.
+    /// Returns a directory whose members report the given service versions.
+    ///
+    /// A nil entry is a member that reports none.
     private static func directory(_ statements: [String?]) throws -> ClusterDirectory {
         var directory = ClusterDirectory()
         for (place, statement) in statements.enumerated() {
@@ -21,7 +23,7 @@ import Testing
         .label(ReplicaID(node: UInt32(node)), try #require(NodeLabels(text: "weir.reads=\(text)")))
     }
 
-    @Test func `a group of a service waits until all members know the service`() throws {
+    @Test func `a service's group cannot be created until all members support the service`() throws {
         var directory = try Self.directory(["shops.1", nil, "queues.1"])
 
         #expect(directory.perform(Self.makeShop, at: 3) == .outdated(number: 2))
@@ -35,7 +37,7 @@ import Testing
     }
 
     @Test(arguments: [(ClusterDirectory.Node.Status.down, 0), (.leaving, 0), (.left, 1)])
-    func `a member counts until it has left`(status: ClusterDirectory.Node.Status, version: Int) throws {
+    func `a member limits the common version until it has left`(status: ClusterDirectory.Node.Status, version: Int) throws {
         var directory = try Self.directory(["shops.1", nil])
 
         _ = directory.perform(.judge(ReplicaID(node: 2), status), at: 3)
@@ -43,16 +45,16 @@ import Testing
         #expect(directory.commonVersions["shops"] == version)
     }
 
-    @Test func `a node that runs an older program again counts as one`() throws {
+    @Test func `a downgraded node lowers the common version again`() throws {
         var directory = try Self.directory(["shops.1", "shops.1"])
 
-        // What a release says that finds labels which it wasn't given.
+        // An older release sends this command when it finds labels that it was not configured with.
         _ = directory.perform(.label(ReplicaID(node: 2), NodeLabels()), at: 3)
 
         #expect(directory.commonVersions == .unreported)
     }
 
-    @Test func `a newcomer must read what the cluster may have written, and nothing else`() throws {
+    @Test func `a joining node needs to support only the formats that the cluster may have written`() throws {
         var directory = try Self.directory(["shops.2", "shops.2"])
         #expect(directory.service(beyond: .unreported) == nil)
         _ = directory.perform(Self.makeShop, at: 3)
@@ -62,18 +64,18 @@ import Testing
         #expect(directory.admit(7, saying: "shops.2") == .done(number: 3))
         #expect(directory.service(beyond: .unreported) == "shops")
         #expect(directory.nodes[3]?.labels.versions["shops"] == 2)
-        // Its answer was lost.
+        // The node retries because the reply was lost.
         #expect(directory.admit(7) == .done(number: 3))
     }
 
-    @Test func `a newcomer's labels come later where a member may not read them`() throws {
+    @Test func `a joining node cannot send its labels with its request if a member cannot read them`() throws {
         var directory = try Self.directory(["shops.1", nil])
 
         #expect(directory.admit(7, saying: "shops.1") == .outdated(number: 2))
         #expect(directory.admit(7) == .done(number: 3))
     }
 
-    @Test func `a command of a later version ends the replica, and what releases pass over is passed over`() throws {
+    @Test func `a command from a newer version stops the replica, but malformed commands are skipped`() throws {
         var directory = try Self.directory([nil])
         let before = directory.part(0)
 
@@ -84,11 +86,11 @@ import Testing
         #expect(directory.part(0) == before)
     }
 
-    /// A release reads the commands up to the fifth kind, and passes over the others.
+    /// An older release applies command kinds up to 5 and skips the others.
     @Test(arguments: 0..<200 as Range<UInt64>)
-    func `as long as a release takes part, nothing happens that it doesn't see`(seed: UInt64) throws {
+    func `while an older release is a member, no change occurs that it cannot see`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
-        // The first node is of a release, and stays.
+        // The first node runs an older release and never leaves.
         var directory = try Self.directory([nil])
         var seen = directory
         for index in 3..<60 as Range<UInt64> {

@@ -3,7 +3,7 @@ import Testing
 @testable import ClusterCore
 
 @Suite struct NodeLabelsTests {
-    @Test func `labels are read from what they print, whatever their order was`() throws {
+    @Test func `labels print in sorted order and parse back`() throws {
         let labels = try NodeLabels(["zone=eu-1/a", "gpu=yes"])
 
         #expect(labels.description == "gpu=yes,zone=eu-1/a")
@@ -11,7 +11,7 @@ import Testing
         #expect(NodeLabels(text: "") == NodeLabels())
     }
 
-    @Test func `a node fits that has all that is asked for`() throws {
+    @Test func `a node matches if it has all the required labels`() throws {
         let node = try NodeLabels(["zone=a", "gpu=yes"])
 
         #expect(node.contains(NodeLabels()))
@@ -24,13 +24,13 @@ import Testing
     @Test(arguments: [
         "zone", "zone=", "=a", "zone=a b", "zone=a,b", "zone=ä", "zone=a=b", String(repeating: "n", count: 64) + "=a",
     ])
-    func `what isn't a label is refused with the text that is wrong`(text: String) throws {
+    func `an invalid label is refused with an error that quotes it`(text: String) throws {
         let problem = try #require(throws: NodeLabels.Problem.self) { try NodeLabels([text]) }
 
         #expect(problem.description.contains("'\(text)'"))
     }
 
-    @Test func `no name comes twice, and there is a limit`() {
+    @Test func `duplicate names and too many labels are refused`() {
         #expect(throws: NodeLabels.Problem.self) { try NodeLabels(["zone=a", "zone=b"]) }
         #expect(throws: NodeLabels.Problem.self) {
             try NodeLabels((0...NodeLabels.countLimit).map { "n\($0)=a" })

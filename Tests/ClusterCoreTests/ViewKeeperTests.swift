@@ -4,7 +4,7 @@ import Testing
 @testable import ClusterCore
 
 @Suite struct ViewKeeperTests {
-    @Test func `a second node follows, as two voters bear no loss`() {
+    @Test func `a second node is a learner, because two voters tolerate no failure`() {
         var world = World(nodes: 2)
 
         world.settle(now: 0)
@@ -13,7 +13,7 @@ import Testing
         #expect(world.learners == [2])
     }
 
-    @Test func `three nodes vote, and get the log before they do`() {
+    @Test func `three nodes become voters after receiving the log as learners`() {
         var world = World(nodes: 3)
 
         #expect(world.inspect(now: 0) == [.changeMembership(voters: World.ids([1]), learners: World.ids([2, 3]))])
@@ -23,7 +23,7 @@ import Testing
         #expect(world.learners.isEmpty)
     }
 
-    @Test func `no more vote than are wanted, and the others follow`() {
+    @Test func `nodes beyond the configured number of voters are learners`() {
         var world = World(nodes: 6)
 
         world.settle(now: 0)
@@ -32,7 +32,7 @@ import Testing
         #expect(world.learners == [4, 5, 6])
     }
 
-    @Test func `whoever doesn't answer is down, and up when it does again`() {
+    @Test func `an unreachable node is marked down, and up when it responds again`() {
         var world = World(nodes: 3)
         world.settle(now: 0)
         world.unreachable = [2]
@@ -44,7 +44,7 @@ import Testing
         #expect(world.inspect(now: 2) == [.judge(ReplicaID(node: 2), .up)])
     }
 
-    @Test func `a dead voter goes on to count as long as nobody can take its place`() {
+    @Test func `a dead voter remains a voter while no node can replace it`() {
         var world = World(nodes: 3)
         world.settle(now: 0)
         world.unreachable = [3]
@@ -55,7 +55,7 @@ import Testing
         #expect(world.voters == [1, 2, 3])
     }
 
-    @Test func `another node takes the place of a voter that is down for long`() {
+    @Test func `another node replaces a voter that has been down for a long time`() {
         var world = World(nodes: 4)
         world.settle(now: 0)
         world.unreachable = [3]
@@ -68,7 +68,7 @@ import Testing
         #expect(world.learners == [3])
     }
 
-    @Test func `whoever left votes no more`() {
+    @Test func `a node that has left is no longer a voter`() {
         var world = World(nodes: 4)
         world.settle(now: 0)
         world.statuses[2] = .left
@@ -79,7 +79,7 @@ import Testing
         #expect(world.learners.isEmpty)
     }
 
-    @Test func `whoever is to go stays until another has its place, and has left when it ended`() {
+    @Test func `a leaving node stays until it is replaced, and is marked left when it stops`() {
         var world = World(nodes: 4)
         world.settle(now: 0)
         world.statuses[2] = .leaving
@@ -95,7 +95,7 @@ import Testing
         #expect(world.learners.isEmpty)
     }
 
-    @Test func `of two that remain one decides, and never the one that is down`() {
+    @Test func `if two nodes remain, the one that is up becomes the only voter`() {
         var world = World(nodes: 3)
         world.settle(now: 0)
         world.unreachable = [1]
@@ -108,7 +108,7 @@ import Testing
         #expect(world.learners == [1, 3])
     }
 
-    @Test func `one that is dead, though nobody knows it yet, isn't left to decide alone`() {
+    @Test func `the leader becomes the only voter, because the other node may have failed undetected`() {
         var world = World(nodes: 3)
         world.settle(now: 0)
         world.leads = 2
@@ -119,7 +119,7 @@ import Testing
         #expect(world.voters == [2])
     }
 
-    @Test func `where only a dead voter would remain nobody goes`() {
+    @Test func `no voter leaves if only a dead voter would remain`() {
         var world = World(nodes: 3)
         world.settle(now: 0)
         world.unreachable = [3]
@@ -143,7 +143,7 @@ import Testing
         #expect(world.learners == [1])
     }
 
-    @Test func `a program's node that is gone for long has left, and a worker's hasn't`() {
+    @Test func `after a long outage, a program's node is marked left but a worker is not`() {
         var world = World(nodes: 3)
         world.roles = [2: [], 3: .worker]
         world.settle(now: 0)
@@ -155,7 +155,7 @@ import Testing
         #expect(world.statuses == [1: .up, 2: .left, 3: .down])
     }
 
-    @Test func `a group never has more followers than it has room for`() {
+    @Test func `a group never exceeds its limit on learners`() {
         var world = World(nodes: 60)
 
         world.settle(now: 0)
@@ -164,7 +164,7 @@ import Testing
         #expect(world.learners.count == 24)
     }
 
-    @Test func `the only voter can't go`() {
+    @Test func `the only voter cannot leave`() {
         var world = World(nodes: 1)
         world.statuses[1] = .leaving
 
@@ -173,7 +173,7 @@ import Testing
         #expect(world.voters == [1])
     }
 
-    @Test func `a node that may not vote never does`() {
+    @Test func `a node without the voter role never becomes a voter`() {
         var world = World(nodes: 3)
         world.roles[2] = .worker
 
@@ -184,14 +184,14 @@ import Testing
     }
 }
 
-/// A cluster that does what is decided at once.
+/// A cluster that applies each decision immediately.
 private struct World {
     var keeper = ViewKeeper()
     var statuses: [UInt32: ClusterDirectory.Node.Status]
     var roles: [UInt32: NodeRoles] = [:]
     var unreachable: Set<UInt32> = []
 
-    /// The first voter that answers.
+    /// The leader: by default, the first reachable voter.
     var leader: UInt32 { self.leads ?? self.voters.first { !self.unreachable.contains($0) } ?? 1 }
     var leads: UInt32?
     var voters: [UInt32] = [1]
@@ -224,7 +224,7 @@ private struct World {
         return self.keeper.inspect(at: view, now: now)
     }
 
-    /// Looks until nothing is left to decide.
+    /// Applies decisions until there are no more.
     mutating func settle(now: Int64) {
         for _ in 0..<10 {
             let decisions = self.inspect(now: now)

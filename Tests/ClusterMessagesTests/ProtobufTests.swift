@@ -13,13 +13,13 @@ import Testing
     }
 
     @Test(arguments: ["append", "vote", "gossip", "service", "join"])
-    func `a message of protoc is encoded again with the same bytes`(name: String) throws {
+    func `a message encoded by protoc is re-encoded to the same bytes`(name: String) throws {
         let bytes = try Self.sample(name)
 
         #expect(try Message(serializedBytes: bytes).serializedBytes() == bytes)
     }
 
-    @Test func `the fields of a message of protoc have their values`() throws {
+    @Test func `a message encoded by protoc decodes to the expected field values`() throws {
         let message = try Message(serializedBytes: try Self.sample("append"))
 
         #expect(message.raft.group == "é")

@@ -4,9 +4,9 @@ import Testing
 
 @testable import ClusterService
 
-/// Nodes on loopback sockets and real files, in one process.
+/// Tests nodes that run in one process, with loopback sockets and real files.
 @Suite struct ClusterNodeTests {
-    @Test func `what one node writes, every node reads`() async throws {
+    @Test func `a write through one node can be read through every node`() async throws {
         try await TestCluster.run(nodes: 3) { cluster in
             try await cluster.set("a", "1", through: 0)
 
@@ -14,7 +14,7 @@ import Testing
         }
     }
 
-    @Test func `writes go on when the leader stops, and nothing is lost`() async throws {
+    @Test func `writes continue when the leader stops, and nothing is lost`() async throws {
         try await TestCluster.run(nodes: 3) { cluster in
             for number in 0..<20 { try await cluster.set("key \(number)", "\(number)", through: number % 3) }
             let leader = try await cluster.leader()
@@ -27,7 +27,7 @@ import Testing
         }
     }
 
-    @Test func `a cluster that was stopped as a whole still has everything`() async throws {
+    @Test func `a cluster keeps its data when all nodes restart`() async throws {
         try await TestCluster.run(nodes: 3) { cluster in
             try await cluster.set("a", "1", through: 0)
             for node in 0..<3 { await cluster.stop(node) }
@@ -38,7 +38,7 @@ import Testing
         }
     }
 
-    @Test func `a node that was away too long gets a snapshot`() async throws {
+    @Test func `a node that has fallen too far behind receives a snapshot`() async throws {
         try await TestCluster.run(nodes: 3, snapshotThreshold: 50) { cluster in
             try await cluster.set("first", "1", through: 0)
             let away = try await (cluster.leader() + 1) % 3
@@ -67,7 +67,7 @@ import Testing
     }
 
     @Test(arguments: [false, true])
-    func `whoever sends something else is sent away and counted, and nobody else notices`(
+    func `a connection that sends garbage is closed and counted without affecting others`(
         isSecured: Bool
     ) async throws {
         try await TestCluster.run(nodes: 1, isSecured: isSecured) { cluster in
@@ -83,7 +83,7 @@ import Testing
     }
 
     @Test(arguments: ["", ".hidden", "a/b", "a b", String(repeating: "a", count: 65)])
-    func `a group needs a name that is a folder`(name: String) {
+    func `a group name must be a valid folder name`(name: String) {
         #expect(!ClusterNode.isGroupName(name))
     }
 }

@@ -5,7 +5,7 @@ import Testing
 
 @testable import ClusterService
 
-/// A counter as its first version was: it knows of numbers up to 99 that are added.
+/// Version 1 of a counter, which can only add numbers up to 99.
 private struct EarlierTally: StateMachine {
     var counter = Counter()
 
@@ -19,7 +19,7 @@ private struct EarlierTally: StateMachine {
     mutating func restore(_ part: ArraySlice<UInt8>) -> Bool { self.counter.restore(part) }
 }
 
-/// Its second version, which can begin anew as well.
+/// Version 2 of the counter, which can also be reset.
 private struct Tally: StateMachine {
     static let clear: [UInt8] = [100]
 
@@ -41,7 +41,7 @@ extension ServiceKind {
     fileprivate static let tallies = ServiceKind(name: "tallies", version: 2, machine: Tally.self)
 }
 
-/// Clusters whose nodes are of different versions, as they are while they are upgraded one by one.
+/// Tests clusters whose nodes run different versions, as during a rolling upgrade.
 @Suite struct ClusterUpgradeTests {
     private static func restart(_ nodes: Int..., of cluster: TestCluster, with services: [ServiceKind]) async throws {
         cluster.services = services
@@ -63,7 +63,7 @@ extension ServiceKind {
         }
     }
 
-    @Test func `a group of a service waits until all nodes know the service`() async throws {
+    @Test func `a service's group cannot be created until all nodes support the service`() async throws {
         try await TestCluster.run(nodes: 3, services: [.raftKV]) { cluster in
             try await cluster.set("a", "1", through: 0)
             try await Self.restart(0, of: cluster, with: [.raftKV, .counters])
@@ -86,7 +86,7 @@ extension ServiceKind {
         }
     }
 
-    @Test func `a form of commands counts when all nodes read it`() async throws {
+    @Test func `a new command version takes effect when all nodes support it`() async throws {
         try await TestCluster.run(nodes: 3, services: [.earlierTallies]) { cluster in
             try await cluster.nodes[0].makeGroup("visits", of: .earlierTallies)
 
@@ -103,7 +103,7 @@ extension ServiceKind {
         }
     }
 
-    @Test func `a replica that can't read an entry stops, and goes on there with a later program`() async throws {
+    @Test func `a replica stops at an entry that it cannot read, and resumes there after an upgrade`() async throws {
         try await TestCluster.run(nodes: 3, services: [.tallies]) { cluster in
             try await cluster.nodes[0].makeGroup("visits", of: .tallies)
             _ = try await cluster.nodes[0].call(.command([5]), group: "visits")
@@ -111,7 +111,7 @@ extension ServiceKind {
             try await cluster.wait(for: "it takes part", through: 2) { await cluster.nodes[2].tally("visits") == 5 }
 
             try await cluster.wait(for: "its replica stops", through: 2) {
-                // Whoever leads may be the one that stops: then nobody can say whether it was done.
+                // The replica that stops may be the leader, in which case the outcome of the call is unknown.
                 _ = try? await cluster.nodes[0].call(.command(Tally.clear), group: "visits")
                 return await cluster.nodes[2].status.problem != nil
             }
@@ -127,7 +127,7 @@ extension ServiceKind {
         }
     }
 
-    @Test func `a newcomer that can't read what the cluster writes isn't let in`() async throws {
+    @Test func `a node that cannot read the cluster's data is not admitted`() async throws {
         try await TestCluster.run(nodes: 1, services: [.raftKV, .counters]) { cluster in
             cluster.services = [.raftKV]
             try await cluster.add(joiningFor: 10_000)
@@ -150,7 +150,7 @@ extension ServiceKind {
 }
 
 extension ClusterNode {
-    /// What this node's own replica of a tally has.
+    /// Returns the value of a tally in this node's own replica.
     fileprivate func tally(_ group: String) -> UInt8? {
         let machine = self.hosts[group]?.machine
         return (machine as? Tally)?.counter.value ?? (machine as? EarlierTally)?.counter.value

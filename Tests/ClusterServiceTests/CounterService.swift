@@ -3,9 +3,9 @@ import ClusterService
 import CoreTypes
 import Synchronization
 
-/// A replicated number: each command adds its first byte, and a query gets the sum.
+/// A replicated number: each command adds its first byte, and a query returns the sum.
 ///
-/// All that a service needs to run on nodes stands in this file.
+/// This file contains everything that a service needs to run on nodes.
 struct Counter: StateMachine {
     private(set) var value: UInt8 = 0
 
@@ -29,7 +29,7 @@ extension ServiceKind {
     static let counters = ServiceKind(name: "counters", machine: Counter.self)
 }
 
-/// Tells other nodes what this one has of the counters.
+/// A service that reports this node's counter values to other nodes.
 final class CounterService: NodeService {
     private struct State {
         var values: [String: UInt8] = [:]

@@ -3,7 +3,7 @@ import Testing
 @testable import ClusterService
 
 @Suite struct DurationHistogramTests {
-    @Test func `each bound counts what took no longer, and the last all`() {
+    @Test func `each bucket counts the durations up to its bound, and the last counts all`() {
         var histogram = DurationHistogram()
         for duration in [Duration.zero, .microseconds(250), .milliseconds(1), .microseconds(1_001), .seconds(60)] {
             histogram.add(duration)
@@ -19,7 +19,7 @@ import Testing
         #expect(histogram.sum == .microseconds(60_002_251))
     }
 
-    @Test func `metrics have a line for each bound, the sum in seconds and the count`() {
+    @Test func `the metrics have a line for each bucket, the sum in seconds and the count`() {
         var histogram = DurationHistogram()
         histogram.add(.milliseconds(1_500))
         var metrics = NodeMetrics()

@@ -10,7 +10,7 @@ import Testing
 
 @Suite struct MessageCodingTests {
     @Test(arguments: RaftMessage.examples)
-    func `a Raft message comes out of its frame as it went in`(message: RaftMessage) throws {
+    func `a Raft message round-trips through a frame`(message: RaftMessage) throws {
         let channel = EmbeddedChannel(handler: ByteToMessageHandler(FrameDecoder()))
         let envelope = Weir_Cluster_ClusterMessage.with { $0.raft = message.encoded(group: "g") }
 
@@ -26,7 +26,7 @@ import Testing
         .pingRequest(target: NodeID(node: 3), sequence: 4), .negativeAcknowledgement(sequence: 5),
         .sync(isReply: true),
     ])
-    func `a gossip message comes out as it went in`(body: GossipMessage.Body) {
+    func `a gossip message round-trips`(body: GossipMessage.Body) {
         var record = MemberRecord(id: NodeID(node: 1), status: .suspect, refutation: 3, accuser: NodeID(node: 2))
         record.signature = OriginSignature(certificate: [1], bytes: [2])
         var message = GossipMessage(sender: NodeID(node: 1), receiver: NodeID(node: 2), body: body, updates: [record])
@@ -36,7 +36,7 @@ import Testing
         #expect(GossipMessage(message.encoded, from: message.sender) == message)
     }
 
-    @Test func `a frame that comes in pieces is one message`() throws {
+    @Test func `a frame that arrives in fragments decodes to one message`() throws {
         let channel = EmbeddedChannel(handler: ByteToMessageHandler(FrameDecoder()))
         let envelope = Weir_Cluster_ClusterMessage.with { $0.raft = RaftMessage.examples[4].encoded(group: "g") }
         let frame = try Frame.encode(envelope, channel.allocator)
@@ -47,7 +47,7 @@ import Testing
         #expect(try channel.readInbound(as: Weir_Cluster_ClusterMessage.self) == nil)
     }
 
-    @Test func `a frame that is too long is refused before it has come`() throws {
+    @Test func `an oversized frame is refused before its body arrives`() throws {
         let channel = EmbeddedChannel(handler: ByteToMessageHandler(FrameDecoder()))
         var buffer = ByteBuffer()
         buffer.writeInteger(UInt32(Frame.bytesLimit + 1), endianness: .little)
@@ -55,7 +55,7 @@ import Testing
         #expect(throws: TransportError.frameTooLong(bytes: Frame.bytesLimit + 1)) { try channel.writeInbound(buffer) }
     }
 
-    @Test func `a frame that was damaged on its way is refused, whatever was hit`() throws {
+    @Test func `a frame is refused if any of its bytes is corrupted in transit`() throws {
         let envelope = Weir_Cluster_ClusterMessage.with { $0.raft = RaftMessage.examples[4].encoded(group: "g") }
         let frame = Array(try Frame.encode(envelope, ByteBufferAllocator()).readableBytesView)
 
@@ -70,7 +70,7 @@ import Testing
         }
     }
 
-    @Test func `a term that no cluster reaches is none`() {
+    @Test func `a message with an impossibly high term is rejected`() {
         var message = RaftMessage.examples[4].encoded(group: "g")
         message.term = .max
 
@@ -78,7 +78,7 @@ import Testing
     }
 
     @Test(arguments: 0..<500 as Range<UInt64>)
-    func `damaged bytes are a message or an error`(seed: UInt64) throws {
+    func `corrupt bytes decode to a message or an error`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let message = RaftMessage.examples[random.next(in: 0..<RaftMessage.examples.count)]
         var bytes: [UInt8] = Weir_Cluster_ClusterMessage.with { $0.raft = message.encoded(group: "g") }
@@ -90,7 +90,7 @@ import Testing
         if let read = RaftMessage(envelope.raft) { #expect(RaftMessage(read.encoded(group: "g")) == read) }
     }
 
-    @Test func `entries that don't follow each other are no append request`() {
+    @Test func `an append request with non-consecutive entries is rejected`() {
         var message = RaftMessage.examples[4].encoded(group: "g")
         message.append.entries[0].position.index += 1
 
@@ -100,18 +100,18 @@ import Testing
     @Test(arguments: [
         ("127.0.0.1:80", "127.0.0.1:80"), (":80", "127.0.0.1:80"), ("[::1]:80", "[::1]:80"), ("host:0", "host:0"),
     ])
-    func `an address is read as people write it`(text: String, expected: String) {
+    func `an address is parsed in its usual notations`(text: String, expected: String) {
         #expect(NodeAddress(text)?.description == expected)
     }
 
     @Test(arguments: ["", "host", "host:", "host:x", "host:65536", "::1:80", "host:-1"])
-    func `what isn't an address is none`(text: String) {
+    func `an invalid address is rejected`(text: String) {
         #expect(NodeAddress(text) == nil)
     }
 }
 
 extension RaftMessage {
-    /// One of each body, and entries of each payload.
+    /// One message for each kind of body, with entries for each kind of payload.
     static let examples: [RaftMessage] = {
         let position = LogPosition(term: Term(rawValue: 3), index: LogIndex(rawValue: 9))
         let session = ReplicationSession(rawValue: 5)

@@ -8,9 +8,9 @@ import Testing
 
 @testable import ClusterService
 
-/// What happens to nodes over the years.
+/// Tests certificate renewal, address changes and removal of nodes.
 @Suite struct NodeLifecycleTests {
-    @Test func `a certificate is renewed when half of its time is over, by whoever has the authority's key`()
+    @Test func `the node with the authority's key renews a certificate after half of its validity`()
         async throws
     {
         try await TestCluster.run(nodes: 3, isSecured: true) { cluster in
@@ -28,7 +28,7 @@ import Testing
         }
     }
 
-    @Test func `a node that comes back at another address is found while groups are being made`() async throws {
+    @Test func `a node that restarts at another address is found while groups are being created`() async throws {
         try await TestCluster.run(nodes: 3) { cluster in
             let before = await cluster.nodes[2].address
             await cluster.stop(2)
@@ -44,9 +44,9 @@ import Testing
         }
     }
 
-    @Test func `a node without its metadata founds nothing again, unless it never had any`() async throws {
+    @Test func `a node that has lost its metadata does not found a new cluster, unless it never had any`() async throws {
         let directory = FileManager.default.temporaryDirectory.path + "/weir-lost-\(UUID().uuidString)"
-        defer { try? FileManager.default.removeItem(atPath: directory) }  // it lies with temporary files
+        defer { try? FileManager.default.removeItem(atPath: directory) }  // A leftover temporary file is harmless.
         func start() async throws {
             let node = ClusterNode(configuration: ClusterConfiguration(directory: directory), services: []) { _ in }
             do {
@@ -61,7 +61,7 @@ import Testing
         }
         try await start()
 
-        // As it is left by one that was killed while it made its metadata.
+        // Simulates a node that was killed while creating its metadata.
         try FileManager.default.removeItem(atPath: "\(directory)/groups")
         try FileManager.default.moveItem(atPath: "\(directory)/metadata", toPath: "\(directory)/metadata.new")
         try await start()
@@ -70,9 +70,9 @@ import Testing
         await #expect(throws: ClusterError.self) { try await start() }
     }
 
-    @Test func `a node that may choose its port takes the last one again, as others look for it there`() async throws {
+    @Test func `a node with an automatic port reuses its last port, which other nodes know`() async throws {
         let directory = FileManager.default.temporaryDirectory.path + "/weir-port-\(UUID().uuidString)"
-        defer { try? FileManager.default.removeItem(atPath: directory) }  // it lies with temporary files
+        defer { try? FileManager.default.removeItem(atPath: directory) }  // A leftover temporary file is harmless.
         var ports: [Int] = []
         for _ in 0..<3 {
             let node = ClusterNode(configuration: ClusterConfiguration(directory: directory), services: []) { _ in }
@@ -86,7 +86,7 @@ import Testing
         #expect(Set(ports).count == 1)
     }
 
-    @Test func `a node that runs goes when others decide in its place`() async throws {
+    @Test func `a running node is removed after other nodes have taken over as voters`() async throws {
         try await TestCluster.run(nodes: 3) { cluster in
             try await cluster.set("a", "1", through: 0)
             let isAsked = Flag()
@@ -99,19 +99,19 @@ import Testing
             try await cluster.wait(for: "it has left", through: 0) {
                 await cluster.nodes[0].status.nodes.map(\.id) == [1, 2]
             }
-            // One of two decides: neither the group nor the cluster misses the third.
+            // One of the two remaining nodes votes, and neither the group nor the cluster needs the third.
             #expect(await cluster.nodes[0].status.nodes.count(where: \.votes) == 1)
             try await cluster.set("a", "2", through: 1)
         }
     }
 
-    @Test func `the only node that decides can't be removed`() async throws {
+    @Test func `the only voter cannot be removed`() async throws {
         try await TestCluster.run(nodes: 1) { cluster in
             await #expect(throws: ClusterError.self) { try await cluster.nodes[0].remove(1) }
         }
     }
 
-    @Test func `a node that is down is removed at once, and then it is gone`() async throws {
+    @Test func `a node that is down is removed immediately and cannot be removed twice`() async throws {
         try await TestCluster.run(nodes: 3) { cluster in
             await cluster.stop(2)
             try await cluster.wait(for: "node 3 is down", through: 0) {
@@ -128,7 +128,7 @@ import Testing
     }
 
     @Test(arguments: [false, true])
-    func `a node that was removed while it was down learns it when it comes back`(isSecured: Bool) async throws {
+    func `a node that was removed while down learns of its removal when it restarts`(isSecured: Bool) async throws {
         try await TestCluster.run(nodes: 3, isSecured: isSecured) { cluster in
             await cluster.stop(2)
             try await cluster.wait(for: "node 3 is down", through: 0) {

@@ -4,13 +4,13 @@ import Testing
 
 @testable import ClusterService
 
-/// A service that no node knows anything of but its kind.
+/// Tests a service of which nodes know only its `ServiceKind`.
 @Suite struct NodeServiceTests {
     private static func add(_ number: UInt8, to counter: String, through node: ClusterNode) async throws -> UInt8? {
         try await node.call(.command([number]), group: counter).first
     }
 
-    @Test func `nodes host a service that they know by its kind alone`() async throws {
+    @Test func `nodes host a service that they know only by its kind`() async throws {
         try await TestCluster.run(nodes: 3, services: [.counters]) { cluster in
             let services = cluster.nodes.map { _ in CounterService() }
             for (node, service) in zip(cluster.nodes, services) { await node.attach(service, as: .counters) }
@@ -30,7 +30,7 @@ import Testing
         }
     }
 
-    @Test func `parts of a service ask and tell each other`() async throws {
+    @Test func `instances of a service exchange requests and notifications`() async throws {
         try await TestCluster.run(nodes: 3, services: [.counters]) { cluster in
             let services = cluster.nodes.map { _ in CounterService() }
             for (node, service) in zip(cluster.nodes, services) { await node.attach(service, as: .counters) }
@@ -48,9 +48,9 @@ import Testing
         }
     }
 
-    @Test func `a large command reaches everybody, and one that no message can carry holds nobody up`() async throws {
+    @Test func `a large command is replicated, and an oversized one does not block the group`() async throws {
         try await TestCluster.run(nodes: 3, services: [.counters]) { cluster in
-            // Heartbeats wait behind the command, for long where other tests take the processors.
+            // Heartbeats queue behind the command, and the delay is long if other tests occupy the CPUs.
             let times = GroupTimes(electionTimeout: 3_000, heartbeatInterval: 50)
             try await cluster.nodes[0].makeGroup("visits", of: .counters, times: times)
             let large: [UInt8] = [2] + Array(repeating: 0, count: 20 << 20)
@@ -66,7 +66,7 @@ import Testing
         }
     }
 
-    @Test func `a group is its service's again when its nodes have been started again`() async throws {
+    @Test func `a group still belongs to its service after its nodes restart`() async throws {
         try await TestCluster.run(nodes: 1, services: [.counters, .raftKV]) { cluster in
             try await cluster.nodes[0].makeGroup("visits", of: .counters)
             _ = try await Self.add(4, to: "visits", through: cluster.nodes[0])
@@ -91,14 +91,14 @@ import Testing
     }
 
     @Test(arguments: [("settings", "maps"), (".jobs", "jobs")])
-    func `folders of maps and jobs are called as ever`(group: String, service: String) throws {
+    func `the folders of maps and jobs keep their original names`(group: String, service: String) throws {
         let folder = GroupFolder(group: group, service: service)
 
         #expect(folder.name == group)
         #expect(GroupFolder(name: group) == folder)
     }
 
-    @Test func `the folder of another service's group names both`() {
+    @Test func `the folder name of any other group includes the service`() {
         let folder = GroupFolder(group: "visits", service: "counters")
 
         #expect(folder.name == "visits@counters")

@@ -6,14 +6,14 @@ import Testing
 
 @testable import ClusterService
 
-/// Nodes of this version beside those of an earlier release, whose program the variable `WEIR_RELEASED` names.
+/// Tests nodes of this version together with nodes of an earlier release, whose executable `WEIR_RELEASED` names.
 @Suite(.enabled(if: ReleasedNode.program != nil, "WEIR_RELEASED names no program of a release"))
 struct ReleasedNodesTests {
     private static let group = "settings"
 
-    @Test func `a service waits until the last node of a release is upgraded, and maps don't`() async throws {
+    @Test func `a new service waits until the last old node is upgraded, but maps work throughout`() async throws {
         let folder = FileManager.default.temporaryDirectory.path + "/weir-released-\(UUID().uuidString)"
-        defer { try? FileManager.default.removeItem(atPath: folder) }  // it lies with temporary files
+        defer { try? FileManager.default.removeItem(atPath: folder) }  // A leftover temporary file is harmless.
         let first = try ReleasedNode(in: "\(folder)/1", joining: nil)
         let second = try ReleasedNode(in: "\(folder)/2", joining: first.address)
         var nodes: [ClusterNode] = []
@@ -98,18 +98,18 @@ struct ReleasedNodesTests {
     }
 }
 
-/// A process `weir node` of a release.
+/// A `weir node` process of an earlier release.
 private final class ReleasedNode {
     static var program: String? { ProcessInfo.processInfo.environment["WEIR_RELEASED"] }
 
     let directory: String
     let number: Int
 
-    /// Where other nodes reach it.
+    /// The address at which other nodes reach this one.
     let address: String
     private let process = Process()
 
-    /// Returns when it is ready.
+    /// Starts the process and waits until the node is ready.
     init(in directory: String, joining seed: String?) throws {
         self.directory = directory
         let output = Pipe()
@@ -119,7 +119,7 @@ private final class ReleasedNode {
         self.process.standardOutput = output
         self.process.standardError = FileHandle.nullDevice
         try self.process.run()
-        // Such as: ready http://127.0.0.1:8401 node 1 at 127.0.0.1:7401
+        // For example: ready http://127.0.0.1:8401 node 1 at 127.0.0.1:7401
         let line = String(decoding: output.fileHandleForReading.availableData, as: UTF8.self)
         let words = line.split(whereSeparator: \.isWhitespace)
         guard words.count == 6, words[0] == "ready", let number = Int(words[3]) else {

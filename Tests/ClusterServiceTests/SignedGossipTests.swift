@@ -6,7 +6,7 @@ import Testing
 
 @testable import ClusterService
 
-/// Three nodes of a secured cluster: node 2 relays what node 1 and node 3 say to each other.
+/// Tests three nodes of a secured cluster, in which node 2 relays messages between nodes 1 and 3.
 @Suite struct SignedGossipTests {
     private static let (one, two, three) = (NodeID(node: 1), NodeID(node: 2), NodeID(node: 3))
     private var authenticators: [NodeID: GossipAuthenticator] = [:]
@@ -39,7 +39,7 @@ import Testing
         return message.updates[0]
     }
 
-    /// Returns what node 1 accepts of a record that node 2 sends; nil if it rejects the message.
+    /// Returns the updates that node 1 accepts when node 2 sends a record, or nil if it rejects the message.
     private mutating func accepted(_ record: MemberRecord, removed: NodeID? = nil) -> [MemberRecord]? {
         let message = GossipMessage(sender: Self.two, receiver: Self.one, body: .ping(sequence: 1), updates: [record])
         return self.authenticators[Self.one]?.verify(message) { $0 == removed }?.message.updates
@@ -51,7 +51,7 @@ import Testing
         #expect(self.accepted(record) == [record])
     }
 
-    @Test mutating func `a relayed record that was changed is rejected`() {
+    @Test mutating func `a relayed record that was modified is rejected`() {
         let record = self.signed(MemberRecord(id: Self.two, status: .suspect, accuser: Self.three), by: Self.three)
         var changed = [MemberRecord](repeating: record, count: 4)
         changed[0].status = .unreachable
@@ -110,19 +110,19 @@ import Testing
         return true
     }
 
-    @Test mutating func `a relayed acknowledgement shows that its origin is alive`() {
+    @Test mutating func `a relayed acknowledgement proves that its origin is alive`() {
         let isAlive = self.isAliveThroughRelay { _ in }
 
         #expect(isAlive)
     }
 
-    @Test mutating func `a relayed acknowledgement without a signature shows nothing`() {
+    @Test mutating func `a relayed acknowledgement without a signature is ignored`() {
         let isAlive = self.isAliveThroughRelay { $0.relayed?.signature = nil }
 
         #expect(!isAlive)
     }
 
-    @Test mutating func `a replayed acknowledgement shows nothing`() {
+    @Test mutating func `a replayed acknowledgement is ignored`() {
         var first: RelayedProbe?
 
         let isAlive = self.isAliveThroughRelay { message in

@@ -12,7 +12,7 @@ import Testing
 
 @testable import ClusterService
 
-/// A cluster whose nodes live in this process, and are gone at the end.
+/// A temporary cluster whose nodes run in this process.
 final class TestCluster {
     static let group = "test"
 
@@ -21,13 +21,15 @@ final class TestCluster {
     private let snapshotThreshold: Int
     private let isSecured: Bool
 
-    /// What nodes know that start from now on.
+    /// The services of nodes that are started from now on.
     var services: [ServiceKind]
 
-    /// By which certificates are judged, of nodes that start from now on.
+    /// The clock against which nodes that are started from now on validate certificates.
     var clock = ShiftedClock(milliseconds: 0)
 
-    /// Their event loops are gone: nothing may be asked of them.
+    /// The addresses of stopped nodes.
+    ///
+    /// Their event loops have shut down, so the nodes must not be called.
     private var stopped: [Int: NodeAddress] = [:]
 
     private init(snapshotThreshold: Int, isSecured: Bool, services: [ServiceKind]) {
@@ -48,7 +50,7 @@ final class TestCluster {
             isSecured: isSecured,
             services: services
         )
-        defer { try? FileManager.default.removeItem(atPath: cluster.directory) }  // it lies with temporary files
+        defer { try? FileManager.default.removeItem(atPath: cluster.directory) }  // A leftover temporary file is harmless.
         do {
             for node in 0..<count {
                 cluster.nodes.append(try await cluster.makeNode(node))
@@ -81,13 +83,13 @@ final class TestCluster {
         }
         configuration.raft.snapshotThreshold = self.snapshotThreshold
         configuration.raft.trailingEntryCount = self.snapshotThreshold / 10
-        // Tests of other suites take the processors as well.
+        // Other test suites compete for the CPUs.
         configuration.raft.electionTimeout = 600
         configuration.callTimeout = 10_000
         return ClusterNode(configuration: configuration, services: self.services) { _ in }
     }
 
-    /// Makes the authority for the first node, and a token for each other one.
+    /// Creates the authority for the first node, or a join token for any other node.
     private func prepareCredentials(_ index: Int) throws -> JoinToken? {
         let time = self.clock.millisecondsSince1970
         let store = CredentialsStore(dataDirectory: "\(self.directory)/0")
@@ -108,7 +110,7 @@ final class TestCluster {
         await self.nodes[node].shutDown()
     }
 
-    /// One more, which asks the first node to let it in.
+    /// Adds a node, which joins through the first node.
     func add(joiningFor milliseconds: Int64) async throws {
         let node = try await self.makeNode(self.nodes.count, joiningTime: milliseconds)
         do {
@@ -121,7 +123,7 @@ final class TestCluster {
         self.nodes.append(node)
     }
 
-    /// With the data and the address of before, or another address.
+    /// Restarts a node with its previous data, at its previous address unless `isElsewhere` is true.
     func start(_ node: Int, isElsewhere: Bool = false) async throws {
         if isElsewhere { self.stopped[node] = NodeAddress(host: "127.0.0.2", port: 0) }
         self.nodes[node] = try await self.makeNode(node)
@@ -146,7 +148,7 @@ final class TestCluster {
         return KeyValueStore.item(from: reply).map { String(decoding: $0.value, as: UTF8.self) }
     }
 
-    /// The index of the node that leads the test's group.
+    /// Returns the index of the node that leads the test's group.
     func leader() async throws -> Int {
         _ = try await self.get("", through: 0)
         let status = await self.nodes[0].status
@@ -154,7 +156,7 @@ final class TestCluster {
         return Int(leader) - 1
     }
 
-    /// Looks whenever something has changed, and twenty times a second, until it is true: for a minute at most.
+    /// Waits up to a minute for a condition, checking it after every change and 20 times per second.
     func wait(for what: String, through node: Int, _ isTrue: () async -> Bool) async throws {
         for _ in 0..<1_200 {
             if await isTrue() { return }
@@ -163,7 +165,7 @@ final class TestCluster {
         throw ClusterError.refused("it never came that \(what)")
     }
 
-    /// Whether the node closed the connection.
+    /// Sends invalid bytes to a node and returns whether it closed the connection.
     func sendGarbage(to node: Int, _ bytes: [UInt8]) async throws -> Bool {
         let address = await self.nodes[node].address
         let channel = try await ClientBootstrap(group: .singletonMultiThreadedEventLoopGroup)
@@ -174,7 +176,7 @@ final class TestCluster {
     }
 }
 
-/// The time of this machine, or another.
+/// The system clock, shifted by a fixed offset.
 struct ShiftedClock: WallClock {
     let milliseconds: Int64
 
@@ -182,7 +184,7 @@ struct ShiftedClock: WallClock {
 }
 
 extension ClusterNode {
-    /// Of this node's own replica, however old.
+    /// Returns a value from this node's own replica, which may be stale.
     func value(of key: String) -> String? {
         let store = self.hosts[TestCluster.group]?.machine as? KeyValueStore
         return store?[Array(key.utf8)].map { String(decoding: $0.value, as: UTF8.self) }

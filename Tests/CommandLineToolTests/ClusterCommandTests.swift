@@ -4,7 +4,7 @@ import Testing
 
 @testable import CommandLineTool
 
-/// `weir cluster`, as a person and as a script use it.
+/// Tests interactive and scripted use of `weir cluster`.
 @Suite struct ClusterCommandTests {
     private let folder: TemporaryFolder
     private let data: String
@@ -14,7 +14,7 @@ import Testing
         self.data = self.folder.path + "/data"
     }
 
-    @Test func `a cluster is made, and what is printed is a token for it`() throws {
+    @Test func `init creates a cluster and prints a join token for it`() throws {
         let call = Invocation("cluster", "init", "--data", self.data, "--name", "alpha")
 
         #expect(call.status == .done)
@@ -36,7 +36,7 @@ import Testing
         #expect(call.notes.contains("choose another directory with --data"))
     }
 
-    @Test func `more tokens are made for as long as asked`() throws {
+    @Test func `further tokens are created with the requested lifetimes`() throws {
         _ = Invocation("cluster", "init", "--data", self.data, "--name", "alpha")
 
         let calls = [["1h"], ["2h"]].map { time in
@@ -55,14 +55,14 @@ import Testing
         #expect(try CredentialsStore(dataDirectory: self.data).changeTokens { $0.count } == 3)
     }
 
-    @Test func `there is no token without a cluster`() {
+    @Test func `a token cannot be created without a cluster`() {
         let call = Invocation("cluster", "token", "--data", self.data)
 
         #expect(call.status == .failed)
         #expect(call.notes.contains("make a cluster with 'weir cluster init'"))
     }
 
-    @Test func `a name that no node can have is refused, and nothing is made`() {
+    @Test func `an invalid node name is refused, and nothing is created`() {
         let call = Invocation("cluster", "init", "--data", self.data, "--name", "a b")
 
         #expect(call.status == .refused)

@@ -28,7 +28,7 @@ import Testing
         )
     }
 
-    @Test func `a combiner that holds is said to, with the seed`() throws {
+    @Test func `a correct combiner is reported with the seed`() throws {
         let path = try self.write("(lambda (vs) (reduce + vs))")
 
         let call = Invocation("check", "--combiner", "-D", "input=in", "--seed", "7", path)
@@ -40,7 +40,7 @@ import Testing
         )
     }
 
-    @Test func `a mean is refuted with values, and that is an error at the lambda`() throws {
+    @Test func `a mean is refuted with example values, in an error at the lambda`() throws {
         let path = try self.write("(lambda (vs) (/ (sum vs) (count vs)))")
 
         let call = Invocation("check", "--combiner", "-Dinput=in", "--seed", "7", path)
@@ -52,7 +52,7 @@ import Testing
         #expect(!call.notes.contains(": ok"))
     }
 
-    @Test func `each run makes up its own values and tells its seed`() throws {
+    @Test func `each run generates its own values and reports its seed`() throws {
         let path = try self.write("(lambda (vs) (reduce + vs))")
 
         let calls = (0..<2).map { _ in Invocation("check", "--combiner", "-D", "input=in", path).notes }
@@ -61,7 +61,7 @@ import Testing
         #expect(calls[0] != calls[1])
     }
 
-    @Test func `values come from what the map is seen to emit`() throws {
+    @Test func `values are generated from the shape that the map emits`() throws {
         let path = try self.write(
             "(lambda (vs) [(sum (map first vs)) (sum (map last vs))])",
             map: "(emit line [(parse-float line) 1])",
@@ -80,7 +80,7 @@ import Testing
         ("first", "job totals: the combiner first keeps one of the values, whichever comes first"),
         ("", "job totals has no combiner"),
     ])
-    func `builtins needn't be tried`(combiner: String, note: String) throws {
+    func `builtin combiners need no testing`(combiner: String, note: String) throws {
         let path = try self.write(combiner)
 
         let call = Invocation("check", "--combiner", "-D", "input=in", path)
@@ -89,7 +89,7 @@ import Testing
         #expect(call.notes.contains(note))
     }
 
-    @Test func `a combiner that takes nothing that was made up is told of with what was tried`() throws {
+    @Test func `a combiner that rejects all generated values is reported with the attempts`() throws {
         let path = try self.write(
             "(lambda (vs) {:a (sum (map :a vs))})",
             map: "(emit line (parse-json line))",
@@ -107,7 +107,7 @@ import Testing
         #expect(json.contains(#"{"values":"string","failure":"get needs a map, got a string"}"#))
     }
 
-    @Test func `programs get an object with both`() throws {
+    @Test func `the JSON output contains both diagnostics and combiner results`() throws {
         let path = try self.write("(lambda (vs) (reduce - vs))")
 
         let call = Invocation("check", "--combiner", "--json", "-D", "input=in", "--seed", "7", path)
@@ -127,7 +127,7 @@ import Testing
         #expect(combiner["expected"] as? String != combiner["found"] as? String)
     }
 
-    @Test func `a seed without combiners is refused`() throws {
+    @Test func `a seed without --combiner is refused`() throws {
         let path = try self.write("sum")
 
         let call = Invocation("check", "--seed", "7", path)
@@ -136,7 +136,7 @@ import Testing
         #expect(call.notes.contains("--seed has no effect without --combiner"))
     }
 
-    @Test func `jobs that can't be evaluated are refused with the reason`() throws {
+    @Test func `jobs that cannot be evaluated are refused with the reason`() throws {
         let path = try self.write("(lambda (vs) (reduce + vs))")
 
         let call = Invocation("check", "--combiner", path)

@@ -24,7 +24,7 @@ import Testing
         #expect(streams.notes.isEmpty)
     }
 
-    @Test func `an unknown command names the nearest one`() {
+    @Test func `an unknown command gets a suggestion`() {
         let call = Invocation("chek", "job.fl")
 
         #expect(call.status == .refused)
@@ -39,14 +39,14 @@ import Testing
         )
     }
 
-    @Test func `a program without a command is explained`() {
+    @Test func `a program given without a command gets a suggestion to use run`() {
         let call = Invocation("job.fl")
 
         #expect(call.status == .refused)
         #expect(call.notes.contains("try 'weir run job.fl'"))
     }
 
-    @Test func `an unknown option names the nearest one`() {
+    @Test func `an unknown option gets a suggestion`() {
         let call = Invocation("run", "job.fl", "--paralelism", "2")
 
         #expect(call.status == .refused)
@@ -74,7 +74,7 @@ import Testing
         (["explain", "job.fl", "--json", "--dot"], "--json and --dot exclude each other"),
         (["check"], "Missing expected argument '<jobs> ...'"),
     ])
-    func `a wrong command line says what is right`(arguments: [String], message: String) {
+    func `an invalid command line is refused with an explanation`(arguments: [String], message: String) {
         let streams = RecordedStreams()
 
         let status = CommandLineProgram.run(arguments, console: Console(streams: streams, shape: FixedShape()))
@@ -85,7 +85,7 @@ import Testing
         #expect(streams.results.isEmpty)
     }
 
-    @Test func `options of a run are what the command line says`() throws {
+    @Test func `run options are taken from the command line`() throws {
         let options = try Self.options(
             "run",
             "job.fl",
@@ -118,7 +118,7 @@ import Testing
         #expect(options.recordMemoryBytes == 64 << 20)
     }
 
-    @Test func `what isn't said is left to the engine`() throws {
+    @Test func `unspecified options are left to the engine`() throws {
         let options = try Self.options("run", "job.fl")
 
         #expect(options.parameters.isEmpty)
@@ -129,13 +129,13 @@ import Testing
         #expect(options.kernelsEnabled)
     }
 
-    @Test func `exit codes are those that are documented`() {
+    @Test func `exit codes match the documentation`() {
         let statuses: [CommandStatus] = [.done, .failed, .refused, .stopped(code: 130), .brokenPipe]
 
         #expect(statuses.map(\.code) == [0, 1, 2, 130, 141])
     }
 
-    @Test func `a reader that went away ends the command quietly`() {
+    @Test func `a broken pipe ends the command silently`() {
         let streams = RecordedStreams(failure: OutputFailure(isBrokenPipe: true, message: "gone"))
 
         let status = CommandLineProgram.run(["--version"], console: Console(streams: streams, shape: FixedShape()))
@@ -144,7 +144,7 @@ import Testing
         #expect(streams.notes.isEmpty)
     }
 
-    @Test func `output that can't be written is a failure`() {
+    @Test func `a failure to write output fails the command`() {
         let streams = RecordedStreams(failure: OutputFailure(isBrokenPipe: false, message: "can't write: disk full"))
 
         let status = CommandLineProgram.run(["--version"], console: Console(streams: streams, shape: FixedShape()))

@@ -5,7 +5,7 @@ import Testing
 @Suite struct ConsoleTests {
     static let terminals = FixedShape(isResultsTerminal: true, isNotesTerminal: true)
 
-    @Test func `results wait until there are many of them`() {
+    @Test func `results are buffered`() {
         let streams = RecordedStreams()
         let console = Console(streams: streams, shape: FixedShape())
 
@@ -35,7 +35,7 @@ import Testing
         #expect(streams.results == "one\n")
     }
 
-    @Test func `results come before notes that were made after them`() {
+    @Test func `results are flushed before later notes`() {
         let streams = RecordedStreams()
         let console = Console(streams: streams, shape: FixedShape())
 
@@ -46,7 +46,7 @@ import Testing
         #expect(streams.notes == "two\n")
     }
 
-    @Test func `bars are drawn over each other`() {
+    @Test func `progress bars are redrawn in place`() {
         let streams = RecordedStreams()
         let console = Console(streams: streams, shape: Self.terminals)
 
@@ -56,7 +56,7 @@ import Testing
         #expect(streams.notes == "a\u{1B}[K\nb\u{1B}[K\r\u{1B}[1Ac\u{1B}[K\nd\u{1B}[K\r\u{1B}[1A")
     }
 
-    @Test func `bars are erased before anything else is said`() {
+    @Test func `progress bars are erased before other output`() {
         let streams = RecordedStreams()
         let console = Console(streams: streams, shape: Self.terminals)
 
@@ -66,7 +66,7 @@ import Testing
         #expect(streams.notes == "a\u{1B}[K\r\r\u{1B}[Jdone\n")
     }
 
-    @Test func `bars are erased at the end`() {
+    @Test func `progress bars are erased at the end`() {
         let streams = RecordedStreams()
         let console = Console(streams: streams, shape: Self.terminals)
 

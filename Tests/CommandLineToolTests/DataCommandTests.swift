@@ -3,9 +3,9 @@ import Testing
 
 @testable import CommandLineTool
 
-/// `weir data` and `weir actor`, as far as they need no cluster.
+/// Tests the parts of `weir data` and `weir actor` that need no cluster.
 @Suite struct DataCommandTests {
-    @Test func `an actor is shown with what waits for it and what it didn't take`() {
+    @Test func `an actor is shown with its queued messages and dead letters`() {
         let reply = """
             {"program":"shop.fl","type":"cart","key":"ann","state":{"pens":2},"version":1,"letters":3,"delayedLetters":0,\
             "oldest":["add","pen",1],"deadLetters":[{"message":["pay"],"reason":"no clause of its receive takes it"}]}
@@ -24,7 +24,7 @@ import Testing
         )
     }
 
-    @Test func `actors of a type are listed with their keys, also those that only have messages`() {
+    @Test func `actors of a type are listed with their keys, including those that only have messages`() {
         let reply = """
             {"actors":[{"key":"ann","state":1,"letters":0},{"key":5,"state":[],"letters":2}],\
             "longest":[{"key":"bob","letters":3},{"key":5,"letters":2}]}
@@ -41,7 +41,7 @@ import Testing
         )
     }
 
-    @Test func `whoever asks why hears of the longest mailbox, the oldest message and the most frequent failure`() {
+    @Test func `the diagnosis shows the longest mailbox, the oldest message and the most common failure`() {
         let reply = """
             {"types":[{"type":"cart","letters":4,"deadLetters":0},{"type":"till","letters":0,"deadLetters":3}],\
             "longest":{"type":"cart","key":"ann","letters":1234,"oldest":["a"]},\
@@ -68,28 +68,28 @@ import Testing
         (#"{"types":[{"type":"a","deadLetters":0}]}"#, ["no message waits, and actors took all that came"]),
         (#"{"types":[{"type":"a","deadLetters":1}]}"#, ["no message waits"]),
     ])
-    func `actors that are well are said to be`(reply: String, lines: [String]) {
+    func `actors without queued messages are reported as such`(reply: String, lines: [String]) {
         #expect(ActorReport.verdicts(of: reply).lines == lines)
     }
 
     @Test(arguments: [("{\"end\":12}\n", 12), ("…ue\":\"BmE=\"}\n{\"end\":3}\n", 3), ("{\"end\":12", nil), ("", nil)])
-    func `the end of a snapshot says how much it has`(text: String, count: Int?) {
+    func `the last line of a snapshot gives its entry count`(text: String, count: Int?) {
         #expect(SnapshotEnd.count(in: Array(text.utf8)) == count)
     }
 
-    @Test func `a file that was cut short isn't restored`() throws {
+    @Test func `a truncated file is not restored`() throws {
         let folder = try TemporaryFolder()
         let path = folder.path + "/data.jsonl"
         try Data("{\"spaces\":[\"map:a\"]}\n{\"row\":\"map:a\"}\n{\"end\":2}\n".utf8).write(to: URL(filePath: path))
 
-        // Nothing is asked of a node before.
+        // The file is checked before any node is contacted.
         let call = Invocation("data", "restore", path, "--server", "127.0.0.1:1")
 
         #expect(call.status == .refused)
         #expect(call.notes.contains("it isn't a complete file of weir data save"))
     }
 
-    @Test func `only maps and queues have lines`() {
+    @Test func `only maps and queues can be exported`() {
         #expect(Invocation("data", "export", "actor:shop.fl").status == .refused)
         #expect(Invocation("data", "remove").status == .refused)
     }

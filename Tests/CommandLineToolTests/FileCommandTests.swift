@@ -15,7 +15,7 @@ import Testing
         #expect(call.results.isEmpty)
     }
 
-    @Test func `nothing is said of clean programs when quiet`() throws {
+    @Test func `quiet mode prints nothing for a clean program`() throws {
         let folder = try TemporaryFolder()
         let path = try folder.write("(println 1)\n", to: "a.fl")
 
@@ -36,7 +36,7 @@ import Testing
         #expect(call.notes.hasSuffix("\(right): ok\n"))
     }
 
-    @Test func `what a run would miss is told, unless it is given`() throws {
+    @Test func `an option that a run would need is reported unless it is given`() throws {
         let folder = try TemporaryFolder()
         let path = try folder.write(
             """
@@ -63,7 +63,7 @@ import Testing
     @Test(arguments: [
         "(distributed-files \"a\" :format 'json)", "(union (kafka-topic \"a\" :brokers \"b:1\") (generate))", "files",
     ])
-    func `a stream of records without times must say where they are`(source: String) throws {
+    func `a stream whose records have no event times needs :time`(source: String) throws {
         let folder = try TemporaryFolder()
         let text = """
             (define files (distributed-files "b" :format 'json))
@@ -81,7 +81,7 @@ import Testing
         #expect(Invocation("check", with).status == .done)
     }
 
-    @Test func `a wrong regular expression is found without a run`() throws {
+    @Test func `an invalid regular expression is found without a run`() throws {
         let folder = try TemporaryFolder()
         let path = try folder.write("(println 1)\n(println (re-match #\"(\" \"a\"))\n", to: "a.fl")
 
@@ -91,7 +91,7 @@ import Testing
         #expect(call.notes.contains("\(path):2:20: error[bad-regex]"))
     }
 
-    @Test func `programs get one array of all diagnostics`() throws {
+    @Test func `the JSON output is one array of all diagnostics`() throws {
         let folder = try TemporaryFolder()
         let first = try folder.write("(prinln 1)\n", to: "first.fl")
         let second = try folder.write("(prinln 2)\n", to: "second.fl")
@@ -107,7 +107,7 @@ import Testing
         #expect(call.notes.isEmpty)
     }
 
-    @Test func `bytes that aren't UTF-8 are an error at their place`() throws {
+    @Test func `invalid UTF-8 is reported at its position`() throws {
         let folder = try TemporaryFolder()
         let path = "\(folder.path)/a.fl"
         try Data([0x28, 0xFF, 0x29, 0x0A]).write(to: URL(filePath: path))
@@ -118,7 +118,7 @@ import Testing
         #expect(call.notes.contains("\(path):1:2: error[invalid-utf8]"))
     }
 
-    @Test func `a parameter needs one of the programs that are checked`() throws {
+    @Test func `a parameter must be used by one of the checked programs`() throws {
         let folder = try TemporaryFolder()
         let first = try folder.write("(println (param \"input\" 1))\n", to: "first.fl")
         let second = try folder.write("(println (param \"output\" 1))\n", to: "second.fl")
@@ -133,7 +133,7 @@ import Testing
         #expect(!unknown.notes.contains("inputs"))
     }
 
-    @Test func `a directory names the job in it`() throws {
+    @Test func `a directory gets a suggestion of the job in it`() throws {
         let folder = try TemporaryFolder()
         _ = try folder.write("(println 1)\n", to: "job.fl")
 
@@ -147,7 +147,7 @@ import Testing
         )
     }
 
-    @Test func `a file larger than any program is refused`() throws {
+    @Test func `an oversized program file is refused`() throws {
         let folder = try TemporaryFolder()
         let path = try folder.write(String(repeating: ";", count: ProgramFile.bytesLimit + 1), to: "big.fl")
 
@@ -157,7 +157,7 @@ import Testing
         #expect(call.notes.contains("it is larger than 16 MiB"))
     }
 
-    @Test func `running a program that doesn't check is refused`() throws {
+    @Test func `running a program that fails the check is refused`() throws {
         let folder = try TemporaryFolder()
         let path = try folder.write("(prinln 1)\n", to: "a.fl")
 
@@ -175,7 +175,7 @@ import Testing
     static let ragged = "(define   x\n1)\n"
     static let neat = "(define x\n  1)\n"
 
-    @Test func `files are changed in place and named`() throws {
+    @Test func `files are formatted in place and listed`() throws {
         let folder = try TemporaryFolder()
         let ragged = try folder.write(Self.ragged, to: "ragged.fl")
         let neat = try folder.write(Self.neat, to: "neat.fl")
@@ -199,7 +199,7 @@ import Testing
         #expect(try folder.read("a.fl") == Self.ragged)
     }
 
-    @Test func `a file that doesn't read is left alone and the others aren't`() throws {
+    @Test func `a file with a syntax error is left unchanged, and the others are formatted`() throws {
         let folder = try TemporaryFolder()
         let broken = try folder.write("(define   x", to: "broken.fl")
         let ragged = try folder.write(Self.ragged, to: "ragged.fl")
@@ -212,7 +212,7 @@ import Testing
         #expect(try folder.read("ragged.fl") == Self.neat)
     }
 
-    @Test func `permissions survive`() throws {
+    @Test func `file permissions are preserved`() throws {
         let folder = try TemporaryFolder()
         let path = try folder.write(Self.ragged, to: "a.fl")
         try FileManager.default.setAttributes([.posixPermissions: 0o640], ofItemAtPath: path)
@@ -223,7 +223,7 @@ import Testing
         #expect(attributes[.posixPermissions] as? Int == 0o640)
     }
 
-    @Test func `a link stays a link`() throws {
+    @Test func `a symbolic link is preserved`() throws {
         let folder = try TemporaryFolder()
         _ = try folder.write(Self.ragged, to: "target.fl")
         let link = "\(folder.path)/link.fl"

@@ -3,13 +3,13 @@ import Testing
 
 @testable import CommandLineTool
 
-/// The help texts, as recorded in `Golden/`: a change shows as a difference to review.
+/// Compares the help with the files in `Golden/`, so that any change appears as a diff to review.
 @Suite struct HelpTests {
     @Test(arguments: [
         (["--help"], "help.txt"), (["run", "--help"], "help-run.txt"), (["check", "--help"], "help-check.txt"),
         (["fmt", "--help"], "help-fmt.txt"), (["explain", "--help"], "help-explain.txt"),
     ])
-    func `help is what was recorded`(arguments: [String], name: String) throws {
+    func `help matches the golden files`(arguments: [String], name: String) throws {
         let streams = RecordedStreams()
         let golden = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Golden/\(name)")
 

@@ -3,7 +3,7 @@ import Testing
 
 @testable import CommandLineTool
 
-/// `weir history`, on files as clients of other stores record them.
+/// Tests `weir history` on files as the clients of other stores record them.
 @Suite struct HistoryCommandTests {
     private static let write = #"""
         {"process": 1, "type": "invoke", "f": "write", "key": "x", "value": 1}
@@ -31,7 +31,7 @@ import Testing
         return Invocation(["history", path] + options)
     }
 
-    @Test func `what one copy could have answered is linearizable`() throws {
+    @Test func `a history that is consistent with a single copy is linearizable`() throws {
         let call = try self.judge(Self.read("null") + Self.write + Self.swap + Self.read(#""two""#))
 
         #expect(call.status == .done)
@@ -39,7 +39,7 @@ import Testing
         #expect(call.notes.isEmpty)
     }
 
-    @Test func `a stale read is shown with what it contradicts, by its lines`() throws {
+    @Test func `a stale read is shown with the operations that it contradicts and their lines`() throws {
         let call = try self.judge(Self.write + Self.swap + Self.read("1"))
 
         #expect(call.status == .failed)
@@ -54,7 +54,7 @@ import Testing
         )
     }
 
-    @Test func `texts that only look the same are different values, and different keys`() throws {
+    @Test func `canonically equivalent strings are different values and different keys`() throws {
         let composed = Self.write.replacingOccurrences(of: ": 1}\n", with: ": \"\u{e9}\"}\n")
         let read = Self.read("\"e\u{301}\"")
         let otherKey = Self.read("null").replacingOccurrences(of: "\"x\"", with: "\"e\u{301}\"")
@@ -65,14 +65,14 @@ import Testing
         )
     }
 
-    @Test func `lines that are left out are counted`() throws {
+    @Test func `skipped lines are counted`() throws {
         let call = try self.judge(Self.write + Self.read("1").replacingOccurrences(of: "read", with: "Read"))
 
         #expect(call.results == "linearizable: 1 operation on 1 key\n")
         #expect(call.notes.contains("2 lines left out"))
     }
 
-    @Test func `an answer that is another request's is refused`() throws {
+    @Test func `a response that does not match its invocation is refused`() throws {
         let reply = #""ok", "f": "write", "key": "x", "value": "#
         let call = try self.judge(Self.write.replacingOccurrences(of: reply + "1", with: reply + "2"))
 
@@ -80,7 +80,7 @@ import Testing
         #expect(call.notes.contains("is answered a write of 2, and asked for one of 1 in line 1"))
     }
 
-    @Test func `the failing part is an object a program can read`() throws {
+    @Test func `the JSON output contains the failing operations`() throws {
         let call = try self.judge(Self.write + Self.read("null"), "--json")
 
         #expect(call.status == .failed)
@@ -96,8 +96,10 @@ import Testing
         #expect(part[1]["value"] is NSNull)
     }
 
-    /// The first may have taken effect or not, the second certainly hasn't.
-    @Test func `an operation without an answer may have an effect, and one that failed has none`() throws {
+    /// An operation with an unknown outcome may or may not have taken effect.
+    ///
+    /// A failed one definitely has not.
+    @Test func `an operation without a response may have an effect, and a failed one has none`() throws {
         let open = #"{"process": 7, "type": "invoke", "f": "write", "key": "x", "value": 9}"# + "\n"
         let told = open + #"{"process": 7, "type": "info", "f": "write", "key": "x", "value": 9}"# + "\n"
         let failed = open + #"{"process": 7, "type": "fail", "f": "write", "key": "x", "value": 9}"# + "\n"
@@ -108,7 +110,7 @@ import Testing
         #expect(try self.judge(failed + Self.read("9")).status == .failed)
     }
 
-    @Test func `other keys, processes and functions don't disturb`() throws {
+    @Test func `other keys, processes and functions do not affect the result`() throws {
         let other = #"""
             {"process": "nemesis", "type": "info", "f": "partition", "value": ["n1"]}
             {"process": 4, "type": "invoke", "f": "write", "key": "y", "value": 5}
@@ -136,14 +138,14 @@ import Testing
             "line 2: process 1 is answered a read of key 2, and asked for a read of key 1 in line 1"
         ),
     ])
-    func `a line that can't be understood is named`(text: String, problem: String) throws {
+    func `an invalid line is reported with its number`(text: String, problem: String) throws {
         let call = try self.judge(text)
 
         #expect(call.status == .refused)
         #expect(call.notes.contains(problem), "\(call.notes)")
     }
 
-    @Test func `a search that is given up says that nothing is known`() throws {
+    @Test func `an aborted search reports an unknown result`() throws {
         let writes = (0..<30).map {
             #"{"process": \#($0), "type": "invoke", "f": "write", "key": 0, "value": \#($0)}"# + "\n"
         }
@@ -162,7 +164,7 @@ import Testing
         #expect(call.results.contains("--steps"))
     }
 
-    @Test func `a line longer than any record of a client is refused`() throws {
+    @Test func `an oversized line is refused`() throws {
         let call = try self.judge(String(repeating: " ", count: HistoryFile.lineLimit + 300_000) + "\n")
 
         #expect(call.status == .refused)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import CommandLineTool
 
-/// What people see of the jobs of a cluster.
+/// Tests the human-readable reports on a cluster's jobs.
 @Suite struct JobDocumentTests {
     private static let now: Int64 = 1_700_000_100_000
 
@@ -41,7 +41,7 @@ import Testing
         )
     }
 
-    @Test func `the list shows the newest last, and says what it leaves out`() throws {
+    @Test func `the list shows the newest job last, and reports how many are hidden`() throws {
         let jobs = [try Self.job(1, "finished"), try Self.job(2, "running"), try Self.job(3, "running", Self.restarts)]
 
         let lines = JobSelection(last: 2).table(of: jobs, now: Self.now).lines
@@ -52,7 +52,7 @@ import Testing
         #expect(lines.last?.text == "    help: skip it")
     }
 
-    @Test func `jobs are chosen by state, as text and as JSON`() throws {
+    @Test func `jobs are filtered by state, as text and as JSON`() throws {
         let jobs = [try Self.job(1, "finished"), try Self.job(2, "running"), try Self.job(3, "running", Self.restarts)]
         let reply = #"[{"id":"job-1"},{"id":"job-2","new":1},{"id":"job-3"}]"#
 
@@ -64,7 +64,7 @@ import Testing
         #expect(JobSelection(states: ["failed"]).table(of: jobs, now: 0).text() == "no jobs that are failed")
     }
 
-    @Test func `a name with an escape sequence and a line of its own is one line of text`() throws {
+    @Test func `a name with an escape sequence and a newline is shown on one line`() throws {
         let text = #"{"id": "job-1", "program": "x\u001b[2J\njob-99", "state": "running", "runs": 1}"#
         let job = try JSONDecoder().decode(JobDocument.self, from: Data(text.utf8))
 
@@ -76,7 +76,7 @@ import Testing
 }
 
 @Suite struct FollowedTextTests {
-    @Test func `each line is shown once, also where the beginning has gone`() {
+    @Test func `each line is shown once, even if the start of the text was discarded`() {
         var text = FollowedText()
 
         let newText = ["a\na\n", "a\na\nb\n", "a\nb\nc\n", "c\n", "x\ny\n"].map { text.newText(in: $0) }

@@ -7,7 +7,7 @@ import WireFormat
 @testable import CommandLineTool
 
 @Suite struct JobReportTests {
-    @Test func `a finished job says where its output lies and what it took`() {
+    @Test func `a finished job reports its output location and resource use`() {
         let report = JobReport(summary: .make(), usage: .some)
 
         #expect(
@@ -21,7 +21,7 @@ import WireFormat
         )
     }
 
-    @Test func `spilled bytes and rejected records are named where there are any`() {
+    @Test func `spilled bytes and rejected records are reported if there are any`() {
         let summary = JobSummary.make(
             spilledBytes: 1_500_000,
             spilledRuns: 12,
@@ -47,14 +47,14 @@ import WireFormat
         )
     }
 
-    @Test func `a failed job says why and names no output`() {
+    @Test func `a failed job reports the reason and no output`() {
         let text = JobReport(summary: .make(state: .failed, failure: "division by zero"), usage: .some).text
 
         #expect(text.hasPrefix("word-count failed after 2 s: division by zero\n"))
         #expect(!text.contains("output"))
     }
 
-    @Test func `a stream that is stopped says what stays`() {
+    @Test func `a stopped stream reports that its output is kept`() {
         var summary = JobSummary.make(state: .cancelled)
         summary.stream = StreamMetrics()
 
@@ -64,7 +64,7 @@ import WireFormat
         #expect(text.contains("output"))
     }
 
-    @Test func `a cancelled job says that it left nothing`() {
+    @Test func `a cancelled job reports that it left no output`() {
         let text = JobReport(summary: .make(state: .cancelled), usage: .some).text
 
         #expect(text.hasPrefix("word-count was cancelled after 2 s; it left no output\n"))
@@ -72,7 +72,7 @@ import WireFormat
 }
 
 @Suite struct RunReportTests {
-    @Test func `a run is one object with its jobs`() {
+    @Test func `a run is reported as one JSON object that contains its jobs`() {
         let report = RunReport(
             state: .finished,
             jobs: [.make(rejectedRecords: 1, rejectedExamples: ["bad \"line\""])],
@@ -94,7 +94,7 @@ import WireFormat
         )
     }
 
-    @Test func `a job that failed carries its reason`() {
+    @Test func `the JSON report of a failed job includes the reason`() {
         let report = RunReport(
             state: .failed,
             jobs: [.make(state: .failed, failure: "disk full")],

@@ -6,11 +6,11 @@ import Synchronization
 @testable import JobsCore
 @testable import JobExecution
 
-/// Keeps what is written.
+/// Output streams that record what is written.
 final class RecordedStreams: OutputStreams {
     private let written = Mutex<(results: [UInt8], notes: [UInt8])>(([], []))
 
-    /// What writing results throws, if it does.
+    /// The error that writing results throws, if any.
     let failure: OutputFailure?
 
     init(failure: OutputFailure? = nil) {
@@ -37,7 +37,7 @@ struct FixedShape: ConsoleShape {
     var columnCount = 80
 }
 
-/// What one call of the command line did.
+/// The exit status and output of one command line invocation.
 struct Invocation {
     let status: CommandStatus
     let results: String
@@ -136,7 +136,7 @@ extension RunUsage {
     )
 }
 
-/// A folder that goes away with its owner.
+/// A temporary folder that is removed when this object is released.
 final class TemporaryFolder {
     let path: String
 
@@ -146,11 +146,11 @@ final class TemporaryFolder {
     }
 
     deinit {
-        // What stays is the machine's to clean up.
+        // A leftover temporary file is harmless.
         try? FileManager.default.removeItem(atPath: self.path)
     }
 
-    /// Writes a file and gives its path.
+    /// Writes a file and returns its path.
     func write(_ text: String, to name: String) throws -> String {
         let path = "\(self.path)/\(name)"
         try Data(text.utf8).write(to: URL(filePath: path))
@@ -166,7 +166,7 @@ final class TemporaryFolder {
     }
 }
 
-/// Counts calls, from 1.
+/// A counter of calls, starting at 1.
 final class StepCounter: Sendable {
     private let count = Mutex<Int64>(0)
 

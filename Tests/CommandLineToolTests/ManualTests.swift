@@ -2,7 +2,7 @@ import Testing
 
 @testable import CommandLineTool
 
-/// What a shell and `man` are given.
+/// Tests the shell completions and the manual page.
 @Suite struct ManualTests {
     @Test func `the manual page has every command and its options`() {
         let call = Invocation("manual")
@@ -15,7 +15,7 @@ import Testing
         #expect(call.results.contains("\\fB\\-\\-checkpoint\\-interval <time>\\fR"))
     }
 
-    @Test func `no text of the manual page is taken for an instruction`() {
+    @Test func `text in the manual page is escaped so that it is not read as a roff request`() {
         let command = ManualPage.Command(
             commandName: "a",
             abstract: ".TH b",
@@ -32,7 +32,7 @@ import Testing
     }
 
     @Test(arguments: ["bash", "zsh", "fish"])
-    func `each shell gets its completion`(shell: String) {
+    func `each supported shell has a completion script`(shell: String) {
         let call = Invocation("completion", shell)
 
         #expect(call.status == .done)

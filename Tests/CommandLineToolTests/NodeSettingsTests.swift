@@ -7,11 +7,11 @@ import Testing
     private static func withFile<Result>(_ text: String, _ body: (String) throws -> Result) throws -> Result {
         let path = FileManager.default.temporaryDirectory.path + "/weir-node-\(UUID().uuidString).yaml"
         try Data(text.utf8).write(to: URL(fileURLWithPath: path))
-        defer { try? FileManager.default.removeItem(atPath: path) }  // it lies with temporary files
+        defer { try? FileManager.default.removeItem(atPath: path) }  // A leftover temporary file is harmless.
         return try body(path)
     }
 
-    @Test func `the command line comes before a variable, and that before the file`() throws {
+    @Test func `the command line overrides a variable, which overrides the file`() throws {
         let command = try Self.withFile("voters: 7\nslots: 3\nlisten: 127.0.0.1:9\njoin: [a:1, b:2]\ninsecure: On\n") {
             path in
             try CommandLineProgram.command(
@@ -28,7 +28,7 @@ import Testing
         #expect(node.insecure)
     }
 
-    @Test func `each setting says where it comes from`() throws {
+    @Test func `each setting records its origin`() throws {
         let settings = try Self.withFile("slots: 3\n") { path in
             try NodeSettings(["--voters=5"], variables: ["WEIR_NODE_CONFIG": path, "WEIR_NODE_JOIN": "a:1,b:2"])
         }.settings
@@ -41,27 +41,27 @@ import Testing
     }
 
     @Test(arguments: ["listn: a:1", "- a", "a: [", "config: other.yaml", "role: [voter, worker]", "insecure: perhaps"])
-    func `a file with what no option is called is refused`(text: String) throws {
+    func `a file with an unknown or invalid option is refused`(text: String) throws {
         try Self.withFile(text) { path in
             _ = #expect(throws: NodeSettingsError.self) { try NodeSettings(["--config", path], variables: [:]) }
         }
     }
 
-    @Test func `a variable that is misspelt is warned of`() {
+    @Test func `a misspelt variable causes a warning`() {
         let notes = NodeSettings.notes(on: ["WEIR_NODE_VOTER": "5", "WEIR_NODE_OPTIONS": "--voters 3", "HOME": "/"])
 
         #expect(notes.count == 1)
         #expect(notes.first?.hasSuffix("did you mean WEIR_NODE_VOTERS?") == true)
     }
 
-    @Test func `a file that isn't there is refused`() {
+    @Test func `a missing file is refused`() {
         let arguments = ["--config", "/nowhere/node.yaml"]
 
         #expect(throws: NodeSettingsError.self) { try NodeSettings(arguments, variables: [:]) }
     }
 
     @Test(arguments: ["", "\n", "# slots: 3\n"])
-    func `an empty file says nothing`(text: String) throws {
+    func `an empty file sets nothing`(text: String) throws {
         let settings = try Self.withFile(text) { path in
             try NodeSettings(["--config", path], variables: [:]).settings
         }

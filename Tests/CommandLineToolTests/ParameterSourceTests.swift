@@ -4,17 +4,17 @@ import Testing
 
 @testable import CommandLineTool
 
-/// Where `-D` takes values from that mustn't stand on a command line.
+/// Tests the sources from which `-D` reads values that must not appear on a command line.
 @Suite struct ParameterSourceTests {
-    /// Calls `body` with the path of a file that holds a text.
+    /// Calls `body` with the path of a file that contains `text`.
     private static func withFile(_ text: String, _ body: (String) throws -> Void) throws {
         let path = FileManager.default.temporaryDirectory.path + "/weir-parameter-\(UUID().uuidString)"
         try Data(text.utf8).write(to: URL(filePath: path))
-        defer { try? FileManager.default.removeItem(atPath: path) }  // it lies with temporary files
+        defer { try? FileManager.default.removeItem(atPath: path) }  // A leftover temporary file is harmless.
         try body(path)
     }
 
-    @Test func `a value comes from a file, without the end of its last line`() throws {
+    @Test func `a value is read from a file, without its final newline`() throws {
         try Self.withFile("S3 cret=@\n") { path in
             let arguments = ["run", "job.fl", "-D", "kafka.sasl.password@\(path)", "-Dother@\(path)", "--overwrite"]
 
@@ -25,7 +25,7 @@ import Testing
         }
     }
 
-    @Test func `a file gives several parameters, each on a line`() throws {
+    @Test func `a file can supply several parameters, one per line`() throws {
         try Self.withFile("# of the cluster in the cellar\nkafka.brokers=a:9092\n\nx=1=2\r\n") { path in
             let resolved = try ParameterSources.resolved(["submit", "a.fl", "-D", "@\(path)"], variables: [:])
 
@@ -33,7 +33,7 @@ import Testing
         }
     }
 
-    @Test func `a name alone stands for the variable that is called after it`() throws {
+    @Test func `a bare name takes its value from the corresponding variable`() throws {
         let variables = ["WEIR_KAFKA_SSL_KEY_PASSWORD": "S3cret"]
 
         let known = try ParameterSources.resolved(["run", "-D", "kafka.ssl.key-password"], variables: variables)
@@ -43,7 +43,7 @@ import Testing
         #expect(unknown == ["run", "-D", "other"])
     }
 
-    @Test func `what has an equals sign is taken as it is, whatever else it has`() throws {
+    @Test func `an argument with an equals sign is used unchanged`() throws {
         let arguments = ["run", "-D", "user=@somebody", "-Dmail=a@b", "--", "-D", "x@y"]
 
         let resolved = try ParameterSources.resolved(arguments, variables: [:])
@@ -51,7 +51,7 @@ import Testing
         #expect(resolved == ["run", "-D", "user=@somebody", "-D", "mail=a@b", "--", "-D", "x@y"])
     }
 
-    @Test func `a file that is missing or has something else is named`() throws {
+    @Test func `a missing or malformed file is reported by its path, without its contents`() throws {
         try Self.withFile("S3cret\n") { path in
             for text in ["@\(path)", "name@\(path).none"] {
                 let error = #expect(throws: ValidationError.self) {

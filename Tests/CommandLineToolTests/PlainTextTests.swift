@@ -2,18 +2,18 @@ import Testing
 
 @testable import CommandLineTool
 
-/// Text of others on the terminal.
+/// Tests the display of untrusted text on a terminal.
 @Suite struct PlainTextTests {
     private static let hostile = "x\u{1B}[2J\nsecond line  job-99  finished\u{202E}"
 
-    @Test func `nothing is left that a terminal would obey, and a name is one line`() {
+    @Test func `terminal control characters are escaped, and a name stays on one line`() {
         #expect(
             PlainText.line(Self.hostile) == "x\\u{1b}[2J\\u{a}second line  job-99  finished\\u{202e}"
         )
         #expect(PlainText.lines("a\tb\u{7}\nñ 🐟\n") == "a\tb\\u{7}\nñ 🐟\n")
     }
 
-    @Test func `a note never has escape sequences`() {
+    @Test func `a note never contains escape sequences`() {
         let streams = RecordedStreams()
 
         Console(streams: streams, shape: FixedShape()).note("error: \u{1B}[31mred")
@@ -22,7 +22,7 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `results are changed for terminals only`(isTerminal: Bool) {
+    func `results are escaped only for terminals`(isTerminal: Bool) {
         let streams = RecordedStreams()
         let console = Console(streams: streams, shape: FixedShape(isResultsTerminal: isTerminal))
 
@@ -32,7 +32,7 @@ import Testing
         #expect(streams.results == (isTerminal ? "a\\u{1b}b\n" : "a\u{1B}b\n"))
     }
 
-    @Test func `what is wrong is red where colours are on`() {
+    @Test func `problems are red if colour is enabled`() {
         var text = MarkedText("fine")
         text.add("wrong", isProblem: true)
 

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// The program as a shell sees it.
+/// Tests the executable as a shell runs it.
 @Suite struct ProcessTests {
     @Test func `the version is one line`() throws {
         let call = try WeirProcess("--version")
@@ -12,7 +12,7 @@ import Testing
         #expect(call.notes.isEmpty)
     }
 
-    @Test func `a wrong option exits with 2`() throws {
+    @Test func `an unknown option exits with 2`() throws {
         let call = try WeirProcess("run", "job.fl", "--colour")
 
         #expect(call.code == 2)
@@ -20,7 +20,7 @@ import Testing
         #expect(call.notes.hasPrefix("error: Unknown option '--colour'"))
     }
 
-    @Test func `a program that doesn't check exits with 2`() throws {
+    @Test func `a program that fails the check exits with 2`() throws {
         let folder = try TemporaryFolder()
         let path = try folder.write("(prinln 1)\n", to: "a.fl")
 
@@ -38,7 +38,7 @@ import Testing
         )
     }
 
-    @Test func `a program is read from standard input and laid out on standard output`() throws {
+    @Test func `a program is read from standard input and formatted to standard output`() throws {
         let call = try WeirProcess("fmt", "-", input: "(define   x\n1)")
 
         #expect(call.code == 0)
@@ -67,7 +67,7 @@ struct WeirProcess {
         let process = Process()
         process.executableURL = Self.binary
         process.arguments = arguments
-        // Files, not pipes: no reader is needed while the process runs, however much it writes.
+        // Files, unlike pipes, need no reader while the process runs, however much it writes.
         process.standardInput = try FileHandle(forReadingFrom: URL(filePath: try folder.write(input, to: "input")))
         process.standardOutput = try FileHandle(forWritingTo: URL(filePath: try folder.write("", to: "results")))
         process.standardError = try FileHandle(forWritingTo: URL(filePath: try folder.write("", to: "notes")))
@@ -78,7 +78,7 @@ struct WeirProcess {
         self.notes = try folder.read("notes")
     }
 
-    /// Beside the program that runs the tests.
+    /// The `weir` executable, in the same directory as the test runner.
     private static var binary: URL {
         Bundle.main.bundleURL.appending(path: "weir")
     }

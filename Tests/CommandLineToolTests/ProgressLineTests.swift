@@ -7,7 +7,7 @@ import Testing
 @Suite struct ProgressLineTests {
     static let half = JobSnapshot.make(inputBytes: 630_000_000)
 
-    @Test func `a mapping job shows share, speed and time left`() {
+    @Test func `a job in its map stage shows progress, speed and remaining time`() {
         let line = ProgressLine(Self.half, bytesPerSecond: 412_000_000)
 
         let bar = line.bar(columnCount: 80)
@@ -32,13 +32,13 @@ import Testing
         (16, "word-count  map"),
         (8, "word-co"),
     ])
-    func `a narrow terminal loses the bar first, then what stands last`(columnCount: Int, text: String) {
+    func `a narrow terminal drops the bar first, then the trailing fields`(columnCount: Int, text: String) {
         let line = ProgressLine(Self.half, bytesPerSecond: 412_000_000)
 
         #expect(line.bar(columnCount: columnCount) == text)
     }
 
-    @Test func `a reducing job shows keys and subtasks`() {
+    @Test func `a job in its reduce stage shows keys and subtasks`() {
         let snapshot = JobSnapshot.make(reducedKeys: 120_000, finished: [(2, of: 2), (3, of: 8)])
 
         let line = ProgressLine(snapshot, bytesPerSecond: 0)
@@ -46,7 +46,7 @@ import Testing
         #expect(line.plain == "word-count: reduce 37 %, 120 k keys, 3 of 8 subtasks")
     }
 
-    @Test func `a job that only maps keeps mapping to its end`() {
+    @Test func `a map-only job stays in its map stage until it ends`() {
         let snapshot = JobSnapshot.make(inputBytes: 1_000_000_000, finished: [(2, of: 2)])
 
         #expect(ProgressLine(snapshot, bytesPerSecond: 0).plain == "word-count: map 100 %")
@@ -58,7 +58,7 @@ import Testing
         #expect(ProgressLine(snapshot, bytesPerSecond: 5_000_000).plain == "word-count: map, 5 MB/s, 1.2 M records")
     }
 
-    @Test func `what is spilled is said`() {
+    @Test func `spilled bytes are shown`() {
         let snapshot = JobSnapshot.make(inputBytes: 500_000_000, spilledBytes: 2_500_000)
 
         #expect(ProgressLine(snapshot, bytesPerSecond: 0).plain == "word-count: map 50 %, 2.5 MB spilled")
@@ -68,14 +68,14 @@ import Testing
         (JobState.planned, "starting"), (.finishing, "committing output"), (.restarting, "restarting"),
         (.failing, "stopping"), (.cancelling, "cancelling"),
     ])
-    func `a job that doesn't run says what it does instead`(state: JobState, stage: String) {
+    func `a job that is not running shows its state`(state: JobState, stage: String) {
         let line = ProgressLine(.make(state: state), bytesPerSecond: 0)
 
         #expect(line.plain == "word-count: \(stage)")
         #expect(line.bar(columnCount: 80) == "word-count  \(stage)")
     }
 
-    @Test func `input that grew while it was read is all of it`() {
+    @Test func `progress is capped at 100 percent if the input grows`() {
         let snapshot = JobSnapshot.make(totalBytes: 10, inputBytes: 20)
 
         #expect(ProgressLine(snapshot, bytesPerSecond: 5).plain == "word-count: map 100 %, 5 B/s")

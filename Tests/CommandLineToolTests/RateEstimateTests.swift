@@ -3,7 +3,7 @@ import Testing
 @testable import CommandLineTool
 
 @Suite struct RateEstimateTests {
-    @Test func `one sample says nothing`() {
+    @Test func `one sample gives no rate`() {
         var rate = RateEstimate()
 
         rate.add(1_000, at: .seconds(1))
@@ -11,7 +11,7 @@ import Testing
         #expect(rate.perSecond == 0)
     }
 
-    @Test func `a steady flow has its rate`() {
+    @Test func `a steady flow gives its exact rate`() {
         var rate = RateEstimate()
 
         for step in 0...100 { rate.add(Int64(step) * 50, at: .milliseconds(100 * step)) }
@@ -19,7 +19,7 @@ import Testing
         #expect(abs(rate.perSecond - 500) < 0.001)
     }
 
-    @Test func `what was long ago is forgotten`() {
+    @Test func `old samples are discarded`() {
         var rate = RateEstimate()
 
         for step in 0...50 { rate.add(Int64(step) * 1_000, at: .milliseconds(100 * step)) }
@@ -28,7 +28,7 @@ import Testing
         #expect(rate.perSecond == 0)
     }
 
-    @Test func `input that is read again doesn't make it negative`() {
+    @Test func `rereading input does not make the rate negative`() {
         var rate = RateEstimate()
 
         rate.add(1_000, at: .seconds(1))
@@ -37,7 +37,7 @@ import Testing
         #expect(rate.perSecond == 0)
     }
 
-    @Test func `two samples at one time say nothing`() {
+    @Test func `two samples at the same time give no rate`() {
         var rate = RateEstimate()
 
         rate.add(1_000, at: .seconds(1))

@@ -3,12 +3,12 @@ import Testing
 
 @testable import FluentSyntax
 
-/// What releases offered, as `Tests/Released` records it: none of it may be gone.
+/// Checks that everything released, as recorded in `Tests/Released`, still exists.
 @Suite struct ReleasedOffersTests {
     private static let root = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
         .deletingLastPathComponent()
 
-    @Test func `every command and option that was released is there`() throws {
+    @Test func `every released command and option still exists`() throws {
         let call = Invocation("manual")
         var command = ""
         var present: Set<String> = []
@@ -26,7 +26,7 @@ import Testing
         #expect(try Self.offered("commands").subtracting(present) == [])
     }
 
-    @Test func `every route and query parameter that was released is there`() throws {
+    @Test func `every released route and query parameter still exists`() throws {
         let file = Self.root.appending(path: "Sources/Program/WebAssets/openapi.json")
         let document = try JSONSerialization.jsonObject(with: Data(contentsOf: file)) as? [String: Any]
         let paths = try #require(document?["paths"] as? [String: [String: Any]])
@@ -44,7 +44,7 @@ import Testing
         #expect(try Self.offered("routes").subtracting(present) == [])
     }
 
-    @Test func `every builtin and form that was released is there`() throws {
+    @Test func `every released builtin and form still exists`() throws {
         let present = Set(Builtin.names).union(SpecialForm.allCases.map(\.rawValue))
             .union(DefiningForm.allCases.map(\.rawValue)).union(DataForm.allCases.map(\.rawValue))
             .union(StreamSetting.allCases.map(\.rawValue))
@@ -52,8 +52,8 @@ import Testing
         #expect(try Self.offered("builtins").subtracting(present) == [])
     }
 
-    /// The name of a figure is declared once, and what it is a figure of is put before it.
-    @Test func `every metric that was released is there`() throws {
+    /// A metric's name is declared once, and is prefixed with its subject.
+    @Test func `every released metric still exists`() throws {
         let sources = try Self.files(below: "Sources").filter { $0.hasSuffix(".swift") }.map(Self.text)
         let declared = sources.filter { $0.contains("NodeMetrics") }.flatMap { text in
             text.matches(of: /"([a-z_]+)"/).map { String($0.1) }
@@ -65,7 +65,7 @@ import Testing
         #expect(try Self.offered("metrics").subtracting(present) == [])
     }
 
-    /// The lines of the lists with a name, of all releases.
+    /// Returns the lines of the named list, from all releases.
     private static func offered(_ name: String) throws -> Set<String> {
         let lists = try self.files(below: "Tests/Released").filter { $0.hasSuffix("/offered/\(name).txt") }
         let lines = try lists.flatMap { try self.text(of: $0).split(separator: "\n").map(String.init) }

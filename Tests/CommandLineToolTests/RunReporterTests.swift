@@ -7,7 +7,7 @@ import Testing
 @testable import CommandLineTool
 
 @Suite struct RunReporterTests {
-    @Test func `what a program prints is a result`() {
+    @Test func `a program's printed output goes to the results`() {
         let (reporter, streams, console) = Self.make(.quiet)
 
         reporter.printLine(Array("hello".utf8))
@@ -17,7 +17,7 @@ import Testing
         #expect(streams.notes.isEmpty)
     }
 
-    @Test func `what a program prints isn't mixed into the summary for programs`() {
+    @Test func `a program's printed output is kept out of the JSON summary`() {
         let (reporter, streams, console) = Self.make(.json(isQuiet: false))
 
         reporter.printLine([0x61, 0xFF])
@@ -27,7 +27,7 @@ import Testing
         #expect(streams.notes == "a\u{FFFD}\n")
     }
 
-    @Test func `an ended job is summed up for people`() {
+    @Test func `a finished job gets a human-readable summary`() {
         let (reporter, streams, _) = Self.make(.standard)
 
         reporter.jobStarted("word-count") { .make() }
@@ -39,7 +39,7 @@ import Testing
     }
 
     @Test(arguments: [RunStyle.quiet, .json(isQuiet: false), .json(isQuiet: true)])
-    func `nothing is said to people who didn't ask`(style: RunStyle) {
+    func `quiet and JSON styles print no human-readable summary`(style: RunStyle) {
         let (reporter, streams, _) = Self.make(style)
 
         reporter.jobStarted("word-count") { .make() }
@@ -49,7 +49,7 @@ import Testing
         #expect(reporter.summaries.count == 1)
     }
 
-    @Test func `a failure that was shown with its job isn't shown again`() {
+    @Test func `a failure that was shown with its job is not shown again`() {
         let (reporter, _, _) = Self.make(.standard)
 
         reporter.jobEnded(.make(state: .failed, failure: "division by zero"))
@@ -58,7 +58,7 @@ import Testing
         #expect(!reporter.hasShown("disk full"))
     }
 
-    @Test func `a failure is still to be shown where summaries aren't`() {
+    @Test func `a failure still needs to be shown if summaries are suppressed`() {
         let (reporter, _, _) = Self.make(.quiet)
 
         reporter.jobEnded(.make(state: .failed, failure: "division by zero"))
@@ -81,7 +81,7 @@ import Testing
         #expect(lines.map(\.plain) == ["moving: map 20 %, 100 MB/s, ETA 8 s", "still: map 1 %"])
     }
 
-    @Test func `only some bars are drawn of very many jobs`() {
+    @Test func `the number of progress bars is limited`() {
         let (reporter, streams, _) = Self.make(.standard, shape: FixedShape(isNotesTerminal: true, columnCount: 40))
         for number in 1...11 { reporter.jobStarted("job-\(number)") { .make(name: "job-\(number)", state: .planned) } }
 
@@ -93,7 +93,7 @@ import Testing
     }
 
     @Test(arguments: [(LogLevel.info, ""), (.warning, ""), (.error, "error: lost\n")])
-    func `a quiet run hears of errors only`(level: LogLevel, text: String) {
+    func `a quiet run logs only errors`(level: LogLevel, text: String) {
         let (reporter, streams, _) = Self.make(.quiet)
 
         reporter.log(level, "lost")

@@ -21,14 +21,14 @@ import Testing
         #expect(run.notes.isEmpty)
     }
 
-    @Test func `a program that fails says why`() throws {
+    @Test func `a program that fails reports the reason`() throws {
         let run = try Run { _ in .failed("can't add text and a number") }
 
         #expect(run.status == .failed)
         #expect(run.notes == "error: can't add text and a number\n")
     }
 
-    @Test func `a job whose reader has gone away ends the run without a word`() throws {
+    @Test func `a job whose output pipe is closed ends the run silently`() throws {
         let run = try Run { observer in
             observer.jobStarted("word-count") { .make() }
             observer.jobEnded(.make(state: .failed, failure: "can't write", isReaderGone: true))
@@ -39,7 +39,7 @@ import Testing
         #expect(run.notes.isEmpty)
     }
 
-    @Test func `a failure is said once`() throws {
+    @Test func `a failure is reported once`() throws {
         let run = try Run { observer in
             observer.jobStarted("word-count") { .make() }
             observer.jobEnded(.make(state: .failed, failure: "disk full"))
@@ -61,7 +61,7 @@ import Testing
         #expect(run.results.contains(#""code":"wrong-option""#))
     }
 
-    @Test func `the summary for programs is all that is on standard output`() throws {
+    @Test func `standard output contains only the JSON summary`() throws {
         let run = try Run(style: .json(isQuiet: false)) { observer in
             observer.printLine(Array("hello".utf8))
             observer.jobStarted("word-count") { .make() }
@@ -77,11 +77,11 @@ import Testing
         #expect(run.notes == "hello\n")
     }
 
-    @Test func `a program that its own jobs cancelled has failed`() throws {
+    @Test func `a program that is cancelled by its own jobs fails`() throws {
         #expect(try Run { _ in .cancelled }.status == .failed)
     }
 
-    @Test func `output that can't be written cancels the program`() throws {
+    @Test func `a failure to write output cancels the program`() throws {
         let streams = RecordedStreams(failure: OutputFailure(isBrokenPipe: true, message: "gone"))
         let isCancelled = Wakeup()
 
@@ -95,7 +95,7 @@ import Testing
     }
 }
 
-/// One run of a program of which only the end matters.
+/// One run of a stub program, for testing how a run ends.
 private struct Run {
     let status: CommandStatus
     let results: String
@@ -136,7 +136,7 @@ private struct Run {
         #expect(streams.notes == "cancelling; once more ends at once\n")
     }
 
-    @Test func `the second signal ends the process with its own code`() async {
+    @Test func `the second signal ends the process with that signal's exit code`() async {
         await #expect(processExitsWith: .exitCode(130)) {
             let stop = StopRequest(console: Console(streams: RecordedStreams(), shape: FixedShape())) {}
             stop.receive(.terminate)

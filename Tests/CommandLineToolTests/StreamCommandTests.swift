@@ -30,7 +30,7 @@ import Testing
         """
 
     @Test(arguments: [Self.job, Self.processor])
-    func `a stream checks and is formatted as it stands`(text: String) throws {
+    func `a stream passes the check and is already formatted`(text: String) throws {
         let folder = try TemporaryFolder()
         let path = try folder.write(text, to: "stream.fl")
 
@@ -39,7 +39,7 @@ import Testing
         #expect(Invocation("fmt", "--check", path).status == .done)
     }
 
-    @Test func `streams are explained beside batch jobs, in the order of the program`() throws {
+    @Test func `streams and batch jobs are explained in program order`() throws {
         let folder = try TemporaryFolder()
         let batch = "(define-mapreduce batch :input (distributed-files \"a\") :output (stdout) :map emit)\n"
         let path = try folder.write(Self.job + batch + Self.processor, to: "stream.fl")
@@ -57,7 +57,7 @@ import Testing
         #expect(call.results.contains("  + choose-slide: no slide is given: a window begins every 30 s"))
     }
 
-    @Test func `a stream's plan is JSON that reads, and a graph`() throws {
+    @Test func `a stream's plan is available as valid JSON and as a graph`() throws {
         let folder = try TemporaryFolder()
         let path = try folder.write(Self.job, to: "stream.fl")
 
@@ -80,7 +80,7 @@ import Testing
         #expect(call.results.contains(":properties {:fetch.min.bytes 5 :sasl.password ********}"))
     }
 
-    @Test func `values that are wrong are found when the program is explained`() throws {
+    @Test func `invalid values are found when the program is explained`() throws {
         let folder = try TemporaryFolder()
         let text = Self.job.replacing("60000", with: "(param \"size\" \"a minute\")")
         let path = try folder.write(text, to: "stream.fl")

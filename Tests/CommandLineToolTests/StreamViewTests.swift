@@ -33,7 +33,7 @@ import WireFormat
         return StreamView(snapshot, metrics, bytesPerSecond: 41_000_000)
     }
 
-    @Test func `a stream shows what goes in and out, its time, its pressure and its checkpoint`() {
+    @Test func `a stream shows its input, output, event time, backpressure and checkpoint`() {
         let lines = Self.view().lines.map(\.text)
 
         #expect(
@@ -50,7 +50,7 @@ import WireFormat
         )
     }
 
-    @Test func `what is wrong comes last, as a warning`() {
+    @Test func `problems are shown last, as warnings`() {
         let lines = Self.view { metrics in
             metrics.status.lateRecords = 3
             metrics.status.rejectedRecords = 1
@@ -70,14 +70,14 @@ import WireFormat
         #expect(lines.allSatisfy { $0.count <= max(1, columnCount - 1) })
     }
 
-    @Test func `colour is used only where it is wanted`() {
+    @Test func `colour is used only if it is enabled`() {
         let view = Self.view { $0.status.warning = "slow" }
 
         #expect(view.lines(columnCount: 80, usesColor: true).last == "\u{1B}[33m  slow\u{1B}[0m")
         #expect(view.lines(columnCount: 80, usesColor: false).allSatisfy { !$0.contains("\u{1B}") })
     }
 
-    @Test func `a stream that knows no time and has no state directory says so or leaves it out`() {
+    @Test func `a stream shows a missing watermark, and omits checkpoints if it takes none`() {
         let lines = Self.view { metrics in
             metrics.status.watermark = nil
             metrics.status.slowestSplit = nil
@@ -88,7 +88,7 @@ import WireFormat
         #expect(!lines.contains { $0.contains("checkpoint") })
     }
 
-    @Test func `the figures of programs have the same members always`() {
+    @Test func `the JSON status always has the same members`() {
         let full = StreamStatusReport(StreamStatus()).json.text
 
         #expect(full.hasPrefix(#"{"job":"","state":"","warning":null,"checkpointProblem":null,"slowestSplit":null,"#))
@@ -99,7 +99,7 @@ import WireFormat
 }
 
 @Suite struct VerdictTextTests {
-    @Test func `a diagnosis names the stream and says each verdict on a line`() {
+    @Test func `a diagnosis names the stream and shows each verdict on its own line`() {
         var status = StreamStatus()
         status.job = "clicks"
         status.state = "running"
@@ -119,7 +119,7 @@ import WireFormat
         )
     }
 
-    @Test func `each operator has a line that shows who holds whom back`() {
+    @Test func `each operator has a line that shows its load and backpressure`() {
         var status = StreamStatus()
         status.job = "clicks"
         status.state = "running"
@@ -147,7 +147,7 @@ import WireFormat
         )
     }
 
-    @Test func `the subtask that got most is named with its share`() {
+    @Test func `the subtask with the most records is shown with its share`() {
         var known = OperatorStatus(
             name: "window",
             records: 400,
@@ -170,7 +170,7 @@ import WireFormat
         )
     }
 
-    @Test func `every verdict has a text that ends without a full stop`() {
+    @Test func `every verdict has a distinct message without a final full stop`() {
         let verdicts: [StreamDiagnosis.Verdict] = [
             .notRunning(age: 60_000), .ended(state: "failed"), .stopping, .sourceUnavailable(reason: "b"),
             .checkpointsFailing(reason: "disk full"), .checkpointOverdue(age: 1), .checkpointOverdue(age: nil),

@@ -6,7 +6,7 @@ import Testing
 
 @Suite struct TopicFillTests {
     @Test(arguments: 0..<UInt64(60))
-    func `lines are the same however they come in chunks`(seed: UInt64) {
+    func `lines are the same for any chunk boundaries`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let lines = (0..<random.next(in: 0..<20)).map { _ in
             String(repeating: "x", count: random.next(in: 0..<12))
@@ -42,7 +42,7 @@ import Testing
         #expect(isFit && !isStillFit)
     }
 
-    @Test func `a topic and a file are told apart by the first equals sign`() throws {
+    @Test func `a topic and a file are separated by the first equals sign`() throws {
         #expect(try TopicFill.parse("clicks=a=b.jsonl") == TopicFill(topic: "clicks", path: "a=b.jsonl"))
         #expect(throws: (any Error).self) { try TopicFill.parse("clicks") }
         #expect(throws: (any Error).self) { try TopicFill.parse("=file") }

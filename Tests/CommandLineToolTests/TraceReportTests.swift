@@ -29,7 +29,7 @@ import Testing
             )
     }
 
-    @Test func `each span stands below the one that it is a part of`() throws {
+    @Test func `each span appears below its parent`() throws {
         let report = try Self.report([
             Self.span(1, in: 99, "POST /v1/jobs", 1_000, 25_000),
             Self.span(2, in: 1, "run job-7", 25_000, nil),
@@ -55,7 +55,7 @@ import Testing
         )
     }
 
-    @Test func `of many parts the first and the newest are shown, unless all are wanted`() throws {
+    @Test func `only the first and newest of many child spans are shown, unless all are requested`() throws {
         let spans = (0..<100).map { Self.span($0 + 2, in: 1, "checkpoint \($0)", 1_000, 2_000) }
         let whole = Self.span(1, in: nil, "stream clicks", 0, nil)
 

@@ -6,9 +6,9 @@ import WireFormat
 
 @testable import CommandLineTool
 
-/// `weir history`, on transactions over lists and on queues.
+/// Tests `weir history` on list transactions and on queues.
 @Suite struct TransactionHistoryCommandTests {
-    /// Two lines: a question, and its answer.
+    /// Returns two lines: an invocation and its response.
     private static func lines(
         _ process: Int,
         _ function: String,
@@ -37,7 +37,7 @@ import WireFormat
         return Invocation(["history", path] + options)
     }
 
-    @Test func `transactions that one copy could have done are strictly serializable`() throws {
+    @Test func `transactions that are consistent with a single copy are strictly serializable`() throws {
         let call = try self.judge(
             Self.read("null") + Self.append("5") + Self.append(#""five""#) + Self.read(#"[5, "five"]"#)
         )
@@ -47,7 +47,7 @@ import WireFormat
         #expect(call.notes.isEmpty)
     }
 
-    @Test func `a cycle is told as a story, by the lines of the file`() throws {
+    @Test func `a cycle is explained step by step, with line numbers`() throws {
         let call = try self.judge(Self.append("5") + Self.read("[]") + Self.read("[5]"))
 
         #expect(call.status == .failed)
@@ -65,7 +65,7 @@ import WireFormat
         )
     }
 
-    @Test func `a refused transaction that was seen is shown with who saw it`() throws {
+    @Test func `an aborted transaction whose write was read is shown with its reader`() throws {
         let call = try self.judge(Self.append("5", "fail") + Self.read("[5]"))
 
         #expect(
@@ -80,7 +80,7 @@ import WireFormat
         )
     }
 
-    @Test func `an anomaly is an object a program can read`() throws {
+    @Test func `the JSON output describes an anomaly`() throws {
         let call = try self.judge(Self.append("5") + Self.append("6") + Self.read("[6]"), "--json")
 
         #expect(call.status == .failed)
@@ -93,7 +93,7 @@ import WireFormat
         #expect(transactions.map { $0["returned"] as? Int } == [2, 6])
     }
 
-    @Test func `a queue is judged with its order, or without`() throws {
+    @Test func `a queue is checked with or without ordering`() throws {
         func queue(_ process: Int, _ function: String, _ value: Int) -> String {
             Self.lines(process, function, function == "enqueue" ? "\(value)" : "null", "ok", "\(value)")
         }
@@ -117,7 +117,7 @@ import WireFormat
         #expect(try self.judge(text, "--unordered").results == "linearizable: 4 operations on 1 queue\n")
     }
 
-    @Test func `the first function that is known decides what is judged, and others are left out`() throws {
+    @Test func `the first known function selects the data model, and other lines are skipped`() throws {
         let write = Self.lines(4, "write", "1", "ok", "1")
 
         let call = try self.judge(Self.append("5") + write + Self.lines(4, "enqueue", "1", "ok", "1"))
@@ -141,14 +141,14 @@ import WireFormat
         (lines(1, "enqueue", "5", "ok", "6"), "line 2: the answer differs from what was asked for in line 1"),
         (lines(1, "enqueue", "null", "ok", "6"), "line 1: expected a value to enqueue"),
     ])
-    func `a line that can't be understood is named`(text: String, problem: String) throws {
+    func `an invalid line is reported with its number`(text: String, problem: String) throws {
         let call = try self.judge(text)
 
         #expect(call.status == .refused)
         #expect(call.notes.contains(problem), "\(call.notes)")
     }
 
-    /// Pieces of lines that fit together now and then.
+    /// Fragments that occasionally combine into valid lines.
     private static let pieces = [
         #"{"process": 1, "type": "#, #"{"process": "p", "type": "#, #""invoke", "f": "#, #""ok", "f": "#,
         #""fail", "f": "#,
@@ -159,7 +159,7 @@ import WireFormat
         "null", "1", "-9223372036854775808", "1e400", #""\ud800""#, "}\n", "}\n", "\n", "\u{0}",
     ]
 
-    /// Whole lines, and pieces of others, in any order.
+    /// Returns a random mix of whole lines and fragments.
     private static func text(_ random: inout SplitMix64) -> String {
         let lines = (Self.append("1") + Self.append("2", by: 2, "fail") + Self.read("[1]") + Self.read("[2, 1]", by: 4))
             .split(separator: "\n").map { "\($0)\n" }
@@ -171,7 +171,7 @@ import WireFormat
         .joined()
     }
 
-    @Test func `any text is judged, or refused by its line`() {
+    @Test func `any text is either checked or refused with a line number`() {
         var judgedCount = 0
         for seed in 0..<UInt64(20_000) {
             var random = SplitMix64(seed: seed)

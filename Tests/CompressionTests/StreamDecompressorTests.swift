@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct StreamDecompressorTests {
     @Test(arguments: CompressionFormat.allCases)
-    func `one member gives its content`(format: CompressionFormat) throws {
+    func `a single member decompresses to its content`(format: CompressionFormat) throws {
         let bytes = Samples.alpha(format)
 
         let text = try Samples.decompressed(bytes, format)
@@ -33,11 +33,11 @@ import Testing
         (.xz, [0xFD, 0x37, 0x7A, 0x58, 0x5A], true), (.bzip2, Array("BZh9".utf8), true),
         (.bzip2, Array("BZx".utf8), false),
     ])
-    func `the beginning of a signature is known`(format: CompressionFormat, bytes: [UInt8], isBegun: Bool) {
+    func `a partial signature is recognised`(format: CompressionFormat, bytes: [UInt8], isBegun: Bool) {
         #expect(unsafe bytes.withUnsafeBytes { unsafe format.isBegun(by: $0) } == isBegun)
     }
 
-    @Test func `a name speaks of a format by its ending`() {
+    @Test func `a format is inferred from the file name's extension`() {
         let names = ["a.gz", "b/c.zst", "d.zstd", "e.txt", "gz", "f.xz", "g.bz2", "h.lz4"]
 
         let found = names.map { CompressionFormat(fileName: $0) }
@@ -46,7 +46,7 @@ import Testing
     }
 
     @Test(arguments: CompressionFormat.allCases, [1, 2, 7, 1_000])
-    func `members behind each other are one stream`(format: CompressionFormat, step: Int) throws {
+    func `concatenated members form one stream`(format: CompressionFormat, step: Int) throws {
         let bytes = Samples.alpha(format) + Samples.beta(format) + Samples.alpha(format)
 
         let text = try Samples.decompressed(bytes, format, step: step)
@@ -55,7 +55,7 @@ import Testing
     }
 
     @Test(arguments: [CompressionFormat.gzip, .xz, .bzip2])
-    func `zeros behind a member are padding`(format: CompressionFormat) throws {
+    func `zeros after a member are padding`(format: CompressionFormat) throws {
         let bytes = Samples.alpha(format) + [0, 0, 0, 0] + Samples.beta(format) + [0, 0, 0, 0]
 
         let text = try Samples.decompressed(bytes, format)
@@ -64,7 +64,7 @@ import Testing
     }
 
     @Test(arguments: CompressionFormat.allCases)
-    func `a stream that ends anywhere but behind a member is truncated`(format: CompressionFormat) {
+    func `a stream that does not end at a member boundary is truncated`(format: CompressionFormat) {
         let bytes = Samples.alpha(format) + Samples.beta(format)
         let complete = [0, Samples.alpha(format).count, bytes.count]
 
@@ -75,7 +75,7 @@ import Testing
     }
 
     @Test(arguments: CompressionFormat.allCases)
-    func `damage never changes the content unnoticed`(format: CompressionFormat) {
+    func `corruption never changes the content undetected`(format: CompressionFormat) {
         let original = Samples.alpha(format)
 
         for position in original.indices {
@@ -85,7 +85,7 @@ import Testing
             case nil: #expect((try? Samples.decompressed(bytes, format)) == Array("alpha\n".utf8))
             case .corrupt(let offset, _)?: #expect((0...Int64(bytes.count)).contains(offset))
             case .truncated?: continue
-            // A header may claim any window.
+            // A corrupt header may declare any window size.
             case .needsMemory? where format == .xz: continue
             case .unsupported? where format == .zstd: continue
             case .tooLarge?, .outOfMemory?, .needsMemory?, .unsupported?:
@@ -94,13 +94,13 @@ import Testing
         }
     }
 
-    @Test func `a text that begins like bzip2 is a text`() {
+    @Test func `text that starts like bzip2 is not mistaken for it`() {
         let sniffed = unsafe Array("BZh9 is a code".utf8).withUnsafeBytes { unsafe CompressionFormat(sniffing: $0) }
 
         #expect(sniffed == nil)
     }
 
-    /// Written by `xz --lzma2=dict=512MiB`: the same line, with a header that asks for such a window.
+    /// The sample was written by `xz --lzma2=dict=512MiB`, so its header declares a window of that size.
     @Test func `a window beyond the limit is refused before it is allocated`() {
         let bytes = Samples.largeWindow
 
@@ -108,7 +108,7 @@ import Testing
     }
 
     @Test(arguments: CompressionFormat.allCases)
-    func `text behind the last member is damage`(format: CompressionFormat) {
+    func `text after the last member is reported as corruption`(format: CompressionFormat) {
         let bytes = Samples.alpha(format) + Array("and something else".utf8)
 
         let failure = Samples.failure(bytes, format)
@@ -120,7 +120,7 @@ import Testing
     }
 }
 
-/// What the formats' own tools make of two lines.
+/// Two lines of text, compressed by each format's own tool.
 enum Samples {
     static func alpha(_ format: CompressionFormat) -> [UInt8] {
         switch format {

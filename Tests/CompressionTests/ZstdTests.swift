@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct ZstdTests {
     @Test(arguments: 0..<UInt64(20))
-    func `a compressed stream gives back what went in`(seed: UInt64) throws {
+    func `a compressed stream round-trips`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let text = Self.makeText(&random, length: random.next(in: 0..<400_000))
         let step = random.next(in: 1..<100_000)
@@ -16,7 +16,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(20))
-    func `a compressed block gives back what went in`(seed: UInt64) throws {
+    func `a compressed block round-trips`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let text = Self.makeText(&random, length: random.next(in: 1..<200_000))
         var compressor = try ZstdBlockCompressor()
@@ -33,20 +33,20 @@ import Testing
         #expect(unsafe Array(content.prefix(count)) == text, "seed \(seed)")
     }
 
-    /// Headers of frames: magic, what follows, then a window of 256 MiB, or the number of a dictionary.
+    /// Frame headers after the magic number: a descriptor, then a 256 MiB window or a dictionary ID.
     @Test(
         arguments: [
             ([0x00, 18 << 3, 0x01, 0x00, 0x00], "--long=31"), ([0x21, 0x07, 0x00, 0x01, 0x00, 0x00], "dictionary"),
         ] as [([UInt8], String)]
     )
-    func `a whole frame that can't be read here isn't called damaged`(header: [UInt8], advice: String) throws {
+    func `a valid but unsupported frame is not reported as damaged`(header: [UInt8], advice: String) throws {
         let failure = try #require(Samples.failure([0x28, 0xB5, 0x2F, 0xFD] + header, .zstd))
 
         #expect("\(failure)".contains(advice), "\(failure)")
         #expect(!"\(failure)".contains("damaged"))
     }
 
-    @Test func `a block with a flipped bit isn't decompressed`() throws {
+    @Test func `a block with a flipped bit never decompresses to wrong content`() throws {
         var random = SplitMix64(seed: 3)
         let text = Self.makeText(&random, length: 5_000)
         var compressor = try ZstdBlockCompressor()
@@ -66,7 +66,7 @@ import Testing
         }
     }
 
-    @Test func `a block that doesn't fit says so`() throws {
+    @Test func `a block that does not fit causes an error`() throws {
         let text = [UInt8]("incompressible".utf8)
         var compressor = try ZstdBlockCompressor()
         let frame = Buffer(4)
@@ -104,7 +104,7 @@ import Testing
     }
 }
 
-/// Memory for one test.
+/// A memory buffer for one test.
 @safe
 final class Buffer {
     let bytes: UnsafeMutableRawBufferPointer

@@ -10,7 +10,7 @@ import Testing
 
     private let catalog = ConnectorCatalog.standard
 
-    @Test func `every constructor of the language makes what it says`() throws {
+    @Test func `each constructor creates the expected connector`() throws {
         let files = try self.catalog.makeSource(Self.call("distributed-files", [.string("/data/*.txt")]))
         let numbers = try self.catalog.makeSource(Self.call("generate", options: ["records": .integer(5)]))
         let path = try self.catalog.makeSink(Self.call("distributed-path", [.string("/results")]))
@@ -23,7 +23,7 @@ import Testing
         #expect(self.catalog.names == Self.names)
     }
 
-    @Test func `a name that is spelled wrong is answered with the nearest one`() {
+    @Test func `a misspelt name gets a suggestion`() {
         let error = #expect(throws: ConnectorError.self) {
             try self.catalog.makeSource(Self.call("distributed-file", [.string("x")]))
         }
@@ -32,13 +32,13 @@ import Testing
         #expect(error?.domain == .user)
     }
 
-    @Test func `a name that is like none is answered with the list`() {
+    @Test func `a name without a close match gets the list of connectors`() {
         let error = #expect(throws: ConnectorError.self) { try self.catalog.makeSink(Self.call("mainframe")) }
 
         #expect(error?.message.hasSuffix("There are \(Self.names.joined(separator: ", "))") == true)
     }
 
-    @Test func `a sink can't be read and a source can't be written`() {
+    @Test func `a sink cannot be read and a source cannot be written`() {
         let read = #expect(throws: ConnectorError.self) { try self.catalog.makeSource(Self.call("stdout")) }
         let written = #expect(throws: ConnectorError.self) { try self.catalog.makeSink(Self.call("generate")) }
 
@@ -54,7 +54,7 @@ import Testing
         (call("generate", options: ["kind": .string("noise")]), "must be one of 'events, 'words"),
         (call("generate", options: ["records": .integer(-1)]), "must be an integer from 0"),
     ])
-    func `a wrong setting of a source is named`(call: ConnectorSettings, part: String) {
+    func `an invalid setting of a source is reported`(call: ConnectorSettings, part: String) {
         let error = #expect(throws: ConnectorError.self) { try self.catalog.makeSource(call) }
 
         #expect(error?.message.contains(part) == true, "\(String(describing: error))")
@@ -70,7 +70,7 @@ import Testing
         (call("distributed-path", [.string("x")], ["compression": .string("lzma")]), "one of 'none, 'zstd"),
         (call("stdout", options: ["zzz": .nil]), "its options are :escape-formulas :format :header"),
     ])
-    func `a wrong setting of a sink is named`(call: ConnectorSettings, part: String) {
+    func `an invalid setting of a sink is reported`(call: ConnectorSettings, part: String) {
         let error = #expect(throws: ConnectorError.self) { try self.catalog.makeSink(call) }
 
         #expect(error?.message.contains(part) == true, "\(String(describing: error))")

@@ -4,9 +4,9 @@ import CoreTypes
 import Foundation
 import Testing
 
-/// The settings schemas, which people and dashboards read, against what the connectors declare.
+/// Compares the settings schemas, which users and dashboards read, with the connectors' declarations.
 @Suite struct SettingsSchemaTests {
-    /// A constructor that both reads and writes has an alternative for each, the source's first.
+    /// A constructor that both reads and writes has an alternative for each role, with the source first.
     @Test(arguments: ConnectorCatalog.standard.names)
     func `the schema has the options that the connector declares, and their types`(name: String) throws {
         let alternatives = try Self.schemas(of: name)
@@ -24,7 +24,7 @@ import Testing
         )
     }
 
-    /// Of one constructor in all its roles, each with what its value may be.
+    /// Returns the options of one constructor across all its roles, each with its allowed values.
     private static func options(of declarations: [ConnectorDeclaration]) -> [String: String] {
         var options: [String: String] = [:]
         for option in declarations.flatMap(\.options) {
@@ -49,7 +49,7 @@ import Testing
 
     private static func text(of count: ClosedRange<Int>) -> String {
         guard count.upperBound > 0 else { return "none" }
-        // Limits that nobody reaches aren't in schemas.
+        // Schemas omit limits that are not reached in practice.
         return "\(count.lowerBound)…\(count.upperBound == 1 ? "1" : "")"
     }
 
@@ -58,7 +58,7 @@ import Testing
         let argumentCount: String
     }
 
-    /// The settings of a constructor, the source's before the sink's.
+    /// Returns the schemas of a constructor, with the source before the sink.
     private static func schemas(of name: String) throws -> [Alternative] {
         let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
             .deletingLastPathComponent().appendingPathComponent("connectors")

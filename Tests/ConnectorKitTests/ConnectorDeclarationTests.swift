@@ -25,7 +25,7 @@ import Testing
 
     private static let hosts: [String: SettingValue?] = ["hosts": .string("a")]
 
-    @Test func `a call that says what was declared has no problems`() {
+    @Test func `a call that matches the declaration has no problems`() {
         let problems = Self.problems(
             [.string("q1"), .list([.string("q2")])],
             [
@@ -53,7 +53,7 @@ import Testing
         ("durable", .other("a function"), "must be true or false, not a function", .optionType),
         ("owner", .string(""), "must be a name, not an empty string", .optionValue),
     ])
-    func `a wrong value is told with what would be right`(
+    func `an invalid value is reported with the expected values`(
         option: String,
         value: SettingValue,
         text: String,
@@ -66,13 +66,13 @@ import Testing
         #expect(problems.first?.predicate.contains(text) == true, "\(problems)")
     }
 
-    @Test func `a word that is nearly right gets the right one`() {
+    @Test func `a misspelt word gets a suggestion`() {
         let problems = Self.problems([.string("q")], Self.hosts.merging(["mode": .string("fats")]) { $1 })
 
         #expect(problems.first?.help == "did you mean 'fast?")
     }
 
-    @Test func `an unknown option lists those that can be written`() {
+    @Test func `an unknown option gets the list of valid options`() {
         let problems = Self.problems([.string("q")], Self.hosts.merging(["dept": nil]) { $1 })
 
         #expect(problems.map(\.kind) == [.unknownOption])
@@ -82,14 +82,14 @@ import Testing
         )
     }
 
-    @Test func `an option that isn't taken here says why, whatever its value`() {
+    @Test func `a refused option is reported with the reason, regardless of its value`() {
         let problems = Self.problems([.string("q")], Self.hosts.merging(["sorted": nil]) { $1 })
 
         let sentence = problems.first?.sentence(about: "queue")
         #expect(sentence == "queue can't have :sorted: queues have an order; leave it out")
     }
 
-    @Test func `an option that is needed is missed`() {
+    @Test func `a missing required option is reported`() {
         #expect(Self.problems([.string("q")], [:]).map(\.kind) == [.missingOption])
         #expect(Self.problems([.string("q")], ["hosts": nil]) == [])
     }
@@ -101,14 +101,14 @@ import Testing
         ([.integer(7)], "queue needs the name of a queue, and 7 isn't a string"),
         ([.string("")], "not an empty string"), ([.string("x")], "queue can't have x: queues begin with q"),
     ])
-    func `wrong arguments are told`(arguments: [SettingValue?], text: String) {
+    func `invalid arguments are reported`(arguments: [SettingValue?], text: String) {
         let problems = Self.problems(arguments, Self.hosts)
 
         #expect(problems.count == 1)
         #expect(problems.first?.sentence(about: "queue").contains(text) == true, "\(problems)")
     }
 
-    @Test func `what isn't known yet isn't wrong`() {
+    @Test func `values that are not known yet cause no problems`() {
         #expect(Self.problems([nil], ["hosts": nil, "depth": nil]) == [])
         #expect(Self.problems([nil, nil, nil], Self.hosts) == [])
     }

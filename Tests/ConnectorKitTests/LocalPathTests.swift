@@ -8,7 +8,7 @@ import Testing
         ("file:///a%20b/100%", "/a b/100%"), ("a:b/c", "a:b/c"), ("in/*.txt", "in/*.txt"), ("/data/~", "/data/~"),
         ("2026-01-01T10:00", "2026-01-01T10:00"),
     ])
-    func `a path is what people mean by it`(text: String, path: String) {
+    func `home directories and file URLs resolve to local paths`(text: String, path: String) {
         #expect(LocalPath.problem(with: text, home: "/homes/ada") == nil)
         #expect(LocalPath.resolved(text, home: "/homes/ada") == path)
     }
@@ -20,7 +20,7 @@ import Testing
         (#"\\server\share"#, "share of Windows"),
         ("file://data/in", "three slashes"), ("~ada/in", "'./~ada/in'"), ("$HOME/out", "-D"), ("${OUT}", "-D"),
     ])
-    func `what lies elsewhere is refused with what to do`(text: String, advice: String) throws {
+    func `a remote or unresolvable path is refused with advice`(text: String, advice: String) throws {
         let problem = try #require(LocalPath.problem(with: text, home: "/homes/ada"))
 
         #expect(problem.contains("'\(text)'"))
@@ -28,11 +28,11 @@ import Testing
     }
 
     @Test(arguments: ["in.txt\0more", "/data/out\0", "~/\0", "file:///a\0"])
-    func `a path with a zero in it is refused`(text: String) {
+    func `a path that contains a NUL character is refused`(text: String) {
         #expect(LocalPath.problem(with: text, home: "/homes/ada")?.contains("zero character") == true)
     }
 
-    @Test func `without a home directory a path below it is refused`() {
+    @Test func `a path in the home directory is refused if HOME is not set`() {
         #expect(LocalPath.problem(with: "~/results", home: nil)?.contains("HOME isn't set") == true)
     }
 }

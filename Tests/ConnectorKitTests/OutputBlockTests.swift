@@ -4,7 +4,7 @@ import Testing
 
 @Suite struct OutputBlockTests {
     @Test(arguments: 0..<UInt64(100))
-    func `records come back as they were appended, whatever is taken back between`(seed: UInt64) {
+    func `records match a model through appends and truncations`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let block = OutputBlock()
         var model: [TestRecord] = []
@@ -31,7 +31,7 @@ import Testing
         #expect(block.byteCount == model.reduce(0) { $0 + $1.byteCount }, "seed \(seed)")
     }
 
-    @Test func `an empty key or value is another one than none`() {
+    @Test func `an empty key or value differs from an absent one`() {
         let block = OutputBlock()
         let records = [
             TestRecord(key: nil, value: nil, timestamp: nil), TestRecord(key: [], value: [], timestamp: 0),
@@ -43,7 +43,7 @@ import Testing
         #expect((0..<block.count).map { TestRecord(block, $0) } == records)
     }
 
-    @Test func `values that come at once are records like those that come one by one`() {
+    @Test func `values appended in bulk equal those appended individually`() {
         let block = OutputBlock()
         TestRecord(key: [1], value: [2], timestamp: 3).append(to: block)
 
@@ -57,7 +57,7 @@ import Testing
         #expect((0..<block.count).map { TestRecord(block, $0) } == expected)
     }
 
-    @Test func `lines are one run of bytes from any record on`() {
+    @Test func `the lines from any record onwards are contiguous bytes`() {
         let block = OutputBlock()
         for line in ["a\n", "", "bc\n"] {
             TestRecord(key: nil, value: Array(line.utf8), timestamp: nil).append(to: block)
@@ -72,7 +72,7 @@ import Testing
 }
 
 @Suite struct MessageBlockTests {
-    @Test func `a block gives its messages in order, is full at its capacity, and is used again`() {
+    @Test func `a block returns its messages in order, is full at its capacity, and can be reused`() {
         let block = MessageBlock(capacity: 3)
         for position in 0..<Int64(3) { block.append(Self.message(position)) }
 
@@ -86,7 +86,7 @@ import Testing
         #expect(block.count == 1 && block[0].position == 9)
     }
 
-    @Test func `a message is what its reader says`() {
+    @Test func `a message keeps the fields that its reader supplied`() {
         let block = MessageBlock(capacity: 1)
         let bytes: [UInt8] = [1, 2, 3]
 
@@ -103,7 +103,7 @@ import Testing
         #expect(split == 2)
     }
 
-    @Test func `one message too many ends the process`() async {
+    @Test func `appending beyond the capacity traps`() async {
         await #expect(processExitsWith: .failure) {
             let block = MessageBlock(capacity: 1)
             let message = unsafe StreamMessage(value: nil, key: nil, timestamp: nil, position: 0, split: 0)
@@ -112,7 +112,7 @@ import Testing
         }
     }
 
-    @Test func `reading behind the last message ends the process`() async {
+    @Test func `reading past the last message traps`() async {
         await #expect(processExitsWith: .failure) { _ = MessageBlock(capacity: 1)[0] }
     }
 }
@@ -148,7 +148,7 @@ private struct TestRecord: Equatable {
     var byteCount: Int { (self.key?.count ?? 0) + (self.value?.count ?? 0) }
 
     func append(to block: OutputBlock) {
-        // Behind an empty array there may be no address: such a part is given as an empty buffer all the same.
+        // An empty array may have no address, but must still be passed as an empty buffer.
         let key = self.key ?? []
         let value = self.value ?? []
         unsafe key.withUnsafeBytes { keyBytes in

@@ -5,7 +5,7 @@ import Testing
 
 @testable import ControlAPI
 
-/// Who is let in, and what is said of it.
+/// Tests access control and the audit log.
 @Suite struct AccessTests {
     private static let token = "0123456789abcdef"
 
@@ -15,7 +15,7 @@ import Testing
     ) throws -> ControlAccess {
         let path = FileManager.default.temporaryDirectory.path + "/weir-tokens-\(UUID().uuidString)"
         try tokens.write(toFile: path, atomically: false, encoding: .utf8)
-        defer { try? FileManager.default.removeItem(atPath: path) }  // it lies with temporary files
+        defer { try? FileManager.default.removeItem(atPath: path) }  // A leftover temporary file is harmless.
         var access = ControlAccess()
         // The file is removed after it was read, which the node reports.
         access.log = { if !$0.contains(path) { log($0) } }
@@ -24,11 +24,11 @@ import Testing
     }
 
     @Test(arguments: ["", "# only a comment, which is long\n", "short\n"])
-    func `a file without tokens, or with one that is short, is refused`(text: String) {
+    func `a file with no tokens or a short token is refused`(text: String) {
         #expect(throws: ControlAccessError.self) { try Self.access(text) }
     }
 
-    @Test func `a token is taken whatever the case of its scheme, and who has none is told what to bring`() async throws
+    @Test func `the Bearer scheme is case-insensitive, and other credentials get 401`() async throws
     {
         let statuses = try await askingNode(try Self.access(Self.token)) { client in
             try ["bearer \(Self.token)", "BEARER  \(Self.token)", "Basic \(Self.token)", "Bearer other"].map {
@@ -39,7 +39,7 @@ import Testing
         #expect(statuses == [200, 200, 401, 401])
     }
 
-    @Test func `a node that everybody may ask answers to its own names alone`() async throws {
+    @Test func `a node without tokens accepts only its own host names`() async throws {
         var access = ControlAccess()
         access.hosts = ["weir.example.org:8443"]
 
@@ -52,7 +52,7 @@ import Testing
         #expect(statuses == [200, 200, 200, 403])
     }
 
-    @Test func `pages of this node may ask it through a proxy that names another host`() async throws {
+    @Test func `the node's own pages can reach it through a proxy with another host name`() async throws {
         var access = ControlAccess()
         access.hosts = ["weir.example.org"]
 
@@ -69,7 +69,7 @@ import Testing
         #expect(statuses == [200, 200, 403, 403])
     }
 
-    @Test func `a path that knows other methods says so`() async throws {
+    @Test func `an unsupported method gets 405 with the allowed methods`() async throws {
         let replies = try await askingNode { client in
             let requests = [(ControlClient.Method.delete, "/v1/nodes"), (.put, "/v1/jobs/job-1"), (.get, "/v2")]
             return try requests.map { try client.send($0.0, $0.1) }
@@ -81,7 +81,7 @@ import Testing
 
     // MARK: The log
 
-    @Test func `the log says who changed something, and who was refused`() async throws {
+    @Test func `the log records who made a change and who was refused`() async throws {
         let lines = LogLines()
         let access = try Self.access("\(Self.token) # alice", log: { lines.add($0) })
 
@@ -100,12 +100,12 @@ import Testing
         )
     }
 
-    @Test func `what others have chosen stays on its line`() {
+    @Test func `untrusted text is escaped and truncated in a log line`() {
         #expect(AuditLog.plain("a\u{1B}[31m\nb\\ü") == #"a\u{1b}[31m\u{a}b\u{5c}\u{fc}"#)
         #expect(AuditLog.plain(String(repeating: "a", count: 201)).count == 201)
     }
 
-    @Test func `lines beyond a few are counted and left out`() {
+    @Test func `log lines beyond the budget are counted and dropped`() {
         var budget = LineBudget(count: 2, interval: .seconds(1))
 
         let now = (0..<4).map { _ in budget.take(at: .seconds(5)) }

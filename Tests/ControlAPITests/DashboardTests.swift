@@ -4,14 +4,14 @@ import Testing
 
 @testable import ControlAPI
 
-/// The page that a node serves to browsers.
+/// Tests the dashboard that a node serves to browsers.
 @Suite struct DashboardTests {
-    /// What stands in quotes in a text behind a word.
+    /// Returns the quoted strings that follow each occurrence of `word`.
     private static func names(after word: String, in text: String) -> [String] {
         text.components(separatedBy: word + "\"").dropFirst().map { String($0.prefix { $0 != "\"" }) }
     }
 
-    @Test func `everything that the page refers to is there`() async throws {
+    @Test func `every file that the page references exists`() async throws {
         let (count, missing) = try await askingNode { client in
             var waiting = ["/"]
             var known: Set<String> = ["/"]
@@ -32,7 +32,7 @@ import Testing
         #expect(count == DashboardRoutes.paths.count - 1, "all but the icon are referred to")
     }
 
-    @Test func `no other name may stand for a node that serves its own machine`() async throws {
+    @Test func `a node that listens on loopback refuses other host names`() async throws {
         let statuses = try await askingNode { client in
             try ["evil.example:8401", "localhost:8401", "[::1]:8401", "127.0.0.1"].map { host in
                 try client.send(.get, "/v1/nodes", headers: [("Host", host)]).status
@@ -42,7 +42,7 @@ import Testing
         #expect(statuses == [403, 200, 200, 200])
     }
 
-    @Test func `a page of another site can't ask a node for anything`() async throws {
+    @Test func `cross-origin requests are refused`() async throws {
         let statuses = try await askingNode { client in
             try ["http://evil.example", "null", "http://\(client.server)"].map { origin in
                 try client.send(.post, "/v1/jobs", body: Array("{}".utf8), headers: [("Origin", origin)]).status

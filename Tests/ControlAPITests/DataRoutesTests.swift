@@ -3,7 +3,7 @@ import Testing
 
 @testable import ControlAPI
 
-/// `/v1/data`, `/v1/snapshot` and `/v1/actors`, asked of a node.
+/// Tests `/v1/data`, `/v1/snapshot` and `/v1/actors` against a running node.
 @Suite struct DataRoutesTests {
     private static func text(_ reply: ControlClient.Reply) -> String {
         String(decoding: reply.body, as: UTF8.self)
@@ -11,12 +11,12 @@ import Testing
 
     private static func untimed(_ lines: String) -> String { lines.replacing(/,"milliseconds":\d+/, with: "") }
 
-    @Test func `a snapshot has everything, and another cluster takes it`() async throws {
+    @Test func `a snapshot is complete and can be restored in another cluster`() async throws {
         let snapshot = try await askingNode { client in
             _ = try client.send(.put, "/v1/maps/users/ann", body: Array(#"{"age":30}"#.utf8))
             _ = try client.send(.put, "/v1/maps/users/bob?ttl=1h", body: Array("1".utf8))
             for item in ["1", "2", "3"] { _ = try client.send(.post, "/v1/queues/jobs", body: Array(item.utf8)) }
-            // Whoever holds it can't finish it elsewhere.
+            // The lease holder cannot finish the item in the other cluster.
             _ = try client.send(.post, "/v1/queues/jobs/lease?for=1h")
             _ = try client.send(.post, "/v1/queues/jobs?delay=1h", body: Array("4".utf8))
             return try client.send(.get, "/v1/snapshot").body
@@ -35,12 +35,12 @@ import Testing
         #expect(texts[1] == "1\n")
         #expect(texts[2].hasPrefix(#"{"free":3,"leased":0,"delayed":1,"#))
         #expect(texts[2].matches(of: /"value":(\d)/).map { String($0.1) } == ["1", "2", "3"])
-        // The first line of a store that has been restored also has its version.
+        // The first line of a restored store's snapshot also includes its version.
         let copy = texts[3].replacing(/,"version":\d+/, with: "")
         #expect(Self.untimed(copy) == Self.untimed(String(decoding: snapshot, as: UTF8.self)))
     }
 
-    @Test func `a space that is removed is gone with its size, and others stay`() async throws {
+    @Test func `removing a space releases its bytes and leaves other spaces intact`() async throws {
         let (statuses, spaces) = try await askingNode { client in
             for key in 0..<50 { _ = try client.send(.put, "/v1/maps/old/\(key)?ttl=1h", body: Array("1".utf8)) }
             _ = try client.send(.put, "/v1/maps/new/a", body: Array("1".utf8))
@@ -56,7 +56,7 @@ import Testing
     @Test(arguments: [
         ("nonsense", 400), (#"{"row":"map:a","key":"?","value":"BmE="}"#, 400), (#"{"spaces":[]}"#, 200),
     ])
-    func `lines that aren't a snapshot's are refused`(line: String, status: Int) async throws {
+    func `invalid snapshot lines are refused`(line: String, status: Int) async throws {
         let reply = try await askingNode { try $0.send(.post, "/v1/snapshot", body: Array(line.utf8)) }
 
         #expect(reply.status == status)
@@ -64,7 +64,7 @@ import Testing
 
     // MARK: Actors
 
-    @Test func `a message waits in the mailbox of its actor, as a program would have sent it`() async throws {
+    @Test func `a posted message is queued in its actor's mailbox, as if a program had sent it`() async throws {
         let (unnamed, statuses, actor, types) = try await askingNode { client in
             let unnamed = try client.send(.post, "/v1/actors/cart/ann", body: Array(#""get""#.utf8)).status
             let statuses = try [#"["add","pen",2]"#, #""get""#, "{"].map {
@@ -89,7 +89,7 @@ import Testing
         )
     }
 
-    @Test func `the only program with actors of a type needs no name`() async throws {
+    @Test func `the program can be omitted if only one has actors of the type`() async throws {
         let (statuses, actors) = try await askingNode { client in
             for path in ["cart/ann?program=shop.fl", "clock?program=time.fl"] {
                 _ = try client.send(.post, "/v1/actors/\(path)", body: Array(#""get""#.utf8))
@@ -104,7 +104,7 @@ import Testing
         #expect(actors == #"{"program":"shop.fl","actors":[],"longest":[{"key":"ann","letters":1}]}"# + "\n")
     }
 
-    @Test func `the place where an answer goes is no part of the message`() async throws {
+    @Test func `the reply address is not shown as part of the message`() async throws {
         let actor = try await askingNode { client in
             let body = Array(#"["price", "pen"]"#.utf8)
             _ = try client.send(.post, "/v1/actors/cart/ann?program=shop.fl&wait=1ms", body: body)
@@ -114,7 +114,7 @@ import Testing
         #expect(actor.contains(#""oldest":["price","pen"],"#))
     }
 
-    @Test func `an actor that nobody knows isn't found, and one that doesn't answer is waited for no longer`()
+    @Test func `an unknown actor gets 404, and a wait without a reply times out`()
         async throws
     {
         let statuses = try await askingNode { client in

@@ -4,7 +4,7 @@ import Testing
 
 @testable import ControlAPI
 
-/// The requests that `openapi.json` describes, sent to a node.
+/// Sends the requests that `openapi.json` describes to a node.
 @Suite struct DescribedRoutesTests {
     private struct Description: Decodable {
         struct Operation: Decodable {
@@ -12,10 +12,10 @@ import Testing
             let responses: [String: Anything]
         }
 
-        /// Whatever it is.
+        /// A placeholder that decodes from any JSON value.
         struct Anything: Decodable { init(from decoder: any Decoder) {} }
 
-        /// A path's parameters stand among its operations.
+        /// A path's operations, without the parameters that appear among them.
         struct Path: Decodable {
             let operations: [String: Operation]
 
@@ -34,13 +34,13 @@ import Testing
         let paths: [String: Path]
     }
 
-    /// With these in place of parameters every request is understood.
+    /// Values for path parameters that make every request valid.
     private static let examples = [
         "{id}": "job-999", "{number}": "999", "{group}": "settings", "{key}": "limit", "{map}": "prices",
         "{queue}": "orders", "{item}": "1-1", "{type}": "cart", "{space}": "map:prices",
     ]
 
-    @Test func `every described request is answered as described`() async throws {
+    @Test func `every described request gets a described response`() async throws {
         let (count, problems) = try await askingNode { client in
             let description = try JSONDecoder().decode(
                 Description.self,
@@ -66,7 +66,7 @@ import Testing
         #expect(count >= 15)
     }
 
-    @Test func `figures of logs have the names of counters, and those of before`() async throws {
+    @Test func `log metrics have both their counter names and their earlier names`() async throws {
         let text = try await askingNode { try $0.send(.get, "/metrics").body }
         let names = String(decoding: text, as: UTF8.self).split(separator: "\n").map { $0.prefix { $0 != "{" } }
 
@@ -75,7 +75,7 @@ import Testing
         }
     }
 
-    @Test func `every request may be refused, and says so`() async throws {
+    @Test func `every operation documents the statuses with which it may be refused`() async throws {
         let description = try JSONDecoder().decode(Description.self, from: Data(WebAsset.bytes(of: "openapi.json")))
 
         for (path, described) in description.paths {

@@ -25,14 +25,14 @@ import Testing
         }
     }
 
-    @Test func `a program's values and what it prints are the answer`() async throws {
+    @Test func `the response contains a program's values and printed output`() async throws {
         let reply = try await Self.evaluate(#"(define x 6) (println "six") (* x 7) (cluster:node-count)"#)
 
         #expect(reply.state == "finished")
         #expect(reply.result.lines == ["six", "42", "1"])
     }
 
-    @Test func `a program that fails says why`() async throws {
+    @Test func `a program that fails reports the reason`() async throws {
         let reply = try await Self.evaluate("(/ 1 0)")
 
         #expect(reply.state == "failed")

@@ -6,7 +6,7 @@ import Testing
 @testable import ControlAPI
 
 @Suite struct HTTPSTests {
-    /// Of a certificate for this machine that nobody else uses.
+    /// The key of a certificate for localhost that only these tests use.
     private static let key = """
         -----BEGIN PRIVATE KEY-----
         MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQgsKOPSuXMkn4Y4+Fk
@@ -29,7 +29,7 @@ import Testing
         """
 
     @Test(arguments: [("TLSv1", false), ("TLSv1_1", false), ("TLSv1_2", true), ("TLSv1_3", true)])
-    func `clients need TLS 1.2 at least`(newest: String, isServed: Bool) async throws {
+    func `clients need at least TLS 1.2`(newest: String, isServed: Bool) async throws {
         let reply = try await Self.serving { server, _ in try Self.request(from: server, version: newest) }
 
         #expect(reply == (isServed ? "HTTP/1.1 200 OK" : "TLSV1_ALERT_PROTOCOL_VERSION"))
@@ -67,7 +67,7 @@ import Testing
     ) async throws -> Value {
         let place = FileManager.default.temporaryDirectory.path + "/weir-https-\(UUID().uuidString)"
         try FileManager.default.createDirectory(atPath: place, withIntermediateDirectories: true)
-        defer { try? FileManager.default.removeItem(atPath: place) }  // it lies with temporary files
+        defer { try? FileManager.default.removeItem(atPath: place) }  // A leftover temporary file is harmless.
         try Self.certificate.write(toFile: place + "/chain.pem", atomically: false, encoding: .utf8)
         try Self.key.write(toFile: place + "/key.pem", atomically: false, encoding: .utf8)
         var access = ControlAccess()

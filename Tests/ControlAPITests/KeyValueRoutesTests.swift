@@ -3,9 +3,9 @@ import Testing
 
 @testable import ControlAPI
 
-/// `/v1/raft/…`, asked of a node.
+/// Tests `/v1/raft/…` against a running node.
 @Suite struct KeyValueRoutesTests {
-    @Test func `what changes only what is there begins no group`() async throws {
+    @Test func `a request that only changes existing keys does not create a group`() async throws {
         let statuses = try await askingNode { client in
             [
                 try client.send(.delete, "/v1/raft/none/key").status,
@@ -19,7 +19,7 @@ import Testing
     }
 
     @Test(arguments: [".jobs", ".cluster"])
-    func `the groups of the cluster itself can't be used`(group: String) async throws {
+    func `the cluster's internal groups cannot be accessed`(group: String) async throws {
         let statuses = try await askingNode { client in
             [
                 try client.send(.get, "/v1/raft/\(group)").status,
@@ -32,7 +32,7 @@ import Testing
         #expect(statuses == [400, 400, 400, 400])
     }
 
-    @Test func `a key makes only the same request happen once`() async throws {
+    @Test func `an idempotency key deduplicates only identical requests`() async throws {
         let versions = try await askingNode { client in
             try [("a", "one"), ("a", "one"), ("b", "one"), ("a", "two")].map { key, value in
                 let reply = try client.send(
@@ -49,7 +49,7 @@ import Testing
         #expect(Set(versions).count == 3)
     }
 
-    @Test func `a group keeps the times that it was made with, and typing errors make none`() async throws {
+    @Test func `a group keeps its original timeouts, and a misspelt setting creates no group`() async throws {
         let statuses = try await askingNode { client in
             try [#"{"electionTimeut": 300}"#, #"{"electionTimeout": 300}"#, #"{"electionTimeout": 400}"#, "{}"].map {
                 try client.send(.put, "/v1/raft/settings", body: Array($0.utf8)).status
@@ -59,7 +59,7 @@ import Testing
         #expect(statuses == [400, 204, 409, 204])
     }
 
-    @Test func `a key that is new is answered with 201, and a version that the client has with 304`() async throws {
+    @Test func `a new key gets 201, and a version that the client already has gets 304`() async throws {
         let statuses = try await askingNode { client in
             let path = "/v1/raft/settings/limit"
             let made = try client.send(.put, path, body: [1])
@@ -74,7 +74,7 @@ import Testing
         #expect(statuses == [201, 304, 200, 200, 412])
     }
 
-    @Test func `compare and set heeds the version, too`() async throws {
+    @Test func `compare-and-set also checks the version`() async throws {
         let statuses = try await askingNode { client in
             let path = "/v1/raft/settings/limit"
             let old = try client.send(.put, path, body: Array("a".utf8)).entityTag ?? ""
@@ -85,11 +85,11 @@ import Testing
             }
         }
 
-        // The second one changes it.
+        // The second request changes the value.
         #expect(statuses == [412, 200, 412])
     }
 
-    @Test func `a comparison that comes again in other words takes effect once`() async throws {
+    @Test func `a repeated compare-and-set takes effect once, even with different JSON formatting`() async throws {
         let versions = try await askingNode { client in
             try [#"{"expected": null, "value": "b"}"#, #"{"value":"b"}"#].map { body in
                 let reply = try client.send(

@@ -3,13 +3,13 @@ import Testing
 
 @testable import ControlAPI
 
-/// `/v1/maps/…`, asked of a node.
+/// Tests `/v1/maps/…` against a running node.
 @Suite struct MapRoutesTests {
     private static func text(_ reply: ControlClient.Reply) -> String {
         String(decoding: reply.body, as: UTF8.self).filter { $0 != "\n" }
     }
 
-    @Test func `a value of JSON is read as it was written`() async throws {
+    @Test func `a JSON value round-trips`() async throws {
         let texts = try await askingNode { client in
             try [#"{"name":"Ann","tags":["a",null,true],"score":1.5}"#, "123456789012345678901234567890", #""ü""#].map {
                 _ = try client.send(.put, "/v1/maps/users/a%2Fb/c", body: Array($0.utf8))
@@ -22,7 +22,7 @@ import Testing
         )
     }
 
-    @Test func `a value that takes more than its text is refused before the cluster has to`() async throws {
+    @Test func `a value that exceeds the limit only when encoded is refused before it is replicated`() async throws {
         let numbers = Array("[\(Array(repeating: "1", count: 200_000).joined(separator: ","))]".utf8)
 
         let replies = try await askingNode { client in
@@ -36,7 +36,7 @@ import Testing
         #expect(Self.text(replies[0]).contains("it would take 1800005 bytes, and may take 1048576"))
     }
 
-    @Test func `a text and a number are two keys, and equal numbers are one`() async throws {
+    @Test func `a string and a number are different keys, and equal numbers are the same key`() async throws {
         let texts = try await askingNode { client in
             _ = try client.send(.put, "/v1/maps/prices/5", body: Array("1".utf8))
             _ = try client.send(.put, "/v1/maps/prices/5?key=json", body: Array("2".utf8))
@@ -48,7 +48,7 @@ import Testing
         #expect(texts == ["1", "2", "2", "1"])
     }
 
-    @Test func `only one of two who know the same version writes`() async throws {
+    @Test func `only one of two writes with the same precondition succeeds`() async throws {
         let statuses = try await askingNode { client in
             let path = "/v1/maps/locks/a"
             let absent: [(name: String, value: String)] = [("If-None-Match", "*")]
@@ -66,7 +66,7 @@ import Testing
         #expect(statuses == [200, 412, 200, 412, 200, 412])
     }
 
-    @Test func `a request that is repeated with its key is done once, even if its condition has changed by that`()
+    @Test func `a repeated request takes effect once, even if the first invalidated its precondition`()
         async throws
     {
         let (first, second, value) = try await askingNode { client in
@@ -84,12 +84,12 @@ import Testing
         #expect(value == "2")
     }
 
-    @Test func `a key with a time to live ends by itself`() async throws {
+    @Test func `a key with a time to live expires`() async throws {
         let status = try await askingNode { client in
             let path = "/v1/maps/sessions/a"
             let made = try client.send(.put, "\(path)?ttl=50ms", body: Array("1".utf8))
             var status = try client.send(.get, path).status
-            // Waits for another version than the one that there was, which never comes.
+            // Wait for a different version, which never arrives.
             while status != 404 {
                 let headers: [(name: String, value: String)] = [("If-None-Match", made.entityTag ?? "")]
                 status = try client.send(.get, "\(path)?wait=1s", headers: headers).status
@@ -100,7 +100,7 @@ import Testing
         #expect(status == 404)
     }
 
-    @Test func `all entries come in parts, and those of a prefix alone`() async throws {
+    @Test func `entries are listed in pages and can be filtered by prefix`() async throws {
         let (count, parts, some) = try await askingNode { client in
             let value = Array("\"\(String(repeating: "x", count: 400_000))\"".utf8)
             for number in 0..<5 { _ = try client.send(.put, "/v1/maps/large/user:\(number)", body: value) }
@@ -126,7 +126,7 @@ import Testing
         ("/v1/maps/\(String(repeating: "m", count: 200))/a", "1", 400), ("/v1/maps/m/a", "", 400),
         ("/v1/maps/m/a", "\"\(String(repeating: "x", count: 1 << 20))\"", 413),
     ])
-    func `what can't be stored is refused`(path: String, body: String, status: Int) async throws {
+    func `a request that cannot be stored is refused`(path: String, body: String, status: Int) async throws {
         let reply = try await askingNode { try $0.send(.put, path, body: Array(body.utf8)) }
 
         #expect(reply.status == status)

@@ -5,7 +5,7 @@ import Testing
 
 @testable import ControlAPI
 
-/// What the dashboard asks for beside jobs and nodes.
+/// Tests the routes that the dashboard uses in addition to those for jobs and nodes.
 @Suite struct MetricRoutesTests {
     private struct Job: Decodable { let id: String }
 
@@ -31,7 +31,7 @@ import Testing
         let nodes: [Node]
     }
 
-    @Test func `a job's program can be read again, but for the values of secrets`() async throws {
+    @Test func `a job's program can be retrieved without the values of its secrets`() async throws {
         let source = #"(println (param "greeting")) (define x (param "api-token"))"#
         let body = try JSONSerialization.data(withJSONObject: [
             "source": source, "name": "greet.fl", "args": ["greeting": "hello", "api-token": "abc"],
@@ -51,12 +51,12 @@ import Testing
         #expect(program.secrets == ["api-token"])
     }
 
-    @Test func `a node says what it has to do, and has room for`() async throws {
+    @Test func `a node reports its load and its capacity`() async throws {
         let loads = try await askingNode { client in
             let pause = Wakeup()
             while true {
                 let loads = try JSONDecoder().decode(Loads.self, from: Data(client.send(.get, "/v1/load").body))
-                // It leads its cluster before it is told that it runs workers.
+                // The node becomes leader before it is notified that it runs workers.
                 if !loads.nodes.isEmpty { return loads }
                 pause.wait(milliseconds: 10)
             }

@@ -9,11 +9,11 @@ import Testing
 
 @testable import ControlAPI
 
-/// A node that is asked to end while people use it.
+/// Tests a node that is asked to shut down while clients are connected.
 @Suite struct NodeEndTests {
-    @Test func `whoever has connected before a node is asked to end is still answered`() async throws {
+    @Test func `a client that connected before shutdown still gets a response`() async throws {
         let reply: Result<String, any Error> = await withCheckedContinuation { continuation in
-            // It waits, which threads of tasks mustn't.
+            // This call blocks, which is not allowed on the threads that run tasks.
             Thread { continuation.resume(returning: Result { try Self.replyOfEndingNode() }) }.start()
         }
 
@@ -22,7 +22,7 @@ import Testing
 
     private static func replyOfEndingNode() throws -> String {
         let directory = FileManager.default.temporaryDirectory.path + "/weir-end-\(UUID().uuidString)"
-        defer { try? FileManager.default.removeItem(atPath: directory) }  // it lies with temporary files
+        defer { try? FileManager.default.removeItem(atPath: directory) }  // A leftover temporary file is harmless.
         let line = Mutex("")
         let (isReady, hasEnded) = (Wakeup(), Wakeup())
         let run = NodeProcess(
@@ -43,7 +43,7 @@ import Testing
         let words = line.withLock { $0 }.split(separator: " ")
         let address = try #require(NodeAddress(String(words[1].trimmingPrefix("http://"))))
         let connection = try self.open(to: address)
-        // Connections are accepted in their order.
+        // Connections are accepted in order, so after this request the one above has been accepted.
         _ = try ControlClient(server: address).send(.get, "/healthz")
 
         run.stop()

@@ -4,7 +4,7 @@ import Testing
 
 @testable import ControlAPI
 
-/// Jobs that may only run on some nodes.
+/// Tests jobs that may run only on nodes with certain labels.
 @Suite struct NodeLabelTests {
     private struct Job: Decodable {
         struct Progress: Decodable { let situation: String }
@@ -18,11 +18,11 @@ import Testing
         try JSONDecoder().decode(Job.self, from: Data(response.body))
     }
 
-    @Test func `a job waits for a node with its labels, and can be cancelled meanwhile`() async throws {
+    @Test func `a job waits for a node with its labels, and can be cancelled while waiting`() async throws {
         let (waiting, cancelled) = try await askingNode { client in
             let body = Array(#"{"source": "(println 7)", "on": ["gpu=yes"]}"#.utf8)
             let id = try Self.job(client.send(.post, "/v1/jobs", body: body)).id
-            // Whoever manages it looks at it several times a second.
+            // The job's manager polls several times per second.
             var job = try Self.job(client.send(.get, "/v1/jobs/\(id)?wait=1s"))
             while job.progress == nil, job.state == "submitted" {
                 job = try Self.job(client.send(.get, "/v1/jobs/\(id)?wait=1s"))
@@ -36,7 +36,7 @@ import Testing
         #expect(cancelled.state == "cancelled")
     }
 
-    @Test func `what isn't a label is refused`() async throws {
+    @Test func `an invalid label is refused`() async throws {
         let status = try await askingNode { client in
             try client.send(.post, "/v1/jobs", body: Array(#"{"source": "7", "on": ["gpu"]}"#.utf8)).status
         }

@@ -3,10 +3,10 @@ import Testing
 
 @testable import ControlAPI
 
-/// Paths in requests.
+/// Tests file paths in requests.
 @Suite struct PathTests {
-    /// C would take each of them for what stands before the zero.
-    @Test func `a path with a zero in it is refused`() async throws {
+    /// C functions would truncate each of these paths at the NUL character.
+    @Test func `a path that contains a NUL character is refused`() async throws {
         let input = #"(distributed-files \"/etc/passwd\\0\")"#
         let program = "(define-mapreduce a :input \(input) :map (lambda (line) (emit line 1)))"
         let statuses = try await askingNode { client in

@@ -2,7 +2,7 @@ import Testing
 
 @testable import ControlAPI
 
-/// Lines that `weir data` exports and imports.
+/// Tests the lines that `weir data` exports and imports.
 @Suite struct PlainEntryTests {
     @Test(arguments: [
         ("map:users", #"{"key":"ann","value":{"age":30,"tags":["a",null]}}"#),
@@ -10,7 +10,7 @@ import Testing
         ("queue:orders", #"{"value":123456789012345678901234567890}"#),
         ("queue:orders", #"{"value":null,"milliseconds":7}"#),
     ])
-    func `an entry is written as it was read`(space: String, line: String) throws {
+    func `an entry round-trips through a snapshot line`(space: String, line: String) throws {
         let snapshot = try PlainEntry.snapshotLine(of: Array(line.utf8), in: space)
 
         #expect(try PlainEntry.line(ofSnapshot: Array(snapshot.utf8)) == line)
@@ -23,7 +23,7 @@ import Testing
         ("map:users", "[1]", #"an entry of map:users looks like {"key": "ann", "value": 5}"#),
         ("map:users", "{", "can't read the line as JSON: byte 1 of the JSON text: expected a key in double quotes"),
     ])
-    func `a line that is no entry is refused with an example`(space: String, line: String, reason: String) {
+    func `an invalid entry is refused with an explanation`(space: String, line: String, reason: String) {
         let error = #expect(throws: PlainEntryError.self) {
             try PlainEntry.snapshotLine(of: Array(line.utf8), in: space)
         }

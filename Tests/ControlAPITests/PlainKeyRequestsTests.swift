@@ -10,9 +10,9 @@ import Testing
 
 @testable import ControlAPI
 
-/// Requests for keys that pass by the router.
+/// Tests the fast path for key requests, which bypasses the router.
 @Suite struct PlainKeyRequestsTests {
-    /// Groups whose answers a test gives.
+    /// A stub for the groups, whose replies the test supplies.
     private final class Groups: Sendable {
         private let asked = Mutex<[@Sendable (KeyService.Reply) -> Void]>([])
 
@@ -44,7 +44,7 @@ import Testing
         try channel.writeInbound(HTTPServerRequestPart.end(nil))
     }
 
-    /// The paths of what the router gets.
+    /// Returns the paths of the requests that were passed to the router.
     private static func routed(on channel: EmbeddedChannel) throws -> [String] {
         var paths: [String] = []
         while let part = try channel.readInbound(as: HTTPServerRequestPart.self) {
@@ -61,7 +61,7 @@ import Testing
         return statuses
     }
 
-    @Test func `a plain request is asked of its group at once`() throws {
+    @Test func `a plain request goes directly to its group`() throws {
         let groups = Groups()
         let channel = EmbeddedChannel(handler: PlainKeyRequests(groups.service))
 
@@ -84,7 +84,7 @@ import Testing
             ("/v1/maps/m/a?ttl=1s", [:], .PUT), ("/v1/maps/m/a", ["If-None-Match": "*"], .PUT),
         ] as [(String, HTTPHeaders, HTTPMethod)]
     )
-    func `the router gets what is more than plain`(uri: String, headers: HTTPHeaders, method: HTTPMethod) throws {
+    func `a request that is not plain goes to the router`(uri: String, headers: HTTPHeaders, method: HTTPMethod) throws {
         let groups = Groups()
         let channel = EmbeddedChannel(handler: PlainKeyRequests(groups.service))
 
@@ -94,7 +94,7 @@ import Testing
         #expect(try Self.routed(on: channel) == [uri])
     }
 
-    @Test func `an entry of a map is asked for at once, and what isn't JSON is refused`() throws {
+    @Test func `a request for a map entry takes the fast path, and invalid JSON is refused`() throws {
         let groups = Groups()
         let channel = EmbeddedChannel(handler: PlainKeyRequests(groups.service))
 
@@ -107,7 +107,7 @@ import Testing
         #expect(try Self.routed(on: channel) == [])
     }
 
-    @Test func `what comes behind a plain request waits for its answer`() throws {
+    @Test func `requests pipelined after a plain request wait for its response`() throws {
         let groups = Groups()
         let channel = EmbeddedChannel(handler: PlainKeyRequests(groups.service))
         try Self.send("/v1/raft/maps/a", on: channel)
@@ -118,14 +118,14 @@ import Testing
         groups.reply(.failure(.unknownOutcome))
         channel.embeddedEventLoop.run()
 
-        // The second one is behind another that the router hasn't answered.
+        // The second plain request follows one that the router has not yet answered.
         #expect(early == [])
         #expect(try Self.routed(on: channel) == ["/v1/jobs", "/v1/raft/maps/b"])
         #expect(try Self.statuses(on: channel) == [504])
         #expect(groups.count == 0)
     }
 
-    @Test func `a client that says no more gets its answer before the connection ends`() throws {
+    @Test func `a client that half-closes its connection still gets its response`() throws {
         let groups = Groups()
         let events = EventCount()
         let channel = EmbeddedChannel(handlers: [PlainKeyRequests(groups.service), events])
@@ -140,7 +140,7 @@ import Testing
         #expect(events.count == 1)
     }
 
-    @Test func `a node that ends amid a body reads the rest of it`() throws {
+    @Test func `a node that shuts down in the middle of a body reads the rest of it`() throws {
         let reads = ReadCount()
         let channel = EmbeddedChannel(handlers: [reads, PlainKeyRequests(Groups().service)])
         let headers: HTTPHeaders = ["Host": "localhost", "Content-Length": "1"]
@@ -153,11 +153,11 @@ import Testing
         #expect(reads.count == 1)
     }
 
-    @Test func `the client can't tell which way its request went`() async throws {
+    @Test func `the fast path and the router return the same responses`() async throws {
         let replies = try await askingNode { client in
             let path = "/v1/raft/settings/limit"
             _ = try client.send(.put, path, body: [1])
-            // Connections that are to be closed are the router's.
+            // Requests with `Connection: close` go to the router.
             return try ["close", "keep-alive"].map { connection in
                 let headers = [(name: "Connection", value: connection)]
                 let found = try client.send(.get, path, headers: headers)
@@ -175,11 +175,11 @@ import Testing
         #expect(replies[0] == replies[1])
     }
 
-    @Test func `a plain request needs a token where others do`() async throws {
+    @Test func `a plain request needs a token if other requests do`() async throws {
         let token = "0123456789abcdef"
         let path = FileManager.default.temporaryDirectory.path + "/weir-tokens-\(UUID().uuidString)"
         try token.write(toFile: path, atomically: false, encoding: .utf8)
-        defer { try? FileManager.default.removeItem(atPath: path) }  // it lies with temporary files
+        defer { try? FileManager.default.removeItem(atPath: path) }  // A leftover temporary file is harmless.
         var access = ControlAccess()
         try access.readTokens(path)
 
@@ -193,7 +193,7 @@ import Testing
         #expect(statuses == [201, 200, 401])
     }
 
-    @Test func `dates are written as headers have them`() {
+    @Test func `dates are formatted as HTTP dates`() {
         #expect(Date(timeIntervalSince1970: 784_111_777).httpText == "Sun, 06 Nov 1994 08:49:37 GMT")
     }
 }

@@ -4,7 +4,7 @@ import Testing
 
 @testable import ControlAPI
 
-/// `If-Match` and `If-None-Match`, as RFC 9110 §13 has them.
+/// Tests `If-Match` and `If-None-Match` against RFC 9110 §13.
 @Suite struct PreconditionsTests {
     private static func preconditions(match: String? = nil, noneMatch: String? = nil) throws -> Preconditions {
         var headers = HTTPFields()
@@ -17,7 +17,7 @@ import Testing
         (#""7""#, Preconditions.Verdict.holds), (#""6", "7""#, .holds), (#", "7" ,"#, .holds), ("*", .holds),
         ("7", .holds), (#""6""#, .failed), (#"W/"7""#, .failed), (#""abc""#, .failed), (#""a, 7""#, .failed),
     ])
-    func `a version that is there is judged by a strong match`(text: String, verdict: Preconditions.Verdict) throws {
+    func `the If-Match header uses strong comparison`(text: String, verdict: Preconditions.Verdict) throws {
         #expect(try Self.preconditions(match: text).verdict(for: 7) == verdict)
         #expect(try Self.preconditions(match: text).verdict(for: nil) == .failed)
     }
@@ -26,13 +26,13 @@ import Testing
         (#""7""#, Preconditions.Verdict.unchanged), (#"W/"7""#, .unchanged), (#""1","7""#, .unchanged),
         ("*", .unchanged), (#""6""#, .holds),
     ])
-    func `a version that a client has is known by a weak match too`(text: String, verdict: Preconditions.Verdict) throws
+    func `the If-None-Match header uses weak comparison`(text: String, verdict: Preconditions.Verdict) throws
     {
         #expect(try Self.preconditions(noneMatch: text).verdict(for: 7) == verdict)
         #expect(try Self.preconditions(noneMatch: text).verdict(for: nil) == .holds)
     }
 
-    @Test func `what needs no look at the key goes into the log as it is`() throws {
+    @Test func `a precondition that needs no prior read becomes a condition of the log command`() throws {
         #expect(try Self.preconditions().condition == KeyValueCommand.Condition.none)
         #expect(try Self.preconditions(match: #""7""#).condition == .hasVersion(7))
         #expect(try Self.preconditions(match: "*").condition == .isPresent)
@@ -42,7 +42,7 @@ import Testing
     }
 
     @Test(arguments: ["", "seven", #""7"#, #""7" "8""#, "W/7", "-1"])
-    func `what is no list of tags is refused`(text: String) {
+    func `a malformed list of entity tags is refused`(text: String) {
         #expect(throws: Problem.self) { try Self.preconditions(match: text) }
     }
 }

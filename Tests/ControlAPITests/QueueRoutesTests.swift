@@ -6,20 +6,20 @@ import Testing
 
 @testable import ControlAPI
 
-/// `/v1/queues/…` and `/v1/transactions`, asked of a node.
+/// Tests `/v1/queues/…` and `/v1/transactions` against a running node.
 @Suite struct QueueRoutesTests {
     private static func text(_ reply: ControlClient.Reply) -> String {
         String(decoding: reply.body, as: UTF8.self).filter { $0 != "\n" }
     }
 
-    /// What an answer has as a member that is a text.
+    /// Returns the value of a string member of a JSON response.
     private static func member(_ name: String, of reply: ControlClient.Reply) throws -> String {
         let text = Self.text(reply)
         let start = try #require(text.firstRange(of: "\"\(name)\":\""), "\(text)").upperBound
         return String(text[start...].prefix { $0 != "\"" })
     }
 
-    @Test func `items leave a queue in their order, and then there is none`() async throws {
+    @Test func `items are taken in order until the queue is empty`() async throws {
         let replies = try await askingNode { client in
             for item in ["1", #"{"a":[2]}"#] { _ = try client.send(.post, "/v1/queues/q", body: Array(item.utf8)) }
             return try (0..<3).map { _ in try client.send(.post, "/v1/queues/q/take") }
@@ -30,7 +30,7 @@ import Testing
         #expect(Self.text(replies[1]).contains(#""value":{"a":[2]},"#))
     }
 
-    @Test func `whoever waits gets an item that comes later`() async throws {
+    @Test func `a waiting client gets a delayed item`() async throws {
         let reply = try await askingNode { client in
             _ = try client.send(.post, "/v1/queues/q?delay=100ms", body: Array("7".utf8))
             return try client.send(.post, "/v1/queues/q/take?wait=20s")
@@ -40,13 +40,13 @@ import Testing
         #expect(Self.text(reply).contains(#""value":7,"#))
     }
 
-    @Test func `an item that isn't finished comes again, and goes to the failures in the end`() async throws {
+    @Test func `an unfinished item is redelivered, and finally moves to the failure queue`() async throws {
         let (attempts, statuses, failures) = try await askingNode { client in
             _ = try client.send(.post, "/v1/queues/q", body: Array("7".utf8))
             let leases = try (0..<2).map { _ in
                 try client.send(.post, "/v1/queues/q/lease?for=20ms&attempts=2&wait=20s")
             }
-            // Its time has passed when somebody else gets it.
+            // The first lease has expired, because the item was leased again.
             let first = try Self.member("item", of: leases[0])
             let statuses = [
                 try client.send(.delete, "/v1/queues/q/\(first)").status,
@@ -62,7 +62,7 @@ import Testing
         #expect(failures.contains(#""value":7,"#))
     }
 
-    @Test func `an item is taken once by a request that comes twice`() async throws {
+    @Test func `a repeated take request removes only one item`() async throws {
         let (first, second, left) = try await askingNode { client in
             for item in ["1", "2"] { _ = try client.send(.post, "/v1/queues/q", body: Array(item.utf8)) }
             let headers: [(name: String, value: String)] = [("Idempotency-Key", "k")]
@@ -91,7 +91,7 @@ import Testing
         )
     }
 
-    @Test func `operations see what those before them did`() async throws {
+    @Test func `an operation sees the effects of earlier operations in its transaction`() async throws {
         let text = try await askingNode { client in
             let reply = try Self.transact(
                 client,
@@ -114,7 +114,7 @@ import Testing
         )
     }
 
-    @Test func `nothing of a transaction is done where a part of it can't be`() async throws {
+    @Test func `a transaction has no effect if one of its operations fails`() async throws {
         let (statuses, value) = try await askingNode { client in
             _ = try client.send(.put, "/v1/maps/m/a", body: Array("5".utf8))
             let put = #"{"op":"put","map":"m","key":"a","value":6}"#
@@ -130,7 +130,7 @@ import Testing
         #expect(value == "5")
     }
 
-    @Test func `a transaction that comes twice adds once, and is answered the same`() async throws {
+    @Test func `a repeated transaction takes effect once and gets the same response`() async throws {
         let texts = try await askingNode { client in
             let add = #"{"op":"add","map":"m","key":"a","value":1}"#
             return try ["k", "k", "l"].map { Self.text(try Self.transact(client, add, key: $0)) }
@@ -141,15 +141,15 @@ import Testing
         #expect(texts[2].hasPrefix(#"{"results":[2],"#))
     }
 
-    @Test func `everybody who adds to the same number is counted once, however many they are`() async throws {
+    @Test func `concurrent additions to one key each take effect exactly once`() async throws {
         let (statuses, sum) = try await askingNode { client in
             let body = #"{"operations":[{"op":"add","map":"m","key":"visits","value":1}]}"#
             let statuses = Mutex<[Int]>([])
-            // Each has a thread of its own, as they wait.
+            // Each client has its own thread, because the calls block.
             let threads = (0..<16).map { number in
                 Thread {
                     for request in 0..<10 {
-                        // Half of them are sent twice.
+                        // Half of the requests are sent twice.
                         for _ in 0...(request % 2) {
                             let headers: [(name: String, value: String)] = [("Idempotency-Key", "\(number)-\(request)")]
                             let reply = try? client.send(

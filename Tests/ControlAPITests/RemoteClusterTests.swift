@@ -7,11 +7,11 @@ import Testing
 
 @testable import ControlAPI
 
-/// A cluster as programs of `weir eval` see it, through a real node.
+/// Tests the view of a cluster that `weir eval` programs have, through a real node.
 @Suite struct RemoteClusterTests {
     private static let keys = [Array("a/b c%?#".utf8), [0, 255, 37], Array("ü".utf8)]
 
-    @Test func `keys of any bytes are set once, and read`() async throws {
+    @Test func `keys with arbitrary bytes can be set once and read back`() async throws {
         let (outcomes, values) = try await askingNode { client in
             let cluster = RemoteCluster(client)
             try cluster.makeGroup("settings", times: GroupTimes(electionTimeout: 300, heartbeatInterval: 100))
@@ -28,7 +28,7 @@ import Testing
         #expect(values == Array(repeating: [7, 255], count: 6))
     }
 
-    @Test func `keys are listed from any of them on, and removed`() async throws {
+    @Test func `keys can be listed after a given key, and removed`() async throws {
         let (page, rest, removed) = try await askingNode { client in
             let cluster = RemoteCluster(client)
             try cluster.makeGroup("settings", times: nil)
@@ -45,7 +45,7 @@ import Testing
         #expect(removed == nil)
     }
 
-    @Test func `a group that can't be made, and a job that isn't there, are refused`() async throws {
+    @Test func `an invalid group and an unknown job are refused`() async throws {
         let isRefused = try await askingNode { client in
             let cluster = RemoteCluster(client)
             let group = Result { try cluster.makeGroup(".cluster", times: nil) }

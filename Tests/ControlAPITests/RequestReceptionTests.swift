@@ -15,7 +15,7 @@ import Testing
         return .head(HTTPRequestHead(version: version, method: .PUT, uri: "/v1/raft/a/b", headers: headers))
     }
 
-    /// The statuses of the answers that the client gets.
+    /// Returns the status codes of the responses sent to the client.
     private static func statuses(of channel: EmbeddedChannel) throws -> [UInt] {
         var statuses: [UInt] = []
         while let part = try channel.readOutbound(as: HTTPServerResponsePart.self) {
@@ -30,7 +30,7 @@ import Testing
             ([:], .http1_1, []),
         ] as [(HTTPHeaders, HTTPVersion, [UInt])]
     )
-    func `a client that holds its body back is told to send it`(
+    func `an HTTP/1.1 client that expects 100 Continue receives it`(
         headers: HTTPHeaders,
         version: HTTPVersion,
         expected: [UInt]
@@ -42,7 +42,7 @@ import Testing
         #expect(try Self.statuses(of: channel) == expected)
     }
 
-    @Test func `a node asks for the body that a client holds back`() async throws {
+    @Test func `a running node sends 100 Continue`() async throws {
         let reply = try await askingNode { client in
             let loop = MultiThreadedEventLoopGroup.singleton.next()
             let reply = loop.makePromise(of: String.self)
@@ -63,7 +63,7 @@ import Testing
         #expect(reply == "HTTP/1.1 100 Continue\r\n\r\n")
     }
 
-    @Test func `whoever asks for more before the answer is told behind that`() throws {
+    @Test func `a pipelined request gets 100 Continue only after the previous response`() throws {
         let channel = EmbeddedChannel(handler: RequestReception())
         try channel.writeInbound(Self.head([:]))
         try channel.writeInbound(HTTPServerRequestPart.end(nil))
@@ -77,7 +77,7 @@ import Testing
         #expect(try Self.statuses(of: channel) == [200, 100])
     }
 
-    @Test func `a body that takes for ever is given up, however much of it comes`() throws {
+    @Test func `a slow body times out even if bytes keep arriving`() throws {
         let channel = EmbeddedChannel(handler: RequestReception())
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
         try channel.writeInbound(Self.head(["Content-Length": "1000"]))
@@ -94,7 +94,7 @@ import Testing
         #expect(try Self.statuses(of: channel) == [408])
     }
 
-    @Test func `an answer may take longer than the body`() throws {
+    @Test func `the body timeout does not apply to the response`() throws {
         let channel = EmbeddedChannel(handler: RequestReception())
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
         try channel.writeInbound(Self.head([:]))
@@ -106,7 +106,7 @@ import Testing
         #expect(try Self.statuses(of: channel) == [])
     }
 
-    @Test func `a connection ends when nobody has asked for a while`() throws {
+    @Test func `an idle connection is closed after a timeout`() throws {
         let channel = EmbeddedChannel(handler: RequestReception(idleTime: .seconds(90)))
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
         channel.embeddedEventLoop.advanceTime(by: .seconds(60))
@@ -123,7 +123,7 @@ import Testing
         #expect(!channel.isActive)
     }
 
-    @Test func `a client that goes is known to have gone`() throws {
+    @Test func `a client's disconnection is detected`() throws {
         let reception = RequestReception()
         let channel = EmbeddedChannel(handler: reception)
         let before = reception.presence.isGone
@@ -135,7 +135,7 @@ import Testing
     }
 }
 
-/// What comes first on a connection.
+/// A handler that captures the first bytes received on a connection.
 private final class FirstBytes: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 

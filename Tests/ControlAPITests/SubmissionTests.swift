@@ -5,17 +5,17 @@ import Testing
 
 @testable import ControlAPI
 
-/// `POST /v1/jobs`, and waiting for what comes of it.
+/// Tests `POST /v1/jobs` and waiting for a job's result.
 @Suite struct SubmissionTests {
     private struct Job: Decodable { let id: String }
 
     private static func submit(_ body: String, key: String, to client: ControlClient) throws -> [String] {
         let reply = try client.send(.post, "/v1/jobs", body: Array(body.utf8), headers: [("Idempotency-Key", key)])
-        let job = try? JSONDecoder().decode(Job.self, from: Data(reply.body))  // a refusal names none
+        let job = try? JSONDecoder().decode(Job.self, from: Data(reply.body))  // An error response contains no job.
         return ["\(reply.status)", job?.id ?? ""]
     }
 
-    @Test func `a submission that comes again is the same job, however it is written`() async throws {
+    @Test func `a repeated submission returns the same job, regardless of JSON formatting`() async throws {
         let replies = try await askingNode { client in
             [
                 try Self.submit(#"{"source": "(println 7)", "name": "a.fl"}"#, key: "k", to: client),
@@ -29,7 +29,7 @@ import Testing
         #expect(replies[2][0] == "422")
     }
 
-    @Test func `a parameter can't pass for what Weir notes about a job`() async throws {
+    @Test func `a parameter cannot override the internal attributes of a job`() async throws {
         let replies = try await askingNode { client in
             try ["weir.outputs", "weir.mine", "weir.traceparent"].map { name in
                 let trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
@@ -47,8 +47,8 @@ import Testing
         #expect(String(decoding: replies[0].body, as: UTF8.self).contains("weir.outputs"))
     }
 
-    /// Many threads compute for much longer than requests of others wait.
-    @Test func `programs that compute for long hold up nobody else`() async throws {
+    /// Many threads compute for much longer than the timeout of the other requests.
+    @Test func `long-running programs do not block other requests`() async throws {
         let forms = (0..<20).map { "(define x\($0) (go 20000000))" }
         let slow = "(define (go n) (if (> n 0) (go (- n 1)) 0))" + forms.joined()
         let body = try JSONEncoder().encode(["source": slow])
@@ -68,7 +68,7 @@ import Testing
         #expect(statuses == Array(repeating: 200, count: 20))
     }
 
-    @Test func `who waits for a job waits as long as asked, whatever other jobs do`() async throws {
+    @Test func `a wait for a job lasts as long as requested, regardless of other jobs`() async throws {
         let waited = try await askingNode { client in
             let source = #"{"source": "(cluster:on-node-join (lambda (node) nil))"}"#
             let job = try JSONDecoder().decode(
@@ -90,7 +90,7 @@ import Testing
         #expect(waited >= .seconds(2))
     }
 
-    @Test func `a program that is too long is refused with the reason`() async throws {
+    @Test func `an oversized program is refused with the reason`() async throws {
         let body = try JSONEncoder().encode(["source": String(repeating: "; long\n", count: 1 << 20)])
 
         let reply = try await askingNode { try $0.send(.post, "/v1/jobs", body: Array(body)) }

@@ -9,9 +9,9 @@ import Testing
 
 @testable import ControlAPI
 
-/// Has something asked of a node that lives as long.
+/// Starts a node, calls `body` with a client for it, and stops the node.
 ///
-/// On a thread of its own, which may wait: those of tests are few, and the node needs them.
+/// `body` runs on its own thread, so it may block. The test runner has few threads, and the node needs them.
 func askingNode<Reply: Sendable>(
     _ access: ControlAccess = ControlAccess(),
     token: String? = nil,
@@ -24,7 +24,7 @@ func askingNode<Reply: Sendable>(
                     let node = try TestNode(access)
                     defer { node.stop() }
                     let client = ControlClient(server: node.address, token: token)
-                    // It serves before it leads its cluster.
+                    // The node serves requests before it becomes leader.
                     let pause = Wakeup()
                     while access.certificate == nil, try client.send(.get, "/readyz").status != 200 {
                         pause.wait(milliseconds: 10)
@@ -38,7 +38,7 @@ func askingNode<Reply: Sendable>(
     return try result.get()
 }
 
-/// A node of its own in this process.
+/// A single-node cluster in this process.
 private final class TestNode {
     private let run: NodeProcess
     private let directory = FileManager.default.temporaryDirectory.path + "/weir-api-\(UUID().uuidString)"
@@ -65,7 +65,7 @@ private final class TestNode {
     func stop() {
         self.run.stop()
         _ = self.run.wait()
-        try? FileManager.default.removeItem(atPath: self.directory)  // it lies with temporary files
+        try? FileManager.default.removeItem(atPath: self.directory)  // A leftover temporary file is harmless.
     }
 }
 

@@ -11,7 +11,7 @@ import Testing
 
     private struct Job: Decodable { let id: String }
 
-    @Test func `what a job does is in the trace of whoever submits it`() async throws {
+    @Test func `a job's spans belong to the trace of the client that submitted it`() async throws {
         let trace = try await askingNode { client in
             var client = client
             client.traceparent = "00-\(Self.client)-00f067aa0ba902b7-01"
@@ -33,7 +33,7 @@ import Testing
         ("http://collector/base/", "collector:80", "/base/v1/traces"),
         ("https://collector", "collector:443", "/v1/traces"),
     ])
-    func `a collector is found where OpenTelemetry's variables say`(text: String, server: String, path: String) throws {
+    func `the collector's address is read from the OpenTelemetry variables`(text: String, server: String, path: String) throws {
         let address = try CollectorAddress { name in
             ["OTEL_EXPORTER_OTLP_ENDPOINT": text, "OTEL_EXPORTER_OTLP_HEADERS": "api-key=a%20b, tenant=7"][name]
         }
@@ -55,7 +55,7 @@ import Testing
         #expect(address?.headers.map(\.value) == ["3"])
     }
 
-    @Test func `an address for traces alone is taken as it is, and what isn't one is refused`() throws {
+    @Test func `a trace-specific endpoint is used unchanged, and an invalid endpoint is refused`() throws {
         let own = try CollectorAddress { $0 == "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT" ? "http://collector:1/x" : nil }
 
         #expect(own?.path == "/x")
@@ -63,7 +63,7 @@ import Testing
         #expect(throws: ControlAccessError.self) { try CollectorAddress { _ in "collector:4318" } }
     }
 
-    @Test func `a collector that takes nothing is asked ever more rarely, or when it wants`() {
+    @Test func `exports to a failing collector back off exponentially, or follow Retry-After`() {
         var pause = ExportPause()
         var pauses = (0..<8).map { _ in
             pause.failed(retryAfter: nil)

@@ -3,7 +3,7 @@ import Testing
 
 @testable import ControlAPI
 
-/// What several transactions do that are committed as one.
+/// Tests several transactions that are committed as one batch.
 @Suite struct TransactionBatchTests {
     private static func member(_ operations: String...) throws -> TransactionBatch.Member {
         let body = #"{"operations":[\#(operations.joined(separator: ","))]}"#
@@ -17,7 +17,7 @@ import Testing
 
     private static let add = #"{"op":"add","map":"m","key":"a","value":1}"#
 
-    @Test func `each adds to what those before it left, and one value is written`() throws {
+    @Test func `each addition sees the previous ones, and only one value is written`() throws {
         let members = try (0..<3).map { _ in try Self.member(Self.add) }
         var batch = Self.batch(members)
 
@@ -30,7 +30,7 @@ import Testing
         #expect(batch.transaction.reads.count == 1)
     }
 
-    @Test func `one that is refused leaves nothing, and the others count`() throws {
+    @Test func `a refused transaction has no effect, and the others commit`() throws {
         let members = [
             try Self.member(Self.add, #"{"op":"test","map":"m","key":"a","value":5}"#), try Self.member(Self.add),
         ]
@@ -42,7 +42,7 @@ import Testing
         #expect(try batch.reply(1, version: 7, items: []).text == "[1]")
     }
 
-    @Test func `whoever reads what was just written gets the version that it will have`() throws {
+    @Test func `a read of a value written in the same batch returns the batch's version`() throws {
         let members = [try Self.member(Self.add), try Self.member(#"{"op":"get","map":"m","key":"a"}"#)]
         var batch = Self.batch(members)
 
@@ -51,7 +51,7 @@ import Testing
         #expect(try batch.reply(1, version: 7, items: []).text == #"[{"value":1,"version":7}]"#)
     }
 
-    @Test func `whoever takes an item is alone`() throws {
+    @Test func `a transaction that dequeues an item gets its own batch`() throws {
         let members = [
             try Self.member(Self.add), try Self.member(#"{"op":"dequeue","queue":"q"}"#), try Self.member(Self.add),
         ]

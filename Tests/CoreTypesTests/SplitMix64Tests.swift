@@ -3,7 +3,7 @@ import Testing
 
 @Suite struct SplitMix64Tests {
     /// Reference values of the published C code for seed 1234567.
-    @Test func `the sequence is the published one`() {
+    @Test func `the sequence matches the published reference values`() {
         var random = SplitMix64(seed: 1_234_567)
 
         let drawn = (0..<3).map { _ in random.next() }

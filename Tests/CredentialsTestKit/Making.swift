@@ -2,7 +2,7 @@ internal import CoreTypes
 package import Credentials
 internal import Environment
 
-/// A time of day that stands still.
+/// A wall clock that does not advance.
 package struct FixedClock: WallClock {
     /// The first day of 2027, in milliseconds since 1970.
     package static let now: Int64 = 1_798_761_600_000
@@ -10,14 +10,14 @@ package struct FixedClock: WallClock {
 
     package let millisecondsSince1970: Int64
 
-    /// `days`: How far this clock is ahead.
+    /// Creates a clock that is `days` ahead of ``now``.
     package init(days: Int64 = 0) {
         self.millisecondsSince1970 = Self.now + days * Self.day
     }
 }
 
 extension NodeName {
-    /// A name that is known to be one.
+    /// Returns a node name from a string that is known to be valid.
     package static func make(_ text: String = "alpha") -> NodeName {
         guard let name = NodeName(text) else { preconditionFailure("'\(text)' is no name of a node") }
         return name
@@ -25,10 +25,10 @@ extension NodeName {
 }
 
 extension Authority {
-    /// The authority of a cluster of its own.
+    /// Creates the certificate authority of a new cluster.
     package static func make() throws(CertificateError) -> Authority { try .make(at: FixedClock.now) }
 
-    /// The credentials of a node that this authority let in.
+    /// Returns the credentials of a node certified by this authority.
     package func credentials(node: UInt32 = 1, name: String = "alpha") throws(CertificateError) -> NodeCredentials {
         let key = PrivateKey.random()
         let id = ReplicaID(node: node)

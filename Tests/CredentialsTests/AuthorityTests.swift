@@ -14,7 +14,7 @@ import Testing
     }
 
     /// RFC 8032 §7.1, the first test.
-    @Test func `keys are those of Ed25519`() throws {
+    @Test func `keys match the Ed25519 test vector`() throws {
         let secret = "9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60"
         let encoded = try #require(Hexadecimal.bytes("302e020100300506032b657004220420" + secret))
 
@@ -26,7 +26,7 @@ import Testing
         #expect(PrivateKey(encoded: encoded + [0]) == nil)
     }
 
-    @Test func `a certificate says who a node is, and for how long`() throws {
+    @Test func `a certificate contains the node's identity, key and validity period`() throws {
         let key = PrivateKey.random().publicKey
         let id = ReplicaID(node: .max, incarnation: 3)
         let name = NodeName.make(String(repeating: "n", count: 63))
@@ -40,7 +40,7 @@ import Testing
         #expect(read.validity == (self.now - self.day)...(self.now + 365 * self.day))
     }
 
-    @Test func `a certificate counts for a day before it was made, and for a year`() throws {
+    @Test func `a certificate is valid from a day before it is issued until a year after`() throws {
         let made = try self.authority.credentials().certificate
         let authority = self.authority.certificate
 
@@ -54,7 +54,7 @@ import Testing
         }
     }
 
-    @Test func `a certificate is renewed in its second half, for the same node and key`() throws {
+    @Test func `a certificate is renewed in the second half of its validity, with the same node and key`() throws {
         let first = try self.authority.credentials().certificate
         let later = self.now + 183 * self.day
 
@@ -66,7 +66,7 @@ import Testing
         #expect(second.identity == first.identity && second.key == first.key)
     }
 
-    @Test func `another authority's certificate isn't believed, whatever it says`() throws {
+    @Test func `a certificate from another authority is refused even if it names this cluster`() throws {
         let other = try Authority.make()
         let name = NodeIdentity.uri(of: self.authority.certificate.cluster)
         let impostor = CertificateContent(
@@ -84,7 +84,7 @@ import Testing
         }
     }
 
-    @Test func `the authority isn't a node, and a node no authority`() throws {
+    @Test func `authority and node certificates are not interchangeable`() throws {
         let node = try self.authority.credentials().certificate
 
         #expect(throws: CertificateError.notANode) {
@@ -94,7 +94,6 @@ import Testing
         #expect(Authority(certificate: self.authority.certificate, key: .random()) == nil)
     }
 
-    /// Each byte of a certificate counts: nobody can change one and have it believed.
     @Test func `a certificate with any byte changed is refused`() throws {
         let bytes = try self.authority.credentials().certificate.bytes
 
@@ -113,7 +112,7 @@ import Testing
 
     // MARK: Requests
 
-    @Test func `a newcomer gets the certificate that it asks for`() throws {
+    @Test func `a joining node gets the certificate that it requests`() throws {
         let key = PrivateKey.random()
         let request = CertificateRequest(
             name: .make("beta"),
@@ -148,7 +147,7 @@ import Testing
     }
 
     @Test(arguments: ["", "a b", "a/b", "ä", "a\n", String(repeating: "a", count: 64)])
-    func `a name that could be taken for something else is none`(text: String) {
+    func `a node name that is empty, too long or has invalid characters is refused`(text: String) {
         #expect(NodeName(text) == nil)
     }
 }

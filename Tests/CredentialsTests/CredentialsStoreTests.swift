@@ -16,7 +16,7 @@ import Testing
         self.store = CredentialsStore(dataDirectory: self.folder.path)
     }
 
-    @Test func `the first node of a cluster is found again, with the authority`() throws {
+    @Test func `the credentials of the first node and the authority can be loaded again`() throws {
         let made = try self.store.createCluster(name: .make(), at: self.now)
 
         let loaded = try #require(try self.store.load(at: self.now))
@@ -28,7 +28,7 @@ import Testing
         #expect(authority.certificate == made.authority)
     }
 
-    @Test func `nobody else may read any of the files`() throws {
+    @Test func `credential files are readable only by their owner`() throws {
         _ = try self.store.createCluster(name: .make(), at: self.now)
         _ = try self.store.beginIncarnation()
         try self.store.changeTokens { _ in }
@@ -45,7 +45,7 @@ import Testing
         }
     }
 
-    @Test func `a node doesn't become another one`() throws {
+    @Test func `a member cannot create or join another cluster`() throws {
         let made = try self.store.createCluster(name: .make(), at: self.now)
         let refusal = CredentialsError.alreadyMember(directory: self.store.directory)
 
@@ -54,8 +54,8 @@ import Testing
         #expect(try self.store.load(at: self.now)?.certificate == made.certificate)
     }
 
-    /// All that a crash before the last file leaves.
-    @Test func `a cluster that was only half made is made anew`() throws {
+    /// Simulates a crash before the last file is written.
+    @Test func `a partially created cluster can be created again`() throws {
         _ = try self.store.createCluster(name: .make(), at: self.now)
         try FileManager.default.removeItem(atPath: "\(self.store.directory)/node.der")
 
@@ -97,14 +97,14 @@ import Testing
         #expect(try newcomer.loadAuthority() == nil)
     }
 
-    @Test func `a newcomer that crashes asks again with the same key`() throws {
+    @Test func `a joining node reuses its key after a crash`() throws {
         let key = try self.store.joiningKey(at: self.now)
 
         #expect(try self.store.joiningKey(at: self.now).publicKey == key.publicKey)
         #expect(try self.store.load(at: self.now) == nil)
     }
 
-    @Test func `an answer from another cluster than the token's is refused`() throws {
+    @Test func `a response from a cluster other than the token's is refused`() throws {
         let other = try Authority.make()
         let key = try self.store.joiningKey(at: self.now)
         let certificate = try other.certify(key.publicKey, as: ReplicaID(node: 2), name: .make(), at: self.now)
@@ -120,7 +120,7 @@ import Testing
         #expect(try self.store.load(at: self.now) == nil)
     }
 
-    @Test func `the holder of the authority's key renews its own certificate, however late`() throws {
+    @Test func `the holder of the authority's key renews its own certificate even after it expires`() throws {
         let made = try self.store.createCluster(name: .make(), at: self.now)
 
         let later = try #require(try self.store.load(at: self.now + 1_000 * self.day))
@@ -129,7 +129,7 @@ import Testing
         #expect(try self.store.load(at: self.now + 1_001 * self.day)?.certificate == later.certificate)
     }
 
-    @Test func `a node whose certificate expired says so, and may join again`() throws {
+    @Test func `a node whose certificate has expired reports it and can join again`() throws {
         let made = try self.store.createCluster(name: .make(), at: self.now)
         try FileManager.default.removeItem(atPath: "\(self.store.directory)/authority-key.der")
         let late = self.now + 366 * self.day
@@ -140,13 +140,13 @@ import Testing
         #expect(try self.store.joiningKey(at: late).publicKey == made.key.publicKey)
     }
 
-    @Test func `each start of a node has a greater number`() throws {
+    @Test func `the incarnation number increases with each start`() throws {
         let numbers = try (0..<3).map { _ in try self.store.beginIncarnation() }
 
         #expect(numbers == [1, 2, 3])
     }
 
-    @Test func `a damaged or missing file is named`() throws {
+    @Test func `a corrupt or missing file is reported with its path`() throws {
         _ = try self.store.createCluster(name: .make(), at: self.now)
         let path = "\(self.store.directory)/node-key.der"
 
@@ -159,7 +159,7 @@ import Testing
         }
     }
 
-    @Test func `tokens stay as they were when a change fails`() throws {
+    @Test func `a failed change leaves the tokens unchanged`() throws {
         let digest = Digest(of: [1])
         try self.store.changeTokens { tokens throws(JoinRefusal) in try tokens.add(digest, expiresAt: 2, at: 1) }
 

@@ -6,7 +6,7 @@ import Testing
 @Suite struct JoinTokenTests {
     private let token = JoinToken.random(for: Digest(of: [1]))
 
-    @Test func `a token is one word that is read again`() throws {
+    @Test func `a token round-trips as a single alphanumeric word`() throws {
         let text = self.token.text
 
         #expect(text.utf8.count == 89)
@@ -14,7 +14,7 @@ import Testing
         #expect(try JoinToken(text) == self.token)
     }
 
-    @Test func `a token that was cut, or mistyped anywhere, is told from one that the cluster doesn't know`() {
+    @Test func `a truncated or mistyped token is detected when it is parsed`() {
         let text = Array(self.token.text.utf8)
 
         #expect(throws: JoinTokenError.notAToken) { try JoinToken("") }
@@ -39,7 +39,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(10))
-    func `base 32 gives back any bytes, and each has one text`(seed: UInt64) {
+    func `base 32 round-trips any bytes and has a single canonical form`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let bytes = (0..<Int.random(in: 0..<60, using: &random)).map { _ in UInt8.random(in: 0...255, using: &random) }
 
@@ -55,7 +55,7 @@ import Testing
     private let key = PrivateKey.random().publicKey
     private let id = ReplicaID(node: 2)
 
-    @Test func `a token admits one machine, which may ask again`() throws {
+    @Test func `a token admits one machine, which may retry`() throws {
         var tokens = JoinTokens()
         try tokens.add(self.token.digest, expiresAt: 100, at: 0)
 
@@ -68,7 +68,7 @@ import Testing
         }
     }
 
-    @Test func `a token that has expired, or is none, admits nobody`() throws {
+    @Test func `an expired or unknown token is refused`() throws {
         var tokens = JoinTokens()
         try tokens.add(self.token.digest, expiresAt: 100, at: 0)
         let before = tokens
@@ -82,7 +82,7 @@ import Testing
         #expect(tokens == before)
     }
 
-    @Test func `there is a limit to the tokens, and expired ones don't count`() throws {
+    @Test func `the number of unexpired tokens is limited`() throws {
         var tokens = JoinTokens()
         for number in 0..<JoinTokens.countLimit {
             try tokens.add(Digest(of: [UInt8(number & 255), UInt8(number >> 8)]), expiresAt: 100, at: 0)
@@ -93,7 +93,7 @@ import Testing
         #expect(tokens.count == 1)
     }
 
-    @Test func `the tokens are read as they were written, and nothing else is`() throws {
+    @Test func `the token list round-trips, and malformed text is refused`() throws {
         var tokens = JoinTokens()
         #expect(JoinTokens(text: tokens.text) == tokens)
         try tokens.add(self.token.digest, expiresAt: 100, at: 0)

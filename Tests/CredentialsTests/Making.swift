@@ -1,6 +1,6 @@
 import Foundation
 
-/// A folder that goes away with its owner.
+/// A temporary folder that is removed when this object is released.
 final class TemporaryFolder {
     let path: String
 
@@ -10,7 +10,7 @@ final class TemporaryFolder {
     }
 
     deinit {
-        // What stays is the machine's to clean up.
+        // A leftover temporary file is harmless.
         try? FileManager.default.removeItem(atPath: self.path)
     }
 }

@@ -52,8 +52,8 @@ import Testing
         #expect(!self.verifies(stranger.sign(self.content), of: self.content, by: stranger))
     }
 
-    /// Fields of the same bytes altogether, cut in other places.
-    @Test func `nothing can be shifted from one field into another`() throws {
+    /// Uses fields whose bytes are the same in total but are split at different positions.
+    @Test func `moving bytes between fields invalidates the signature`() throws {
         let key = PrivateKey.random()
         func fields(_ parts: [[UInt8]]) -> SignedFields {
             var fields = SignedFields(purpose: "test")

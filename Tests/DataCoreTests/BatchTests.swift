@@ -14,7 +14,7 @@ import Testing
         return batch.outcomes(in: try store.apply(batch.encoded, at: LogIndex(rawValue: index)))
     }
 
-    @Test func `transactions of one entry count each by itself, with a version of its own`() throws {
+    @Test func `each transaction in a log entry commits separately with its own version`() throws {
         var store = DataStore()
         let create = DataTransaction(reads: [.init("a/x", version: 0)], operations: [.put("a/x", "1")])
 
@@ -27,7 +27,7 @@ import Testing
         #expect(outcomes == [.done(version: 5, items: []), .conflict(read: 0), .done(version: 7, items: [])])
     }
 
-    @Test func `versions that are ahead of the log go on behind a snapshot`() throws {
+    @Test func `versions that are ahead of the log index continue after a snapshot`() throws {
         var (store, restored) = (DataStore(), DataStore())
         let put = DataTransaction(operations: [.put("a/x", "1")])
         _ = try self.apply([put, put, put], to: &store, at: 1)
@@ -37,7 +37,7 @@ import Testing
         #expect(try self.apply([put], to: &restored, at: 2) == [.done(version: 4, items: [])])
     }
 
-    @Test func `a batch takes one large command, or many small ones`() {
+    @Test func `a batch holds one large command or many small ones`() {
         var (large, small) = (DataBatch(), DataBatch())
 
         for _ in 0..<2 { _ = large.add([UInt8](repeating: 0, count: 1 << 20)) }

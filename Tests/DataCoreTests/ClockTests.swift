@@ -4,7 +4,7 @@ import Testing
 
 @testable import DataCore
 
-/// Voters with their own wall clocks, and the true time that none of them knows.
+/// A model of voters with their own wall clocks, and of the true time, which no voter knows.
 private struct ClockedCluster {
     var store = DataStore()
     var errors: [Int64]
@@ -36,7 +36,7 @@ private struct ClockedCluster {
         _ = try self.apply(batch.encoded)
     }
 
-    /// Lets the leader work for some steps of 100 ms.
+    /// Runs the leader for `steps` steps of 100 ms.
     mutating func run(steps: Int) throws {
         for _ in 0..<steps {
             self.now += 100
@@ -58,7 +58,7 @@ private struct ClockedCluster {
 
     mutating func suspend(for milliseconds: Int64) { self.now += milliseconds }
 
-    /// Lets a node take over after some time without a leader.
+    /// Makes `node` the leader after `milliseconds` without a leader.
     mutating func elect(_ node: Int, after milliseconds: Int64) {
         self.now += milliseconds
         (self.leader, self.time) = (node, TickPolicy())
@@ -84,7 +84,7 @@ private struct ClockedCluster {
         return cluster
     }
 
-    @Test func `downtime counts, even if the node is lost before it has started the deadline`() throws {
+    @Test func `downtime counts towards a deadline, even if the node fails before starting it`() throws {
         var cluster = try Self.started(errors: [0])
         try cluster.put("a/short", milliseconds: 5_000)
         try cluster.put("a/long", milliseconds: 15_000)
@@ -129,7 +129,7 @@ private struct ClockedCluster {
         #expect(cluster.isCurrent)
     }
 
-    @Test func `a clock that is set back and then corrected ends nothing early`() throws {
+    @Test func `no entry expires early if a clock is set back and then corrected`() throws {
         var cluster = try Self.started(errors: [0])
         try cluster.put("a/x", milliseconds: 60_000)
         try cluster.run(steps: 1)
@@ -146,7 +146,7 @@ private struct ClockedCluster {
         #expect(cluster.store["a/x"] == nil)
     }
 
-    @Test func `a deadline keeps its remaining time at the upgrade`() throws {
+    @Test func `a deadline keeps its remaining time across an upgrade`() throws {
         var cluster = ClockedCluster(errors: [0, 0, 0])
         cluster.usesClocks = false
         try cluster.put("a/x", milliseconds: 15_000)

@@ -34,19 +34,19 @@ import Testing
         .ticked(at: 7), .stale, .unreadable, .deferred,
     ]
 
-    @Test func `commands and outcomes are read as they were written`() {
+    @Test func `commands and outcomes round-trip`() {
         #expect(Self.commands.map { DataCommand($0.encoded) } == Self.commands)
         #expect(Self.outcomes.map { DataOutcome($0.encoded) } == Self.outcomes)
     }
 
-    @Test func `what is kept for the largest value can be read`() {
+    @Test func `a command that holds the largest value plus overhead can be decoded`() {
         let content = Array(repeating: UInt8(7), count: DataStore.valueBytesLimit + 5_000)
         let command = DataCommand.transact(DataTransaction(operations: [.set("dead/a", content, milliseconds: nil)]))
 
         #expect(DataCommand(command.encoded) == command)
     }
 
-    @Test func `only a command that keeps a deadline has the second form, and so has its batch`() {
+    @Test func `only a command that preserves a deadline, and its batch, use the second format`() {
         let keeping = DataCommand.transact(DataTransaction(operations: [.replace("bank/a", [1])]))
         let setting = DataCommand.transact(DataTransaction(operations: [.set("bank/a", [1], milliseconds: nil)]))
         var batch = DataBatch()
@@ -59,7 +59,7 @@ import Testing
         #expect(DataCommand.downgrade(keeping.encoded, toForm: 1) == setting.encoded)
     }
 
-    @Test func `older members get no priority, and no named timer`() {
+    @Test func `downgrading a command drops its priority, and is impossible for a named timer`() {
         let plain = DataTransaction(operations: [.remove("bank/a")])
         var urgent = DataTransaction(operations: [.remove("bank/a"), .removeNamed("q/a", name: nil)])
         urgent.priority = DataTransaction.Priority(owner: 1, attempt: 3, elapsedMilliseconds: 100)
@@ -70,7 +70,7 @@ import Testing
         #expect(downgraded == [DataCommand.transact(plain).encoded, nil])
     }
 
-    @Test func `the answer to a batch has the first form, whatever its outcomes are`() throws {
+    @Test func `the reply to a batch always uses the first format`() throws {
         var store = DataStore()
         var batch = DataBatch()
         _ = batch.add(DataCommand.closeSession(SessionID(rawValue: 2)).encoded)
@@ -80,7 +80,7 @@ import Testing
         #expect(reply.first == 1)
     }
 
-    @Test func `a command of a later form ends the replica`() {
+    @Test func `a command in a newer format stops the replica`() {
         var store = DataStore()
         var command = Self.commands[0].encoded
         command[0] = DataCommand.newestForm + 1
@@ -90,7 +90,7 @@ import Testing
     }
 
     @Test(arguments: 0..<300 as Range<UInt64>)
-    func `bytes that are damaged are a command, a part, or nothing`(seed: UInt64) throws {
+    func `corrupt bytes decode to a valid command or snapshot part, or are refused`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var log = StoreUnderTest()
         _ = try log.open(1)
@@ -107,7 +107,7 @@ import Testing
         if restored.restore(bytes[...]) { #expect(restored.byteCount < 1 << 20) }
     }
 
-    @Test func `pages give every row of a space once`() throws {
+    @Test func `paging returns every row of a space once`() throws {
         var log = StoreUnderTest()
         let keys = (0..<9_000).map { DataKey(stringLiteral: "map/\($0 % 2 == 0 ? "even" : "odd")-\($0)") }
         for key in keys {
@@ -130,7 +130,7 @@ import Testing
         )
     }
 
-    @Test func `a host finds the queues that have something for it`() throws {
+    @Test func `a host finds the queues that have items ready`() throws {
         var log = StoreUnderTest()
         _ = try log.commit(.send("1", to: "a/x"), .send("2", to: "a/x"), .send("3", to: "b/y"))
         _ = try log.commit(.send("4", to: "a/later", after: 10))

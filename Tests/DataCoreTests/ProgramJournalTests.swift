@@ -13,7 +13,7 @@ import Testing
         return journal
     }
 
-    @Test mutating func `the second copy of a transaction finds that the first one counts`() throws {
+    @Test mutating func `a duplicate transaction conflicts and detects that the first one committed`() throws {
         var journal = try self.begin(epoch: 1)
         let transaction = journal.transaction(self.work, noting: [[1]])
         _ = try self.log.perform(.transact(transaction))
@@ -24,7 +24,7 @@ import Testing
         #expect(second == .conflict(read: 0) && counts)
     }
 
-    @Test mutating func `a run whose place another one has taken changes nothing, and can't take it back`() throws {
+    @Test mutating func `a superseded run cannot write or reclaim the journal`() throws {
         var old = try self.begin(epoch: 1)
         _ = try self.begin(epoch: 2)
 
@@ -36,7 +36,7 @@ import Testing
         #expect(throws: ProgramJournal.Obstacle.superseded) { try old.claim(head) }
     }
 
-    @Test mutating func `notes say what the program was told, also where a transaction came after it had given up`()
+    @Test mutating func `the journal records what the program saw, even if a transaction commits after a timeout`()
         throws
     {
         var journal = try self.begin(epoch: 1)
@@ -51,7 +51,7 @@ import Testing
         #expect(!counts && notes.map(\.content) == [[2], [3]])
     }
 
-    @Test mutating func `a program that does more than is noted goes on, and isn't run again`() throws {
+    @Test mutating func `a program that overflows its journal continues but cannot be resumed`() throws {
         var journal = try self.begin(epoch: 1)
         let note = [UInt8](repeating: 0, count: Int(ProgramJournal.bytesLimit) / 16)
 

@@ -3,7 +3,7 @@ import Testing
 
 @testable import DataCore
 
-/// What a transaction has read of a queue.
+/// Tests the validation of a transaction's queue reads.
 @Suite struct QueueReadTests {
     private let queue = DataKey(queue: "q") ?? { preconditionFailure("a short name") }()
 
@@ -38,7 +38,7 @@ import Testing
         )
     }
 
-    @Test func `a queue that was empty must be so still`() {
+    @Test func `a queue that was read as empty must still be empty`() {
         var (empty, filled) = (self.store(with: 0), self.store(with: 1))
         let expectation = DataTransaction.Operation.expect(self.queue, after: 0, number: 0)
 
@@ -46,7 +46,7 @@ import Testing
         #expect(self.commit([expectation], to: &filled) == .missing(operation: 0))
     }
 
-    @Test func `behind the last number that there can be is nothing`() {
+    @Test func `no item follows the largest possible item number`() {
         var store = self.store(with: 1)
 
         #expect(store.items(of: self.queue, after: .max, limit: 1).isEmpty)
@@ -54,7 +54,7 @@ import Testing
         #expect(self.commit([expectation], to: &store) == .done(version: 10, items: []))
     }
 
-    @Test func `an item is surely lost only where others have it, or have done it`() {
+    @Test func `a lease is known to be lost only if the item was leased again or finished`() {
         var store = self.store(with: 1)
         let number = store.items(of: self.queue, limit: 1)[0].number
         let failures = DataKey(failuresOf: "q") ?? self.queue
@@ -68,7 +68,7 @@ import Testing
 
         #expect(store.mayHold(number, attempt: 1, of: self.queue))
         #expect(!store.mayHold(number, attempt: 0, of: self.queue))
-        // This replica hasn't seen it come yet.
+        // This replica has not yet seen the item arrive.
         #expect(store.mayHold(11 << 16, attempt: 1, of: self.queue))
 
         _ = self.commit([.take(self.queue, number: number, attempt: 1)], to: &store)

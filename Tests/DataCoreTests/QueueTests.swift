@@ -3,7 +3,7 @@ import Testing
 @testable import DataCore
 
 @Suite struct QueueTests {
-    @Test func `a queue gives each item once, in order`() throws {
+    @Test func `a queue delivers each item once, in order`() throws {
         var log = StoreUnderTest()
         _ = try log.commit(.send("1", to: "q/a"), .send("2", to: "q/a"))
         _ = try log.commit(.send("3", to: "q/a"))
@@ -18,7 +18,7 @@ import Testing
         .lease("q/a", milliseconds: milliseconds, attemptLimit: 2, failures: "q/dead")
     }
 
-    @Test func `an item whose holder is silent comes again, in its old place`() throws {
+    @Test func `an item whose lease expires returns to its original position`() throws {
         var log = StoreUnderTest()
         _ = try log.commit(.send("1", to: "q/a"), .send("2", to: "q/a"))
         let first = try #require(try log.commit(Self.lease()).items.first ?? nil)
@@ -34,7 +34,7 @@ import Testing
         #expect(try log.commit(.take("q/a", number: second.number, attempt: 2)).texts == [])
     }
 
-    @Test func `an item that was given out too often is put aside`() throws {
+    @Test func `an item that exceeds its attempt limit moves to the failure queue`() throws {
         var log = StoreUnderTest()
         _ = try log.commit(.send("bad", to: "q/a"), .send("good", to: "q/a"))
         for _ in 0..<2 {

@@ -3,7 +3,7 @@ import Testing
 @testable import DataCore
 
 @Suite struct ReservationTests {
-    /// An attempt that has read a version of `map:m/k`, and writes `map:m/k` too.
+    /// Returns a transaction that has read `map:m/k` at `version` and writes the same key.
     private static func attempt(by owner: UInt64, read version: UInt64) -> DataCommand {
         var transaction = DataTransaction(
             reads: [.init("map:m/k", version: version)],
@@ -13,7 +13,7 @@ import Testing
         return .transact(transaction)
     }
 
-    /// A store in which owner 1 has just lost, and whose key has version 1.
+    /// Returns a store in which the key has version 1 and owner 1 has just had a conflict.
     private static func reserved() throws -> StoreUnderTest {
         var log = StoreUnderTest()
         _ = try log.commit(.put("map:m/k", "first"))
@@ -21,7 +21,7 @@ import Testing
         return log
     }
 
-    @Test func `writes to a reserved key are deferred until its owner has committed, also after a snapshot`() throws {
+    @Test func `writes to a reserved key are deferred until its owner commits, even after a snapshot`() throws {
         var log = try Self.reserved()
         try log.restart()
 
@@ -46,7 +46,7 @@ import Testing
         #expect(log["map:m/k"] == "1")
     }
 
-    @Test func `a reservation expires 250 ms after the time that its transaction had taken`() throws {
+    @Test func `a reservation lasts 250 ms longer than its transaction had taken`() throws {
         var log = try Self.reserved()
         _ = try log.tick(0)
 
@@ -59,7 +59,7 @@ import Testing
         #expect(log["map:m/k"] == "in time")
     }
 
-    @Test func `a named item is removed whether it is delayed or free, also after a snapshot`() throws {
+    @Test func `a named item is removed whether it is delayed or ready, even after a snapshot`() throws {
         var log = StoreUnderTest()
         let timer = { (name: UInt8, delay: Int64) in
             DataTransaction.Operation.append("q/a", NamedItem.content(name: [name], payload: []), milliseconds: delay)

@@ -3,7 +3,7 @@ import Testing
 @testable import DataCore
 
 @Suite struct SessionTests {
-    @Test func `a request that comes again takes effect once and is answered as before`() throws {
+    @Test func `a repeated request takes effect once and gets the same reply`() throws {
         var log = StoreUnderTest()
         let session = try log.open(1)
         _ = try log.commit(.send("1", to: "q/a"), .send("2", to: "q/a"))
@@ -16,7 +16,7 @@ import Testing
         #expect(try log.commit(.dequeue("q/a"), request: request) == .stale)
     }
 
-    @Test func `whoever asks again for a session gets the same one`() throws {
+    @Test func `a repeated request to open a session returns the same session`() throws {
         var log = StoreUnderTest()
 
         let sessions = try [log.open(1), log.open(2), log.open(1)]
@@ -24,7 +24,7 @@ import Testing
         #expect(sessions[0] == sessions[2] && sessions[0] != sessions[1])
     }
 
-    @Test func `a session that isn't renewed ends, and its requests are refused and not run`() throws {
+    @Test func `a session that is not renewed expires, and its requests are refused`() throws {
         var log = StoreUnderTest()
         let (silent, alive) = (try log.open(1, milliseconds: 100), try log.open(2, milliseconds: 100))
         _ = try log.tick(0)
@@ -41,7 +41,7 @@ import Testing
         #expect(log["bank/a"] == "\(alive)")
     }
 
-    @Test func `a client that never takes its answers is held back`() throws {
+    @Test func `a client with too many unacknowledged replies is refused`() throws {
         var log = StoreUnderTest()
         let session = try log.open(1)
         let limit = DataSessions.openLimit

@@ -3,7 +3,7 @@ import Testing
 
 @testable import DataCore
 
-/// What a ``DataStore`` promises, written down as simply as possible: everything in lists that are searched.
+/// A simple reference model of ``DataStore`` that keeps everything in plain lists.
 struct StoreModel {
     private struct Due {
         var milliseconds: Int64
@@ -82,7 +82,7 @@ struct StoreModel {
         return self.queues[queue]?[place].text
     }
 
-    /// Who holds an item is done with it.
+    /// Removes a leased item that its holder has finished.
     mutating func finish(_ text: String, of queue: DataKey) { self.queues[queue]?.removeAll { $0.text == text } }
 
     mutating func tick(_ milliseconds: Int64, seen: UInt64) {
@@ -115,9 +115,9 @@ struct StoreModel {
     private static let rows = (0..<6).map { DataKey(stringLiteral: "rows/\($0)") }
     private static let queues = (0..<3).map { DataKey(stringLiteral: "queues/\($0)") }
 
-    /// Random entries on the store and on its model, with snapshots between them.
+    /// Applies random entries to the store and the model, and occasionally restores the store from a snapshot.
     @Test(arguments: 0..<40 as Range<UInt64>)
-    func `a store does what its simple model does, whatever comes, and after a snapshot`(seed: UInt64) throws {
+    func `a store matches its model under random commands and snapshots`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var log = StoreUnderTest()
         var model = StoreModel()

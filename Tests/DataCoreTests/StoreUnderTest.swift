@@ -4,7 +4,7 @@ import Testing
 
 @testable import DataCore
 
-/// A store with the log that it follows: what is said to it gets the next index.
+/// A store with a simulated log, which gives each command the next index.
 struct StoreUnderTest {
     private(set) var store = DataStore()
     private(set) var index: UInt64 = 0
@@ -25,7 +25,7 @@ struct StoreUnderTest {
         try self.perform(.transact(DataTransaction(request: request, reads: reads, operations: operations)))
     }
 
-    /// The leader has seen everything, and measured so much time.
+    /// Advances the store clock by `milliseconds`, as measured by a leader that has seen all entries.
     mutating func tick(_ milliseconds: Int64) throws -> DataOutcome {
         try self.perform(.tick(previous: self.store.lastTick, milliseconds: milliseconds, seen: self.index))
     }
@@ -39,7 +39,7 @@ struct StoreUnderTest {
 
     struct Unexpected: Error { let outcome: DataOutcome }
 
-    /// Goes on with what a snapshot of the store gives.
+    /// Replaces the store with one restored from its snapshot.
     mutating func restart() throws {
         var restored = DataStore()
         for part in self.store.parts {
@@ -63,7 +63,7 @@ extension DataStore {
 }
 
 extension DataKey: ExpressibleByStringLiteral {
-    /// Reads `space/key`.
+    /// Parses `space/key`.
     public init(stringLiteral text: String) {
         let parts = text.split(separator: "/", maxSplits: 1)
         guard parts.count == 2, let key = DataKey(String(parts[0]), parts[1].utf8) else {
@@ -88,7 +88,7 @@ extension QueueItem {
 }
 
 extension DataOutcome {
-    /// What each `dequeue` and `lease` gave.
+    /// The result of each `dequeue` and `lease`, as a string.
     var texts: [String?]? {
         guard case .done(_, let items) = self else { return nil }
         return items.map { $0?.text }

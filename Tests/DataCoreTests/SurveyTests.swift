@@ -3,7 +3,7 @@ import Testing
 @testable import DataCore
 
 @Suite struct SurveyTests {
-    /// Rows and items of all kinds, in two spaces.
+    /// Returns a store with rows and items of all kinds, in two spaces.
     private static func filled() throws -> StoreUnderTest {
         var log = StoreUnderTest()
         for number in 0..<20 { _ = try log.commit(.put(#require(DataKey("bank", [UInt8(number)])), "\(number)", 500)) }
@@ -14,7 +14,7 @@ import Testing
         return log
     }
 
-    @Test func `a space that is cleared leaves neither bytes nor deadlines behind`() throws {
+    @Test func `clearing a space releases its bytes and deadlines`() throws {
         var log = try Self.filled()
 
         _ = try log.commit(.clear(space: "bank", buckets: 0..<DataKey.bucketCount))
@@ -25,7 +25,7 @@ import Testing
         try log.restart()
     }
 
-    @Test func `some buckets are cleared, and others stay`() throws {
+    @Test func `clearing some buckets leaves the others intact`() throws {
         var log = try Self.filled()
         let bucket = try #require(DataKey("bank", [7])).bucket
 
@@ -35,7 +35,7 @@ import Testing
         #expect(log.store.sizes["bank"]?.rowCount ?? 0 >= 15)
     }
 
-    @Test func `another store that takes the entries has the same, and for as long`() throws {
+    @Test func `copying the entries to another store preserves their contents and deadlines`() throws {
         var log = try Self.filled()
         _ = try log.tick(0)
         _ = try log.tick(200)
@@ -59,7 +59,7 @@ import Testing
         #expect(copy.store.items(of: "bank/q", limit: 9).map(\.text) == ["x", "y", "z", "later"])
     }
 
-    @Test func `queries say how far a queue is, and read several rows at once`() throws {
+    @Test func `queries return the extent of a queue and read several rows together`() throws {
         let store = try Self.filled().store
 
         let extent = try DataStore.extent(from: store.reply(DataQuery.extent(of: "bank/q").encoded))

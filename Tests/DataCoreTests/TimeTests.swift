@@ -2,13 +2,13 @@ import Testing
 
 @testable import DataCore
 
-/// Time that only the log moves.
+/// Tests the store clock, which advances only through log entries.
 @Suite struct TimeTests {
-    @Test func `a row ends when its time has passed since a leader knew of it`() throws {
+    @Test func `a row's time to live starts when a leader has seen the row`() throws {
         var log = StoreUnderTest()
         _ = try log.commit(.put("locks/a", "me", 100))
 
-        // Measured before the row came: it doesn't count.
+        // This interval was measured before the row existed, so it does not apply to the row.
         _ = try log.perform(.tick(previous: 0, milliseconds: 500, seen: 0))
         #expect(log["locks/a"] == "me")
         _ = try log.tick(60)
@@ -19,7 +19,7 @@ import Testing
         #expect(log["locks/a"] == nil)
     }
 
-    @Test func `a lock that is renewed stays the same lock`() throws {
+    @Test func `renewing a lock keeps its version`() throws {
         var log = StoreUnderTest()
         _ = try log.commit(.put("locks/a", "me", 100))
         _ = try log.tick(0)
@@ -34,7 +34,7 @@ import Testing
         #expect(try log.commit(.put("bank/a", "2"), reads: [.init("locks/a", version: 1)]) == .conflict(read: 0))
     }
 
-    @Test func `a row that is written anew without an end has none`() throws {
+    @Test func `rewriting a row without a time to live removes its deadline`() throws {
         var log = StoreUnderTest()
         _ = try log.commit(.put("cache/a", "1", 10))
         _ = try log.commit(.put("cache/a", "2"))
@@ -56,7 +56,7 @@ import Testing
         #expect(log.store.time == 5)
     }
 
-    @Test func `messages for later come in the order of their times, behind those that are there`() throws {
+    @Test func `delayed messages arrive in deadline order, after those already queued`() throws {
         var log = StoreUnderTest()
         _ = try log.commit(.send("late", to: "a/x", after: 200), .send("soon", to: "a/x", after: 100))
         _ = try log.commit(.send("now", to: "a/x"), .send("also soon", to: "a/x", after: 100))
@@ -69,17 +69,17 @@ import Testing
         #expect(log.store.items(of: "a/x", limit: 9).map(\.text) == ["now", "soon", "also soon", "late"])
     }
 
-    @Test func `a snapshot with a time that never comes is refused`() throws {
+    @Test func `a snapshot with an impossibly large time is refused`() throws {
         var part = try #require(DataStore().part(0))
         var store = DataStore()
-        // The highest byte of the time, behind the form and the number of the part.
+        // The highest byte of the time, which follows the format and the part number.
         part[10] = 127
         let isRestored = store.restore(part[...])
 
         #expect(!isRestored)
     }
 
-    @Test func `more than one tick makes due is left to the next`() throws {
+    @Test func `expirations beyond the limit of one tick are left to the next tick`() throws {
         var log = StoreUnderTest()
         let rows = DataStore.dueLimit + 5
         for first in stride(from: 0, to: rows, by: 1_000) {
@@ -97,7 +97,7 @@ import Testing
         #expect(log.store.byteCount == 0 && !log.store.needsTick(after: .max / 2))
     }
 
-    @Test func `a leader tells the time long before a distant deadline`() throws {
+    @Test func `a leader ticks periodically long before a distant deadline`() throws {
         var log = StoreUnderTest()
         _ = try log.commit(.put("a/x", "1", 86_400_000))
         _ = try log.tick(0)

@@ -3,7 +3,7 @@ import Testing
 @testable import DataCore
 
 @Suite struct TransactionTests {
-    @Test func `a transaction counts as a whole`() throws {
+    @Test func `a transaction commits atomically`() throws {
         var log = StoreUnderTest()
 
         let outcome = try log.commit(.put("bank/a", "1"), .put("bank/b", "2"), .send("hello", to: "actors/x"))
@@ -13,7 +13,7 @@ import Testing
         #expect(log.store.items(of: "actors/x", limit: 9).map(\.text) == ["hello"])
     }
 
-    @Test func `nothing of a transaction is done when a row has changed since it was read`() throws {
+    @Test func `a transaction has no effect if a row has changed since it was read`() throws {
         var log = StoreUnderTest()
         _ = try log.commit(.put("bank/a", "1"))
         _ = try log.commit(.put("bank/a", "2"))
@@ -28,7 +28,7 @@ import Testing
         #expect(log["bank/a"] == "2" && log["bank/b"] == nil)
     }
 
-    @Test func `a row that was removed and made again isn't the one that was read`() throws {
+    @Test func `a row that was removed and recreated conflicts with an earlier read`() throws {
         var log = StoreUnderTest()
         _ = try log.commit(.put("bank/a", "1"))
         _ = try log.commit(.remove("bank/a"))
@@ -40,7 +40,7 @@ import Testing
         )
     }
 
-    @Test func `a message is used up once, also by one transaction`() throws {
+    @Test func `a message can be taken only once, even within one transaction`() throws {
         var log = StoreUnderTest()
         _ = try log.commit(.send("pay", to: "actors/x"))
         let number = try #require(log.store.items(of: "actors/x", limit: 1).first?.number)
@@ -52,7 +52,7 @@ import Testing
         #expect(log["bank/a"] == "2")
     }
 
-    @Test func `what a transaction frees is room for what it brings`() throws {
+    @Test func `space that a transaction frees is available for its own writes`() throws {
         var log = StoreUnderTest(quota: .init(spaceBytes: 1_000, storeBytes: 1_150))
         let text = String(repeating: "x", count: 300)
         for _ in 0..<2 { _ = try log.commit(.send(text, to: "actors/x")) }
@@ -65,7 +65,7 @@ import Testing
         #expect(try log.commit(take, .send(text, to: "actors/x")) != .full)
     }
 
-    @Test func `everything that goes gives its bytes back`() throws {
+    @Test func `removed and expired entries release their bytes`() throws {
         var log = StoreUnderTest()
         _ = try log.commit(.put("bank/a", "1", 50), .put("bank/b", "1"), .send("x", to: "bank/q"))
         _ = try log.commit(.send("y", to: "bank/q", after: 10), .put("bank/b", "longer"))
@@ -78,7 +78,7 @@ import Testing
         #expect(log.store.buckets.allSatisfy { $0.shards.isEmpty && $0.timetable.isEmpty })
     }
 
-    @Test func `whoever empties a full mailbox has room that senders haven't`() throws {
+    @Test func `a transaction that takes from a full mailbox has more capacity than senders do`() throws {
         var log = StoreUnderTest(quota: .init(spaceBytes: 1_000, storeBytes: 10_000))
         while try log.commit(.send("", to: "actors/x")) != .full {}
         let first = try #require(log.store.items(of: "actors/x", limit: 1).first)

@@ -5,7 +5,7 @@ import Testing
 @Suite struct FollowedMapTests {
     /// The larger cache holds the whole map, and the smaller one a few entries.
     @Test(arguments: [1 << 20, 1_000])
-    func `a lookup after a refresh returns the current value, also if changes race with misses`(limit: Int) throws {
+    func `a lookup after a refresh returns the current value, even if changes race with misses`(limit: Int) throws {
         for seed in UInt64(1)...30 {
             let log = ScriptedLog(seed: seed)
             let map = FollowedMap(log.client, map: "m", limitBytes: limit) {}

@@ -96,7 +96,7 @@ private final class FaultyLog: DataLog {
         #expect(outcome.warnings == ["storeFull"])
     }
 
-    @Test func `a write of actors takes effect once after any error of the cluster`() throws {
+    @Test func `a write by actors takes effect once after any cluster error`() throws {
         let outcome = try Self.write([.fail(.node("down")), .loseReply(.unknownOutcome), .fail(.node("down"))], .skip)
 
         #expect(outcome.items == [1, 2])

@@ -5,7 +5,7 @@ import Testing
 
 @testable import DataService
 
-/// Notes the queues that it sees items in.
+/// A follower that records which queues contain items.
 private final class Watcher: DataFollower {
     let filled = Mutex<[DataKey]>([])
     let wakeup = Wakeup()
@@ -18,7 +18,7 @@ private final class Watcher: DataFollower {
 }
 
 @Suite struct LocalDataLogTests {
-    @Test func `an item that was delayed comes by itself, and whoever follows is told`() throws {
+    @Test func `a delayed item becomes ready on its own, and followers are notified`() throws {
         let log = try LocalDataLog()
         defer { log.close() }
         let watcher = Watcher()

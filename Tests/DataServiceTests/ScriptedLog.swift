@@ -4,7 +4,7 @@ import DataCore
 import DataService
 import Testing
 
-/// A store behind a network that loses, repeats and delays requests as a seed decides.
+/// A store accessed through a network that loses, repeats and delays requests according to a seed.
 // SAFETY: a test uses it from one thread.
 final class ScriptedLog: DataLog, @unchecked Sendable {
     private(set) var store = DataStore()
@@ -21,7 +21,7 @@ final class ScriptedLog: DataLog, @unchecked Sendable {
 
     init(seed: UInt64 = 0) { self.random = SplitMix64(seed: seed) }
 
-    /// A client that gives up at the first error, as a run that crashes does.
+    /// A client that fails at the first error, like a run that crashes.
     var client: StoreClient { StoreClient(self, timeoutMilliseconds: 0) { false } }
 
     func number(below limit: Int) -> Int { Int(self.random.next() % UInt64(limit)) }
@@ -38,7 +38,7 @@ final class ScriptedLog: DataLog, @unchecked Sendable {
         return outcome
     }
 
-    /// Starts the deadlines that wait, and lets time pass.
+    /// Starts the pending deadlines and advances the store clock.
     func pass(milliseconds: Int64) {
         for span in [0, milliseconds] {
             self.index += 1

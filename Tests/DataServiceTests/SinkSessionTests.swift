@@ -4,7 +4,7 @@ import Testing
 
 @testable import DataCore
 
-/// Runs of one stream that deliver checkpoints to a queue, crash between parts, and overlap.
+/// A model of a stream's runs, which deliver checkpoints to a queue, crash between parts, and overlap.
 private final class StreamWorld {
     final class Run {
         var session: SinkSession
@@ -40,7 +40,7 @@ private final class StreamWorld {
 
     private var stored: SinkMarker? { self.log.store[self.marker].flatMap { SinkMarker($0.value) } }
 
-    /// The queue holds exactly the records that the marker covers, in their order.
+    /// Checks that the queue holds exactly the records that the marker covers, in order.
     private func checkMarker(seed: UInt64) {
         guard let stored else { return }
         var covered = Array(self.checkpoints.prefix(Int(stored.completed)).joined())
@@ -69,7 +69,7 @@ private final class StreamWorld {
         return self.runs[self.runs.count - 1]
     }
 
-    /// Delivers the checkpoint that a run is at, and then lets it take the next one if it is the newest run.
+    /// Delivers the run's current checkpoint, and then takes the next checkpoint if this is the newest run.
     func advance(_ run: Run) {
         run.isBusy = true
         defer { run.isBusy = false }
@@ -113,7 +113,7 @@ private final class StreamWorld {
         for event in ["resumed", "older", "fenced"] { #expect(counts[event, default: 0] > 60, "\(event)") }
     }
 
-    /// One run of a batch job, whose records have an order of their own.
+    /// Runs a batch job once, with its records in random order.
     private static func runBatch(_ log: ScriptedLog, epoch: UInt64, to queue: DataKey) throws {
         let marker = try #require(DataKey("journal-1", [1]))
         var session = SinkSession(log.client, marker: marker, owner: epoch, epoch: epoch, recordLimit: 2)

@@ -86,7 +86,7 @@ private struct CheckpointedReader {
         #expect(log.store.keys(in: "map:m", prefix: []).count == 20)
     }
 
-    @Test func `a snapshot that exceeds the quota is copied as checkpoints make room`() throws {
+    @Test func `a snapshot that exceeds the quota is copied as checkpoints free capacity`() throws {
         let log = ScriptedLog()
         for number in UInt8(0)..<100 { Self.put(number, [number], in: log) }
         var reader = CheckpointedReader(try MapCursor(log.client, map: "m", id: 1, limitBytes: 1_000))
@@ -96,7 +96,7 @@ private struct CheckpointedReader {
         #expect(reader.records.compactMap(\.value).joined().sorted() == Array(UInt8(0)..<100))
     }
 
-    @Test func `a feed that a delayed request opens again is not the one that was read`() throws {
+    @Test func `a cursor fails if a delayed request has reopened its feed`() throws {
         let log = ScriptedLog()
         let cursor = try MapCursor(log.client, map: "m", id: 1, limitBytes: 1_000)
 
@@ -106,7 +106,7 @@ private struct CheckpointedReader {
         #expect(throws: StoreFailure.self) { try cursor.read(after: 0) }
     }
 
-    @Test func `a store without feeds writes snapshots that older nodes read`() throws {
+    @Test func `a store without feeds writes snapshots that older nodes can read`() throws {
         let log = ScriptedLog()
         let cursor = try MapCursor(log.client, map: "m", id: 1, limitBytes: 1_000)
         #expect(log.store.part(0)?.first == DataCommand.feedForm)

@@ -1,11 +1,13 @@
 import Foundation
 
-/// How much is generated and compared in each run of the tests; `make oracle` does more.
+/// The amount of generated input for a normal test run.
+///
+/// `make oracle` uses more.
 enum DailyRun {
-    /// Programs: `WEIR_DIFFERENTIAL_PROGRAMS`, otherwise few enough for every day.
+    /// The number of programs: `WEIR_DIFFERENTIAL_PROGRAMS`, or a small default.
     static var programCount: UInt64 { Self.number("PROGRAMS") ?? 1_000 }
 
-    /// Jobs: `WEIR_DIFFERENTIAL_MAPS`, otherwise few enough for every day.
+    /// The number of jobs: `WEIR_DIFFERENTIAL_MAPS`, or a small default.
     static var mapCount: UInt64 { Self.number("MAPS") ?? 250 }
 
     /// The first seed: `WEIR_DIFFERENTIAL_SEED`, otherwise 0.

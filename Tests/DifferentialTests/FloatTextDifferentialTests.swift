@@ -3,9 +3,9 @@ import FluentSyntax
 import ReferenceInterpreter
 import Testing
 
-/// What the reference interpreter writes for a float is what the machine writes.
+/// Checks that the reference interpreter and the machine format floats identically.
 @Suite struct FloatTextDifferentialTests {
-    @Test func `any float is written alike, as text and as JSON`() {
+    @Test func `every float is formatted identically, as text and as JSON`() {
         for seed in UInt64(0)..<20_000 {
             var random = SplitMix64(seed: seed)
             let value = Double(bitPattern: random.next())

@@ -6,7 +6,7 @@ import Testing
 @testable import JobPlan
 
 struct InliningDifferentialTests {
-    @Test func `programs with everything built in give the values, pairs and errors of the written ones`() {
+    @Test func `inlined programs produce the same values, pairs and errors as the originals`() {
         var run = ProgramComparison()
         let first = DailyRun.firstSeed
         let programCount = DailyRun.programCount / 4
@@ -19,7 +19,7 @@ struct InliningDifferentialTests {
         #expect(run.comparedCount > Int(programCount) * 9 / 10)
     }
 
-    @Test func `where nobody looks at the value, the pairs and errors stay the same`() {
+    @Test func `inlining preserves pairs and errors if the value is unused`() {
         var mismatches: [String] = []
         let first = DailyRun.firstSeed
 
@@ -35,7 +35,7 @@ struct InliningDifferentialTests {
         #expect(mismatches.isEmpty)
     }
 
-    @Test func `loops over what was changed in case, mapped and filtered give the same pairs`() {
+    @Test func `inlined loops over case-converted, mapped and filtered input emit the same pairs`() {
         let sources = ["(lower line)", "(upper line)", "line"]
         let separators = [#"" ""#, ##"#"\s+""##, #"",""#, ##"#"[ ,;]+""##, #""a""#, ##"#"[^a-z]+""##]
         let steps = [
@@ -67,7 +67,7 @@ struct InliningDifferentialTests {
         #expect(mismatches == [])
     }
 
-    @Test func `generated programs give the inliner something to do`() {
+    @Test func `the inliner rewrites some of the generated programs`() {
         var appliedCount = 0
 
         for seed in UInt64(0)..<500 {
@@ -81,7 +81,8 @@ struct InliningDifferentialTests {
 }
 
 extension Array where Element == Expression {
-    /// The forms with the last one rewritten: the map of a job, or the expression as a function without parameters.
+    /// Returns the forms with the last one inlined: either a job's map, or an expression treated as a function without
+    /// parameters.
     fileprivate func inlined(isValueUsed: Bool) -> [Expression] {
         guard let last = self.last, let result = self.inliningResult(isValueUsed: isValueUsed) else { return self }
         let lambda = result.closure.lambda
@@ -98,12 +99,12 @@ extension Array where Element == Expression {
         guard let last = self.last, let lambda = last.lastFunction else { return nil }
         let closure = Closure(lambda: lambda, captured: [], globals: self.globals)
         var context = Inliner.Context(isValueUsed: isValueUsed)
-        // The map of a generated job gets lines.
+        // The map of a generated job receives lines.
         if let line = lambda.parameters.last { context.types = [line: .string] }
         return Inliner.inlined(closure, role: "map", in: context)
     }
 
-    /// Those that are known before anything runs.
+    /// The globals whose values are known before the program runs.
     private var globals: [String: Constant] {
         var globals: [String: Constant] = [:]
         for form in self {
@@ -135,7 +136,7 @@ extension Expression {
 }
 
 extension ProgramOutcome {
-    /// The same where every success gave nil.
+    /// This outcome with the value of every successful run replaced by nil.
     fileprivate var withoutValues: ProgramOutcome {
         ProgramOutcome(
             runs: self.runs.map { run in

@@ -3,7 +3,7 @@ import Foundation
 import Glibc
 import ReferenceInterpreter
 
-/// Runs the jobs of a program on the reference interpreter, in memory: the plainest map-reduce there can be.
+/// A minimal in-memory map-reduce that runs a program's jobs on the reference interpreter.
 struct InterpretedJob {
     private let root: URL
     private let interpreter = Interpreter()
@@ -31,7 +31,7 @@ struct InterpretedJob {
         for line in try self.lines(try Self.option("input", of: options)) {
             let text = ReferenceValue.string(line.text)
             let record = isJSON ? try self.call(.builtin(.parseJSON), [text])[0].value : text
-            // A record that fails gives nothing.
+            // A record that fails produces no output.
             pairs += (try? self.call(map, takesKey ? [.integer(line.offset), record] : [record]).dropFirst()) ?? []
         }
         if let reduce = try? Self.option("reduce", of: options) {
@@ -55,7 +55,7 @@ struct InterpretedJob {
         return try groups.flatMap { try self.call(reduce, [$0.key, .list($0.values)]).dropFirst() }
     }
 
-    /// The function's value under nil, then the pairs that it emitted.
+    /// Returns the function's value under the key nil, followed by the pairs that it emitted.
     private func call(_ function: ReferenceValue, _ arguments: [ReferenceValue]) throws -> [ReferenceEntry] {
         self.interpreter.reset()
         let value = try self.interpreter.call(function, arguments, at: SourceRange(start: 0, end: 0))
@@ -123,7 +123,7 @@ struct InterpretedJob {
         throw MissingOption(name: name)
     }
 
-    /// The positional arguments of a source or sink.
+    /// Returns the positional arguments of a source or sink.
     private func strings(_ connector: SyntaxNode) throws -> [Text] {
         try connector.parts.dropFirst().prefix { if case .keyword = $0.kind { false } else { true } }
             .map { try self.interpreter.run([$0]).printed }

@@ -6,7 +6,7 @@ import Testing
 struct InterpretedJobTests {
     private static let root = URL(filePath: #filePath).appending(path: "../../..").standardized
 
-    // Job, the end of its sink's path, and the file of `expected/`.
+    // The job, the last component of its sink's path, and the file in `expected/`.
     @Test(arguments: [
         ("word-count", "word-count", "output.txt"),
         ("word-count-normalised", "word-count-normalised", "output.txt"),
@@ -18,7 +18,7 @@ struct InterpretedJobTests {
         ("secondary-sort", "secondary-sort", "output.txt"),
         ("top-words", "top", "top.txt"),
     ])
-    func `a golden job gives its expected output`(name: String, sink: String, expected: String) throws {
+    func `a golden job produces its expected output`(name: String, sink: String, expected: String) throws {
         let folder = Self.root.appending(path: "jobs/\(name)")
         let bytes = Array(try Data(contentsOf: folder.appending(path: "job.fl")))
         let source = SourceFile(name: "job.fl", bytes: bytes)

@@ -2,7 +2,7 @@ import OracleWorlds
 import Testing
 
 struct KernelDifferentialTests {
-    @Test func `machine and kernels give the pairs and errors of the interpreter`() {
+    @Test func `the machine and the kernels produce the same pairs and errors as the interpreter`() {
         var comparison = MapComparison()
         let first = DailyRun.firstSeed
         let mapCount = Int(DailyRun.mapCount)
@@ -30,7 +30,7 @@ struct KernelDifferentialTests {
         #expect(mismatch.utf8.count < 700, "\(mismatch)")
     }
 
-    @Test func `a seed always gives the same job`() {
+    @Test func `a seed always produces the same job`() {
         for seed in UInt64(0)..<100 {
             let first = MapGenerator.map(seed: seed)
             let second = MapGenerator.map(seed: seed)
@@ -40,23 +40,23 @@ struct KernelDifferentialTests {
         }
     }
 
-    // Map and whatever follows it, then the only file.
+    // The map with any further options, and the contents of the single input file.
     @Test(arguments: [
-        // Two emits are written in the order of the program.
+        // Two emits are written in program order.
         (##"(lambda (line) (for (w (split line ",")) (emit 0 w) (emit w 1))) :on-error 'skip"##, "a,b"),
-        // Scalars beyond ASCII aren't white space, digits or word characters.
+        // Non-ASCII scalars are not white space, digits or word characters.
         (
             ##"(lambda (line) (for (w (split line #"\S+")) (emit w 1))) :reduce (lambda (k vs) (emit k (sum vs)))"##,
             "é 日"
         ),
         (##"(lambda (line) (for (w (split line #"\W+")) (emit w 1)))"##, "aéb-日c"),
-        // The place of a failure names the key, also a long one.
+        // The location of a failure includes the key, even a long one.
         (
             ##"(lambda (line) (emit line line)) :reduce (lambda (k vs) (emit k (sum vs)))"##,
             String(repeating: "a long key", count: 30)
         ),
     ])
-    func `jobs that once differed don't any more`(functions: String, input: String) {
+    func `jobs that previously exposed a difference match the interpreter`(functions: String, input: String) {
         let text = """
             (define-mapreduce job :input (distributed-files "in") :output (distributed-path "out") :map \(functions))
             """

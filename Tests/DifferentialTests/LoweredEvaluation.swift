@@ -1,10 +1,11 @@
 import FluentSyntax
 import ReferenceInterpreter
 
-/// Evaluates lowered expressions with the reference interpreter's builtins: it differs from the interpreter exactly
-/// where lowering changed what a program means.
+/// An evaluator for lowered expressions that uses the reference interpreter's builtins.
+///
+/// It differs from the interpreter only if lowering changed the meaning of a program.
 final class LoweredEvaluation {
-    /// Values of variables, inside those of enclosing functions.
+    /// The variables of one scope, with a link to the enclosing scope.
     private final class Frame {
         private var values: [Int: ReferenceValue] = [:]
         private let parent: Frame?
@@ -26,12 +27,12 @@ final class LoweredEvaluation {
         self.interpreter = interpreter
     }
 
-    /// Nil if the checker refuses the program.
+    /// Returns the outcome of a program, or nil if the checker refuses it.
     static func outcome(of program: GeneratedProgram) -> ProgramOutcome? {
         Self.outcome(of: program) { $0 }
     }
 
-    /// As ``outcome(of:)``, for forms that something has rewritten.
+    /// Returns the outcome of a program after applying `rewrite` to its forms.
     static func outcome(
         of program: GeneratedProgram,
         rewriting rewrite: ([Expression]) -> [Expression]
@@ -46,7 +47,7 @@ final class LoweredEvaluation {
         }
     }
 
-    /// Calls a function that captured nothing and names no globals.
+    /// Calls a function that captures nothing and uses no globals.
     static func call(
         _ lambda: Lambda,
         _ arguments: [ReferenceValue],
@@ -268,7 +269,9 @@ extension LoweredEvaluation {
 }
 
 extension ReferenceValue {
-    /// What stands in a lowered program; sources, sinks and travelling functions don't.
+    /// Converts a constant of a lowered program.
+    ///
+    /// Sources, sinks and closures become nil.
     init(_ constant: Constant) {
         self =
             switch constant {

@@ -4,7 +4,7 @@ import ReferenceInterpreter
 import Testing
 
 struct LoweringDifferentialTests {
-    @Test func `lowered programs give the values, pairs and errors of the written ones`() {
+    @Test func `lowered programs produce the same values, pairs and errors as the originals`() {
         var run = ProgramComparison()
         let first = DailyRun.firstSeed
         let programCount = DailyRun.programCount / 4

@@ -3,7 +3,7 @@ import ReferenceInterpreter
 import Testing
 
 struct MachineDifferentialTests {
-    @Test func `the machine gives the values, pairs and errors of the interpreter`() {
+    @Test func `the machine produces the same values, pairs and errors as the interpreter`() {
         var run = ProgramComparison()
         let first = DailyRun.firstSeed
 
@@ -13,7 +13,7 @@ struct MachineDifferentialTests {
         #expect(run.comparedCount > Int(DailyRun.programCount) * 9 / 10)
     }
 
-    @Test func `so it does where garbage is collected wherever it may be`() {
+    @Test func `the machine matches the interpreter when it collects garbage at every opportunity`() {
         var run = ProgramComparison()
         let first = DailyRun.firstSeed
         let count = DailyRun.programCount / 2

@@ -5,7 +5,7 @@ import Testing
 struct ProgramGeneratorTests {
     private static let programCount: UInt64 = 500
 
-    @Test func `a seed always gives the same program`() {
+    @Test func `a seed always produces the same program`() {
         for seed in UInt64(0)..<200 {
             let first = ProgramGenerator.program(seed: seed)
             let second = ProgramGenerator.program(seed: seed)
@@ -15,7 +15,7 @@ struct ProgramGeneratorTests {
         }
     }
 
-    @Test func `every program reads`() {
+    @Test func `every generated program parses`() {
         for seed in 0..<Self.programCount {
             let program = ProgramGenerator.program(seed: seed)
 

@@ -5,7 +5,7 @@ import Testing
 
 @testable import JobPlan
 
-/// A planned stream emits what the written one emits, and fails for the same records and keys.
+/// Checks that a planned stream emits the same results as the original, and fails for the same records and keys.
 struct StreamPlanDifferentialTests {
     private static let maps = [
         "(emit (get e :user) e)",
@@ -37,7 +37,7 @@ struct StreamPlanDifferentialTests {
          {:x 1} {} 7 "text" nil [1 2] [{:x 1}] {:user nil :ok 1 :x "one" :items 3} {:user "c" :x 1 :y 1 :items [1]}]
         """
 
-    @Test func `planned streams emit what the written ones do, and fail for the same records and keys`() throws {
+    @Test func `planned streams emit the same results and fail for the same records and keys`() throws {
         let records = try #require(Self.read(Self.records).elements)
         var mismatches: [String] = []
         var columnCount = 0
@@ -73,7 +73,7 @@ struct StreamPlanDifferentialTests {
     }
 }
 
-/// What one way of running a stream emitted, group by group, in the order of first emission.
+/// The output of one way of running a stream, grouped by key in order of first emission.
 private struct StreamRun {
     typealias Outcome = Result<[ReferenceEntry], EvaluationError>
 
@@ -98,7 +98,7 @@ private struct StreamRun {
         }
     }
 
-    /// The records that failed, then what each group emitted.
+    /// Returns the failed records, followed by the output of each group.
     func reduced(_ reduce: (ReferenceValue, [ReferenceValue]) -> Outcome) -> [String] {
         ["failed \(self.failedRecords)"]
             + self.groups.map { group in
@@ -111,7 +111,7 @@ private struct StreamRun {
     }
 }
 
-/// Runs the functions as they were written.
+/// A stream that runs its functions as written.
 private struct WrittenStream {
     let definition: StreamDefinition
 
@@ -129,7 +129,7 @@ private struct WrittenStream {
     }
 }
 
-/// Runs the functions of a plan: fields where they are projected, aggregates over columns where they are found.
+/// A stream that runs the functions of a plan, with any projected fields and column aggregates.
 private struct PlannedStream {
     let plan: StreamPlan
 
@@ -171,7 +171,7 @@ private struct PlannedStream {
 }
 
 extension Result where Success == [ReferenceEntry], Failure == EvaluationError {
-    /// What a call emits, or why it fails.
+    /// Returns the pairs that a call emits, or its error.
     fileprivate static func emissions(_ body: (Interpreter) throws(EvaluationError) -> Void) -> Self {
         let interpreter = Interpreter()
         do throws(EvaluationError) {
@@ -184,7 +184,7 @@ extension Result where Success == [ReferenceEntry], Failure == EvaluationError {
 }
 
 extension WindowAggregate.Function {
-    /// The builtin that computes the same of a list.
+    /// The builtin that computes the same aggregate over a list.
     fileprivate var builtin: Builtin? {
         switch self {
         case .count: .count

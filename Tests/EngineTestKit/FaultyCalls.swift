@@ -1,9 +1,10 @@
 package import Engine
 internal import Synchronization
 
-/// Counts the calls of a store that a test made, and fails the one that it asked for.
+/// A counter of the calls to a test store, which also fails one chosen call.
 ///
-/// `Calls` has a count for each kind of call; a `Fault` names a kind and a number, from 1 over all that the store has made.
+/// `Calls` has a count for each kind of call. A `Fault` identifies a kind and a call number, counted from 1 across all
+/// objects that the store has created.
 package final class FaultyCalls<Calls: Sendable, Fault: Equatable & Sendable>: Sendable {
     private let fault: Fault?
     private let state: Mutex<Calls>
@@ -15,9 +16,7 @@ package final class FaultyCalls<Calls: Sendable, Fault: Equatable & Sendable>: S
 
     package var metrics: Calls { self.state.withLock { $0 } }
 
-    /// Counts a call.
-    ///
-    /// - Throws: It is the one that fails.
+    /// Counts a call, and throws if it is the call chosen to fail.
     package func count(_ metric: WritableKeyPath<Calls, Int>, _ fault: (Int) -> Fault) throws(SpillError) {
         let call = self.state.withLock { calls in
             calls[keyPath: metric] += 1

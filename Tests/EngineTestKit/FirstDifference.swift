@@ -1,6 +1,6 @@
-/// Where two sequences part; nil where they are equal.
+/// Describes the first difference between two arrays, or returns nil if they are equal.
 ///
-/// For results of thousands of lines, of which a failed expectation would show all.
+/// Use this for results with thousands of lines, which a failed expectation would print in full.
 package func firstDifference<Element: Equatable>(_ found: [Element], _ expected: [Element]) -> String? {
     if found == expected { return nil }
     let shared = zip(found, expected).prefix { $0 == $1 }.count

@@ -1,8 +1,10 @@
 package import Engine
 
-/// Keeps tables in memory, counts what is alive, and breaks where a test says so.
+/// A cold tier that keeps tables in memory, counts live objects, and injects a chosen fault.
 package final class InMemoryColdTier: ColdTier {
-    /// Which call fails; calls are counted from 1 over all tables.
+    /// The call that fails.
+    ///
+    /// Calls are counted from 1 across all tables.
     package enum Fault: Hashable, Sendable {
         case making(call: Int)
         case reading(call: Int)
@@ -11,7 +13,7 @@ package final class InMemoryColdTier: ColdTier {
         case freezing(call: Int)
     }
 
-    /// What was asked of it.
+    /// The number of calls of each kind.
     package struct Calls: Hashable, Sendable {
         package var tables = 0
         package var reads = 0
@@ -19,7 +21,7 @@ package final class InMemoryColdTier: ColdTier {
         package var scans = 0
         package var snapshots = 0
 
-        /// Tables and snapshots that somebody still refers to.
+        /// The number of tables and snapshots that are still referenced.
         package var alive = 0
 
         package init() {}
@@ -39,7 +41,7 @@ package final class InMemoryColdTier: ColdTier {
     }
 }
 
-// SAFETY: one thread uses a table, as its protocol says; snapshots have a copy.
+// SAFETY: the protocol requires that only one thread uses a table. Snapshots have their own copy.
 private final class InMemoryColdTable: ColdTable, @unchecked Sendable {
     private let tier: InMemoryColdTier
     private var content: [[UInt8]: [UInt8]] = [:]

@@ -1,9 +1,11 @@
 package import ConnectorKit
 internal import Synchronization
 
-/// A sink that keeps what it is given, notes what is asked of it, and breaks where a test says so.
+/// A sink that keeps its output in memory, records its calls, and injects a chosen fault.
 package final class InMemorySink: Sink {
-    /// What fails; calls are counted from 1.
+    /// The call that fails.
+    ///
+    /// Calls are counted from 1.
     package enum Fault: Hashable, Sendable {
         case preparing
         case opening(call: Int)
@@ -14,12 +16,12 @@ package final class InMemorySink: Sink {
 
     package enum Event: Hashable, Sendable {
         case prepared
-        /// Only told to who watches.
+        /// A write, which is reported only to the watcher.
         case wrote(partition: Int)
         case opened(partition: Int)
         case finished(partition: Int)
         case discarded(partition: Int)
-        /// With the partitions of its parts, in their order.
+        /// A commit, with the partitions of its parts in order.
         case committed([Int])
         case aborted
     }
@@ -43,14 +45,14 @@ package final class InMemorySink: Sink {
         self.fault = fault
     }
 
-    /// Calls `action` in the middle of whatever is asked of the sink from now on.
+    /// Calls `action` during every subsequent operation on the sink.
     package func watch(_ action: @escaping @Sendable (Event) -> Void) {
         self.state.withLock { $0.watcher = action }
     }
 
     package var events: [Event] { self.state.withLock { $0.events } }
 
-    /// The content of each partition that was committed; nil before that.
+    /// The content of each committed partition, or nil before the commit.
     package var partitions: [[UInt8]]? { self.state.withLock { $0.visible } }
 
     /// The lines of all partitions that were committed, sorted.
@@ -58,19 +60,19 @@ package final class InMemorySink: Sink {
         (self.partitions ?? []).flatMap { Self.lines(of: $0) }.sorted()
     }
 
-    /// The lines of a part as they were written.
+    /// Returns the lines of a part in the order in which they were written.
     package static func lines(of content: [UInt8]) -> [String] {
         content.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).dropLast()
             .map { String(decoding: $0, as: UTF8.self) }
     }
 
-    /// How many times an event came.
+    /// Returns the number of events that match a predicate.
     package func count(_ isCounted: (Event) -> Bool) -> Int { self.events.count(where: isCounted) }
 
     package var commitCount: Int { self.count { if case .committed = $0 { true } else { false } } }
     package var abortCount: Int { self.count { $0 == .aborted } }
 
-    /// Writers that were opened and neither finished nor discarded.
+    /// The number of writers that were opened but neither finished nor discarded.
     package var openWriterCount: Int {
         var open: Set<Int> = []
         for event in self.events {
@@ -83,7 +85,7 @@ package final class InMemorySink: Sink {
         return open.count
     }
 
-    /// Workers that tests run in this process write to the same one.
+    /// A ticket with which workers in this process share the same sink.
     package var ticket: String? { self.summary }
 
     package func joined(by ticket: String) throws(ConnectorError) -> (any Sink)? { self }

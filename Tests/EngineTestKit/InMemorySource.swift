@@ -2,16 +2,18 @@ package import ConnectorKit
 internal import CoreTypes
 internal import Synchronization
 
-/// A source of texts, one split each, which breaks where a test says so.
+/// An in-memory source with one split for each resource, which can inject a chosen fault.
 package final class InMemorySource: Source {
-    /// Which call fails; calls are counted from 1.
+    /// The call that fails.
+    ///
+    /// Calls are counted from 1.
     package enum Fault: Hashable, Sendable {
         case enumerating
         case opening(call: Int)
         case polling(call: Int)
     }
 
-    /// What was asked of it.
+    /// The number of calls of each kind.
     package struct Calls: Hashable, Sendable {
         package var enumerations = 0
         package var opened = 0
@@ -27,12 +29,14 @@ package final class InMemorySource: Source {
     private let onPoll: Hook
     private let state = Mutex(Calls())
 
+    /// Creates a source.
+    ///
     /// - Parameters:
     ///   - texts: The content of each resource.
-    ///   - blockBytes: What a block holds at most, unless one line is longer.
-    ///   - repeatCount: How often each text is delivered, one time behind the other.
-    ///   - fault: What goes wrong, if anything.
-    ///   - onPoll: Is called before each poll.
+    ///   - blockBytes: The maximum size of a block, unless a single line is longer.
+    ///   - repeatCount: The number of times that each resource's content is repeated.
+    ///   - fault: The fault to inject, if any.
+    ///   - onPoll: A hook that fires before each poll.
     package init(
         _ texts: [[UInt8]],
         blockBytes: Int = 1 << 16,
@@ -53,7 +57,7 @@ package final class InMemorySource: Source {
 
     package var calls: Calls { self.state.withLock { $0 } }
 
-    /// Its splits: what ``enumerateSplits(framing:targetBytes:)`` lists.
+    /// The splits that ``enumerateSplits(framing:targetBytes:)`` returns.
     package var splits: [Split] {
         self.texts.enumerated().map { index, text in
             Split(
@@ -159,13 +163,13 @@ private final class InMemoryReader: SourceReader {
     }
 }
 
-/// Something that a test does in the middle of a run: set before it, called by the run.
+/// An action that a test sets before a run and that the run calls.
 package final class Hook: Sendable {
     private let state = Mutex<(calls: Int, action: (@Sendable (Int) -> Void)?)>((0, nil))
 
     package init() {}
 
-    /// `action` gets the number of the call, from 1.
+    /// Sets the action, which receives the number of the call, starting at 1.
     package func set(_ action: @escaping @Sendable (Int) -> Void) {
         self.state.withLock { $0.action = action }
     }
@@ -180,7 +184,7 @@ package final class Hook: Sendable {
 }
 
 extension ConnectorError {
-    /// What a test makes go wrong.
+    /// Returns an error for an injected fault.
     package static func injected(_ message: String, domain: Domain = .external) -> ConnectorError {
         ConnectorError(domain, retry: .never, "\(message): the test wants it so; change the test")
     }

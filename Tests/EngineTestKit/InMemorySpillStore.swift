@@ -1,9 +1,11 @@
 internal import ConnectorKit
 package import Engine
 
-/// A spill store that keeps runs in memory, counts what is alive, and breaks where a test says so.
+/// A spill store that keeps runs in memory, counts live objects, and injects a chosen fault.
 package final class InMemorySpillStore: SpillStore {
-    /// Which call fails; calls are counted from 1 over all runs.
+    /// The call that fails.
+    ///
+    /// Calls are counted from 1 across all runs.
     package enum Fault: Hashable, Sendable {
         case makingRun(call: Int)
         case appending(call: Int)
@@ -12,7 +14,7 @@ package final class InMemorySpillStore: SpillStore {
         case reading(call: Int)
     }
 
-    /// What was asked of it.
+    /// The number of calls of each kind.
     package struct Calls: Hashable, Sendable {
         package var runs = 0
         package var appends = 0
@@ -20,7 +22,7 @@ package final class InMemorySpillStore: SpillStore {
         package var readers = 0
         package var reads = 0
 
-        /// Writers and runs that somebody still refers to.
+        /// The number of writers and runs that are still referenced.
         package var alive = 0
 
         package init() {}
@@ -41,11 +43,11 @@ package final class InMemorySpillStore: SpillStore {
 }
 
 extension SpillError {
-    /// What a test makes go wrong.
+    /// The error for an injected fault.
     package static let injected = SpillError(.noSpace, "can't spill: the test wants it so; change the test")
 }
 
-/// What a writer hands on to its run, and what goes away with the last of them.
+/// A token that a writer passes to its run, and that counts as live until both are released.
 private final class InMemorySpillSpace: Sendable {
     let store: InMemorySpillStore
 
@@ -79,7 +81,7 @@ private final class InMemoryRunWriter: SpillRunWriter {
     }
 }
 
-/// A run of an ``InMemorySpillStore``, or one of blocks that a test made up.
+/// A run of an ``InMemorySpillStore``, or a run of blocks supplied by a test.
 package final class InMemorySpillRun: SpillRun {
     fileprivate let space: InMemorySpillSpace?
     package let blocks: [[UInt8]]

@@ -2,9 +2,9 @@ package import Engine
 package import FluentSyntax
 package import JobPlan
 
-/// A program of one job and literal definitions, planned and compiled without a machine for its top level.
+/// A program of one job and literal definitions, planned and compiled without evaluating its top level.
 package struct JobProgram {
-    /// What a program can't be, for this reason.
+    /// An error that explains why a program is not supported.
     package struct Refusal: Error {
         package let reason: String
     }
@@ -34,7 +34,7 @@ package struct JobProgram {
         self.definition = found
     }
 
-    /// A job over `lines`, as most tests need it.
+    /// Returns a job with one input and one output, which suits most tests.
     package static func make(
         map: String,
         reduce: String? = nil,

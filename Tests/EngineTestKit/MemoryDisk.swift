@@ -1,11 +1,11 @@
 package import Environment
 internal import Synchronization
 
-/// A disk of one file, in memory, which may be full and whose bytes may be damaged.
+/// An in-memory disk with a single file, which tests can fill up or corrupt.
 package final class MemoryDisk: Disk {
     package let file: MemoryFile
 
-    /// A disk that has room for `limit` bytes.
+    /// Creates a disk with a capacity of `limit` bytes.
     package init(limit: Int64 = Int64.max) {
         self.file = MemoryFile(limit: limit)
     }
@@ -68,7 +68,7 @@ package final class MemoryFile: DiskFile {
 
     package func synchronize() throws(EnvironmentError) {}
 
-    /// Changes the bits of a byte, where there is one.
+    /// Flips bits in the byte at `position`, if it exists.
     package func damage(at position: Int, with mask: UInt8) {
         self.content.withLock { content in
             if content.indices.contains(position) { content[position] ^= mask }

@@ -2,9 +2,9 @@ import Foundation
 
 /// The seeds of randomised tests.
 package enum Seeds {
-    /// How many times as many as on other days: `WEIR_TEST_DEPTH`.
+    /// The factor by which `WEIR_TEST_DEPTH` multiplies the number of seeds.
     private static let depth = ProcessInfo.processInfo.environment["WEIR_TEST_DEPTH"].flatMap { UInt64($0) } ?? 1
 
-    /// The first ones: few enough for every day, unless more were asked for.
+    /// Returns the first `count` seeds, or more if `WEIR_TEST_DEPTH` is set.
     package static func first(_ count: UInt64) -> Range<UInt64> { 0..<count * max(1, min(self.depth, 10_000)) }
 }

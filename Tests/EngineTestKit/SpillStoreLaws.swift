@@ -2,23 +2,23 @@ internal import ConnectorKit
 internal import CoreTypes
 package import Engine
 
-/// What a spill store did that none may do.
+/// A violation of the ``SpillStore`` contract.
 package struct SpillStoreViolation: Error, CustomStringConvertible {
     package let description: String
 }
 
-/// Checks what ``SpillStore`` promises, with random runs of random blocks.
+/// Checks the ``SpillStore`` contract with random runs of random blocks.
 ///
-/// - Throws: ``SpillStoreViolation``, or what the store throws.
+/// - Throws: ``SpillStoreViolation``, or an error from the store.
 package func checkSpillStore(_ store: any SpillStore, seed: UInt64) throws {
     var random = SplitMix64(seed: seed)
     var contents = (0..<random.next(in: 1..<8)).map { _ in
         (0..<random.next(in: 0..<8)).map { _ in SpillStoreContent.makeBlock(random.next(in: 1..<4_000), &random) }
     }
-    // The largest block that a store must take.
+    // The largest block that a store must accept.
     contents[0].append(SpillStoreContent.makeBlock(SpillLimits.blockBytes, &random))
     let runs = try SpillStoreContent.write(contents, to: store)
-    // Readers that are open at once, two of each run, and read in turn.
+    // Open two readers for each run at the same time, and read from them in turn.
     for round in 0..<2 {
         let readers = try runs.map { try ($0.makeReader(), $0.makeReader()) }
         let block = SourceBlock(capacity: 16)
@@ -51,7 +51,7 @@ private enum SpillStoreContent {
         return block
     }
 
-    /// Writes a block of each run in turn; the bytes handed over are overwritten at once, as their owner may do.
+    /// Writes a block of each run in turn, and overwrites each buffer immediately afterwards, as a caller may.
     static func write(_ contents: [[[UInt8]]], to store: any SpillStore) throws -> [any SpillRun] {
         let writers = try contents.map { _ in try store.makeRun() }
         for position in 0..<(contents.map(\.count).max() ?? 0) {

@@ -4,13 +4,13 @@ package import Engine
 internal import JobPlan
 package import WireFormat
 
-/// A job run stage by stage on the calling thread, in the same order every time.
+/// A job that runs deterministically, stage by stage, on the calling thread.
 package struct StageRun {
     package let job: CompiledJob
     package let sink: InMemorySink
     package let store: any SpillStore
 
-    /// What came of it.
+    /// The metrics of a run.
     package struct Metrics: Hashable, Sendable {
         package var spilledRuns = 0
         package var spilledBytes: Int64 = 0
@@ -31,9 +31,9 @@ package struct StageRun {
         self.store = store
     }
 
-    /// Maps the source's splits, dealt to the subtasks in turn, reduces, and commits.
+    /// Maps the source's splits, which are assigned to the subtasks round-robin, then reduces and commits.
     ///
-    /// - Throws: What a stage threw; it was discarded before.
+    /// - Throws: The error of a stage, after that stage has been discarded.
     package func run(over source: InMemorySource) throws -> Metrics {
         var metrics = Metrics()
         let (batches, parts) = try self.map(source, &metrics)
@@ -53,7 +53,7 @@ package struct StageRun {
         return metrics
     }
 
-    /// Every batch that the map ships, in order, and the parts that it wrote.
+    /// Runs the map stage, and returns the batches that it sent, in order, and the parts that it wrote.
     package func map(
         _ source: InMemorySource,
         _ metrics: inout Metrics
@@ -97,7 +97,7 @@ package struct StageRun {
         try stage.endSplit()
     }
 
-    /// Reduces what arrives at one subtask.
+    /// Reduces the batches that arrive at one subtask.
     package func reduce(
         _ batches: [RecordBatch],
         subtask: Int,

@@ -6,7 +6,7 @@ import Testing
     private static let address = ActorAddress(program: "test.fl", type: "counter", textKey: "a")
     private static let moment = ActorMoment(millisecondsSince1970: 0, seed: 1)
 
-    /// A program with one condition, whose actors have what `state` says.
+    /// Returns whether an invariant with this condition holds when the actor `a` has the given state.
     private static func holds(_ condition: String, state: Int64?) throws -> Bool {
         let source = SourceFile(
             name: "test.fl",
@@ -38,7 +38,7 @@ import Testing
         }
     }
 
-    /// A map with one entry: the level of `a` is 7.
+    /// A map with a single entry, from `a` to 7.
     private struct Accounts: DataSource {
         func row(at place: DataPlace) -> DataRow? {
             guard place == .entry(map: "accounts", key: ValueCodec.encoding(ofText: "a")) else { return nil }
@@ -51,18 +51,18 @@ import Testing
 
     private static func encoded(_ number: Int64) -> [UInt8] {
         var buffer = ByteBuffer()
-        // A number can be encoded.
+        // Encoding a number cannot fail.
         try? ValueCodec.encode(Value(number), into: &buffer)
         return buffer.bytes.array
     }
 
-    @Test func `a condition sees states, and the functions and values of its program`() throws {
+    @Test func `a condition can read actor states and the functions and values of its program`() throws {
         #expect(try Self.holds("(<= (level \"a\") limit)", state: 3))
         #expect(try !Self.holds("(<= (level \"a\") limit)", state: 4))
         #expect(try Self.holds("(nil? (state-of (actor counter \"b\")))", state: 4))
     }
 
-    @Test func `a condition reads distributed maps, and changes none`() throws {
+    @Test func `a condition can look up entries of distributed maps but cannot list their keys`() throws {
         #expect(try Self.holds("(= (get (distributed-map \"accounts\") \"a\") 7)", state: nil))
         #expect(try Self.holds("(not (contains? (distributed-map \"accounts\") \"b\"))", state: nil))
 
@@ -73,7 +73,7 @@ import Testing
         #expect(error?.code.message.contains("in an invariant") == true, "\(String(describing: error))")
     }
 
-    @Test func `a condition that fails says why`() throws {
+    @Test func `a condition that fails reports the reason`() throws {
         let error = #expect(throws: EvaluationError.self) { try Self.holds("(> (state-of \"a\") 1)", state: 1) }
 
         #expect(error?.code.message.contains("state-of") == true, "\(String(describing: error))")

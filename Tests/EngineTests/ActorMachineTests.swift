@@ -4,7 +4,7 @@ import JobPlan
 import Testing
 
 @Suite struct ActorMachineTests {
-    /// The specification's example of distributed actors, its comments left out.
+    /// The specification's example of distributed actors, without its comments.
     private static let specification = """
         (define-distributed-actor counter
           :placement 'singleton
@@ -27,7 +27,7 @@ import Testing
                     counters))
         """
 
-    @Test func `the specification's program counts`() throws {
+    @Test func `the specification's counter program produces the expected count`() throws {
         let world = ActorWorld()
 
         let reply = try world.run(Self.specification + "\n(await (? (actor counter) get))")
@@ -37,7 +37,7 @@ import Testing
         #expect(world.spawned.map(\.node) == ["node2.cluster"])
     }
 
-    @Test func `steps that collect garbage wherever they may do the same`() throws {
+    @Test func `steps give the same results when garbage is collected at every opportunity`() throws {
         var limits = MachineLimits()
         limits.isStressed = true
         let text = """
@@ -58,7 +58,7 @@ import Testing
         #expect(worlds[1].lines == worlds[0].lines)
     }
 
-    @Test func `a state goes to the nodes that a message names`() throws {
+    @Test func `a state is copied to the nodes that a message names`() throws {
         let world = ActorWorld()
 
         try world.run(Self.specification + "\n(! (actor counter) (replicate-to [\"a\" 2 {:id 3}]))")
@@ -67,7 +67,7 @@ import Testing
         #expect(world.copies.map { ActorWorld.shown($0.state) } == ["6"])
     }
 
-    @Test func `each key has an actor with a state of its own`() throws {
+    @Test func `each key has an actor with its own state`() throws {
         let world = ActorWorld()
 
         try world.run(
@@ -92,7 +92,7 @@ import Testing
         #expect(world.lines == ["3 2 {:actor \"cart\" :program \"test.fl\" :key 3}"])
     }
 
-    @Test func `the last become counts, and state is what the step began with`() throws {
+    @Test func `the last become takes effect, and state keeps its value from the start of the step`() throws {
         let world = ActorWorld()
 
         try world.run(
@@ -108,7 +108,7 @@ import Testing
         #expect(world.lines == ["1 1"])
     }
 
-    @Test func `actors ask each other, and get the answer with their question`() throws {
+    @Test func `an actor that asks another receives the reply together with its request`() throws {
         let world = ActorWorld()
 
         try world.run(
@@ -132,7 +132,7 @@ import Testing
         #expect(world.untaken == [])
     }
 
-    @Test func `a message may be called like a function: an answer is computed, an actor gets the message`() throws {
+    @Test func `a message may share a function's name, which a reply calls and a request does not`() throws {
         let world = ActorWorld()
 
         let result = try world.run(
@@ -155,7 +155,7 @@ import Testing
         #expect(world.state(of: "mirror") == "[[get :a] 5]")
     }
 
-    @Test func `an actor writes to itself later, makes others and ends`() throws {
+    @Test func `an actor can send itself delayed messages, spawn actors and stop`() throws {
         let world = ActorWorld()
 
         try world.run(
@@ -179,7 +179,7 @@ import Testing
         #expect(world.state(of: "boss") == "nil")
     }
 
-    @Test func `functions and values of the program work in steps, also those below the actor`() throws {
+    @Test func `steps can use the program's functions and values, even those defined after the actor`() throws {
         let world = ActorWorld()
 
         try world.run(
@@ -201,7 +201,7 @@ import Testing
         #expect(world.state(of: "place") == "[\"eu\" 1700000000000 \"none\"]")
     }
 
-    @Test func `a message that no clause takes changes nothing`() throws {
+    @Test func `a message that matches no clause changes nothing`() throws {
         let world = ActorWorld()
 
         try world.run(
@@ -219,7 +219,7 @@ import Testing
         #expect(world.state(of: "a") == "9")
     }
 
-    @Test func `a step that is run again does the same`() throws {
+    @Test func `a repeated step gives the same result`() throws {
         let world = ActorWorld()
         try world.run(
             """
@@ -260,7 +260,7 @@ import Testing
         #expect(Set([first, other].flatMap { $0.spawned.map(\.address) }).count == 2)
     }
 
-    @Test func `an actor that travels as values does the same elsewhere`() throws {
+    @Test func `an actor definition behaves the same after it is encoded and decoded`() throws {
         let text = """
             (define rate 3)
             (define (tax n) (* rate n))
@@ -294,7 +294,7 @@ import Testing
         ActorAddress(program: "a.fl", type: "t", key: [4, 1, 0, 0, 0, 0, 0, 0, 0]),
         ActorAddress(program: "a.fl", type: "t", key: [9, 1, 0, 0, 0, 6, 1, 0, 0, 0, 97]),
     ])
-    func `the address of an actor is a value that reads back`(address: ActorAddress) {
+    func `an actor's address round-trips as a value`(address: ActorAddress) {
         var arena = Arena(limitBytes: 1 << 20)
         var buffer = ByteBuffer()
 
@@ -306,7 +306,7 @@ import Testing
         #expect(ActorAddress(encoding: Array(address.encoding.dropLast())) == nil)
     }
 
-    /// A message without arguments.
+    /// Returns the encoding of a message without arguments.
     private static func message(_ name: String) -> [UInt8] {
         [9, 1, 0, 0, 0, 8, UInt8(name.utf8.count), 0, 0, 0] + Array(name.utf8)
     }

@@ -1,7 +1,7 @@
 import Engine
 import FluentSyntax
 
-/// A program with actors in one process: mailboxes in memory, a message after the other, and nothing outlasts it.
+/// A runner for actor programs that keeps mailboxes in memory, handles one message at a time, and persists nothing.
 final class ActorWorld {
     struct Refusal: Error {
         let reason: String
@@ -11,12 +11,12 @@ final class ActorWorld {
     private(set) var definitions: [ActorDefinition] = []
     private(set) var states: [ActorAddress: [UInt8]] = [:]
 
-    /// What the top level and actors have printed.
+    /// The lines that the top level and the actors have printed.
     private(set) var lines: [String] = []
     private(set) var copies: [ActorStep.Copy] = []
     private(set) var spawned: [ActorSpawn] = []
 
-    /// Messages that no clause took, as they are written.
+    /// The messages that matched no clause, as text.
     private(set) var untaken: [String] = []
     private var waiting: [ActorMessage] = []
     private var delayed: [(delay: Int64, message: ActorMessage)] = []
@@ -30,7 +30,7 @@ final class ActorWorld {
         self.limits = limits
     }
 
-    /// Runs all forms of a program called `test.fl`; the value of the last one, as it is shown.
+    /// Runs all forms of a program named `test.fl`, and returns the value of the last one as text.
     @discardableResult
     func run(_ text: String) throws -> String {
         let source = SourceFile(name: "test.fl", text: text)
@@ -85,7 +85,7 @@ final class ActorWorld {
         return self.replies.removeValue(forKey: number)
     }
 
-    /// Those that are there, in the order of their encodings.
+    /// Returns the addresses of the existing actors of a type, ordered by their encodings.
     func addresses(of type: String) -> [ActorAddress] {
         self.states.keys.filter { $0.type == type }.sorted { $0.encoding.lexicographicallyPrecedes($1.encoding) }
     }
@@ -101,7 +101,9 @@ final class ActorWorld {
         self.states[address] = try machine.initialState(of: type, for: address, at: self.moment())
     }
 
-    /// Delivers until no message is left, those that are to wait last.
+    /// Delivers messages until none is left.
+    ///
+    /// Delayed messages are delivered last.
     private func settle() throws(EvaluationError) {
         while true {
             if self.waiting.isEmpty {
@@ -139,7 +141,7 @@ final class ActorWorld {
         if step.stops { self.states[address] = nil }
     }
 
-    // MARK: Showing
+    // MARK: Formatting
 
     func state(of type: String, key: String? = nil) -> String? {
         let address =
@@ -158,7 +160,7 @@ final class ActorWorld {
     }
 }
 
-/// The top level of a program in an ``ActorWorld``.
+/// The host for the top level of a program in an ``ActorWorld``.
 struct ActorWorldHost: MachineHost {
     let world: ActorWorld
     var definitions: [(name: String, held: Int, range: SourceRange)] = []

@@ -10,7 +10,7 @@ import Testing
     ]
 
     @Test(arguments: 0..<UInt64(300))
-    func `extremes don't depend on the order in which equal numbers come or states meet`(seed: UInt64) throws {
+    func `extremes do not depend on the order in which equal numbers are added or states are merged`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let values = (0..<random.next(in: 1..<7)).map { _ in Self.numbers[random.next(in: 0..<Self.numbers.count)] }
         let expected = Self.extremes(of: Self.aggregated(values[...]))
@@ -25,13 +25,13 @@ import Testing
         }
     }
 
-    @Test func `of equal numbers the integer is the answer, and a negative zero the smaller one`() {
+    @Test func `among equal numbers the integer is the extreme, and negative zero is less than zero`() {
         #expect(Self.extremes(of: Self.aggregated([Value(1.0), Value(Int64(1))])) == ["1", "1"])
         #expect(Self.extremes(of: Self.aggregated([Value(0.0), Value(-0.0)])) == ["-0.0", "0.0"])
         #expect(Self.extremes(of: Self.aggregated([Value(-0.0), Value(0.0), Value(Int64(0))])) == ["0", "0"])
     }
 
-    @Test func `a state that was cut or lengthened is refused`() throws {
+    @Test func `a truncated or extended state is refused`() throws {
         var arena = Arena(limitBytes: 1 << 20)
         let bytes = Self.encoded(Self.aggregated([Value(Int64(3)), Value(1.5), arena.text(.string, "text")]))
 
@@ -58,7 +58,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(200))
-    func `a damaged state is refused, or one that can be used and written`(seed: UInt64) throws {
+    func `a corrupt state is either refused or can be used and encoded`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var arena = Arena(limitBytes: 1 << 20)
         let values = (0..<random.next(in: 0..<5)).map { _ in Value.random(from: &random, in: &arena, depth: 1) }
@@ -89,14 +89,16 @@ extension AggregateStateTests {
         return buffer.bytes.array
     }
 
-    /// Only for states whose text is not looked at.
+    /// Decodes a state.
+    ///
+    /// Any text in it is replaced, so tests must not inspect that text.
     @discardableResult
     static func decoded(_ bytes: ArraySlice<UInt8>) throws -> AggregateState {
         var buffer = ByteBuffer()
         var arena = Arena(limitBytes: 1 << 20)
         for byte in bytes { buffer.append(byte) }
         var state = try AggregateState(decoding: buffer.bytes, in: &arena)
-        // The bytes go away: text among the extremes becomes one that stays.
+        // The buffer is about to be released, so replace text extremes with a static string.
         let text: StaticString = "kept"
         let kept = unsafe Bytes(start: text.utf8Start, count: text.utf8CodeUnitCount)
         state.moveTexts(minimum: state.minimumText.map { _ in kept }, maximum: state.maximumText.map { _ in kept })
@@ -112,7 +114,7 @@ extension AggregateStateTests {
             guard case .value(let value) = result else { return "error" }
             var buffer = ByteBuffer()
             var text = ValueText()
-            // Numbers can always be shown.
+            // Formatting a number cannot fail.
             try? text.append(value, to: &buffer)
             return buffer.bytes.string
         }

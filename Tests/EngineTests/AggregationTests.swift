@@ -7,9 +7,9 @@ import WireFormat
 @testable import Engine
 
 @Suite struct AggregationTests {
-    /// Two halves of random pairs, aggregated apart and merged, give what a dictionary gives.
+    /// Aggregates two halves of random pairs separately, merges them, and compares the result with a dictionary.
     @Test(arguments: 0..<UInt64(60))
-    func `sums and counts are those of a dictionary, whatever the keys and values are`(seed: UInt64) throws {
+    func `sums and counts match a dictionary for any keys and values`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let kinds: [AggregateKind] = random.chance(percent: 50) ? [.sum] : [.count, .sum, .min, .max]
         let hasLargeValues = random.chance(percent: 30)
@@ -61,7 +61,7 @@ import WireFormat
         #expect(sum.float == 6.5)
     }
 
-    @Test func `a negative integer takes no digit from a sum of floats`() {
+    @Test func `a negative integer does not reduce the precision of a sum of floats`() {
         var sum = NumberSum()
         sum.add(3.0 as Double)
         sum.add(1.224744871391589 as Double)
@@ -101,9 +101,9 @@ import WireFormat
         #expect(Self.integer(try #require(found["first"]).sum()) == nil)
     }
 
-    /// More keys than a near cache holds, so that slots are fetched ahead, and the table grows meanwhile.
+    /// Uses more keys than fit in a near CPU cache, so that slots are prefetched while the table grows.
     @Test(arguments: [100, 30_000])
-    func `slices of any length are counted as in a dictionary`(keyCount: Int) throws {
+    func `counts of slices of any length match a dictionary`(keyCount: Int) throws {
         var random = SplitMix64(seed: 5)
         var model: [String: Int64] = [:]
         var aggregation = Aggregation(columns: [.sum])
@@ -121,7 +121,7 @@ import WireFormat
     }
 
     @Test(arguments: [1, 31, 32, 33, 64, 1_999])
-    func `a sum that overflows leaves what comes before it in columns`(position: Int) throws {
+    func `an overflowing sum does not disturb the other keys of its batch`(position: Int) throws {
         var aggregation = Aggregation(columns: [.sum])
         Self.add((0..<20_000).map { "key\($0)" }, delta: 1, to: &aggregation)
         Self.add(["big"], delta: Int64.max, to: &aggregation)
@@ -138,7 +138,9 @@ import WireFormat
         }
     }
 
-    /// A key in five is too long for two words.
+    /// Returns a key.
+    ///
+    /// One key in five is too long for two words.
     private static func sliceKey(_ number: Int) -> String {
         number % 5 == 0 ? "a key that is too long for two words \(number)" : "\(number)"
     }
@@ -165,7 +167,7 @@ import WireFormat
         }
     }
 
-    @Test func `infinities aren't taken for a NaN`() {
+    @Test func `opposite infinities are not mistaken for NaN`() {
         var state = AggregateState()
         state.add(Value(Double.infinity))
         state.add(Value(-Double.infinity))
@@ -175,7 +177,7 @@ import WireFormat
     }
 
     @Test(arguments: [#"\s"#, #"\r"#, #"[,\r]"#])
-    func `separators that may be a line's end are the machine's where empty pieces count`(pattern: String) {
+    func `separators that match a carriage return are left to the machine if empty pieces matter`(pattern: String) {
         #expect(SplitShape(.regex(pattern)) == nil)
         #expect(SplitShape(.regex(pattern + "+")) != nil)
     }
@@ -213,7 +215,7 @@ import WireFormat
         return found
     }
 
-    /// The integer that a result is; nil where it overflows.
+    /// Returns the result as an integer, or nil if it overflowed.
     private static func integer(_ result: AggregateResult) -> Int64? {
         guard case .value(let value) = result, value.tag == .integer else { return nil }
         return value.integer

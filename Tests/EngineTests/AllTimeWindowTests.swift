@@ -5,7 +5,7 @@ import Testing
 
 @testable import Engine
 
-/// One window for all time, which is kept by key where it is fired before its end.
+/// Tests the global window, which is stored by key if it has an early trigger.
 @Suite struct AllTimeWindowTests {
     private static let shape = StreamShape(window: .global)
     private static let triggered = {
@@ -21,7 +21,7 @@ import Testing
         }
     }
 
-    /// Of each key all values, and the end behind the last.
+    /// Returns the expected results: all values of each key, in a window that ends just after the last one.
     private static func results(_ events: [StreamEvent]) -> [FiredResult] {
         Dictionary(grouping: events, by: \.key).map { key, events in
             let end = (events.map(\.time).max() ?? 0) + 1
@@ -45,7 +45,7 @@ import Testing
     }
 
     @Test(arguments: Seeds.first(20), [true, false])
-    func `a stream goes on from a checkpoint where it got a trigger since, or lost it`(
+    func `a stream resumes from a checkpoint after a trigger is added or removed`(
         seed: UInt64,
         isTriggered: Bool
     ) throws {

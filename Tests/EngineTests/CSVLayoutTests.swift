@@ -3,7 +3,7 @@ import Testing
 
 @testable import Engine
 
-/// What is recognised of files that programs say nothing about, and what isn't.
+/// Tests the detection of a CSV file's layout when the program does not specify it.
 @Suite struct CSVLayoutTests {
     private static let rows = [CSVFound.map(["a": "1", "b": "x"]), .map(["a": "2", "b": "y,z"])]
 
@@ -11,25 +11,25 @@ import Testing
         "a;b\n1;x\n2;y,z\n", "a\tb\n1\tx\n2\ty,z\n", "a|b\r\n1|x\r\n2|y,z\r\n", "sep=;\r\na;b\r\n1;x\r\n2;y,z\r\n",
         "\u{FEFF}a,b\n1,x\n2,\"y,z\"", "a,b\r1,x\r2,\"y,z\"\r", "\n\na,b\n\n1,x\n2,\"y,z\"\n\u{1A}",
     ])
-    func `a table is read as its first lines show it`(text: String) throws {
+    func `the layout of a table is detected from its first lines`(text: String) throws {
         let found = try CSVProbe(dialect: CSVDialect(hasHeader: true)).readFile(text)
 
         #expect(found == Self.rows)
     }
 
-    @Test func `a comma separates where others could as well`() throws {
+    @Test func `a comma is preferred to other possible separators`() throws {
         let found = try CSVProbe(dialect: CSVDialect(hasHeader: true)).readFile("a,b|c\n1,2|3\n")
 
         #expect(found == [.map(["a": "1", "b|c": "2|3"])])
     }
 
-    @Test func `lists of any length stay separated by commas`() throws {
+    @Test func `rows of varying length are still separated by commas`() throws {
         let found = try CSVProbe(dialect: CSVDialect()).readFile("a,b;c\nd;e\n")
 
         #expect(found == [.list(["a", "b;c"]), .list(["d;e"])])
     }
 
-    @Test func `a backslash escapes quotes where the table can't be read otherwise`() throws {
+    @Test func `a backslash escapes quotes if the table cannot be read otherwise`() throws {
         let text = #"""
             id,title
             1,"The \"Best\" of, 2023"
@@ -52,7 +52,7 @@ import Testing
 
     private static let titled = "Turnover, March\nPrinted today\n\nday,branch,cents\n1,North,12\n2,South,9\n"
 
-    @Test func `the names below a title are found by the columns that are read`() throws {
+    @Test func `a header below a title is found from the columns that are read`() throws {
         let probe = CSVProbe(fields: ["branch", "x", "cents"], dialect: CSVDialect(hasHeader: true))
 
         #expect(
@@ -73,7 +73,7 @@ import Testing
         )
     }
 
-    @Test func `lines of nothing but separators are none`() throws {
+    @Test func `lines that contain only separators are skipped`() throws {
         let found = try CSVProbe(dialect: CSVDialect(hasHeader: true)).readFile("a,b\n1,x\n,\n2,\n")
 
         #expect(found == [.map(["a": "1", "b": "x"]), .map(["a": "2", "b": ""])])
@@ -83,13 +83,13 @@ import Testing
         ("a, b, c\n1, x, y z\n2, , w\n", ["x", ""]), ("a, b, c\n1, x,y\n2, w, v\n", [" x", " w"]),
         ("a, b, c\n1, \" x\", y\n2, w, v\n", [" x", "w"]),
     ])
-    func `a blank behind every separator is no part of fields`(text: String, fields: [String]) throws {
+    func `a blank that follows every separator is not part of the fields`(text: String, fields: [String]) throws {
         let found = try CSVProbe(fields: ["b", "x", "x"], dialect: CSVDialect(hasHeader: true)).readFile(text)
 
         #expect(found == fields.map { .projected([$0, nil, nil]) })
     }
 
-    @Test func `lines above a table are skipped where a program says so, and otherwise it is told to`() throws {
+    @Test func `lines above a table are skipped on request, and otherwise the error suggests :skip`() throws {
         var dialect = CSVDialect(hasHeader: true)
         dialect.skippedLines = 3
         let skipped = try CSVProbe(dialect: dialect).readFile(Self.titled)
@@ -107,7 +107,7 @@ import Testing
         ("user,Cents\nann,5\n", "did you mean 'user'?"), ("user,USR\nann,5\n", "did you mean 'USR'?"),
         ("user:usr\nann:5\n", "write :separator \":\""),
     ])
-    func `a column that isn't there is an error that says what may be meant`(text: String, advice: String) {
+    func `a missing column causes an error with a suggestion`(text: String, advice: String) {
         do throws(CSVError) {
             _ = try CSVProbe(fields: ["usr", "x", "x"], dialect: CSVDialect(hasHeader: true)).readFile(text)
             Issue.record("the column was found")
@@ -117,7 +117,7 @@ import Testing
         }
     }
 
-    @Test func `comments are left out, and fields at the end may be missing`() throws {
+    @Test func `comments are skipped, and trailing fields may be missing`() throws {
         var dialect = CSVDialect(hasHeader: true)
         dialect.comment = UInt8(ascii: "#")
         dialect.allowsShortRows = true
@@ -127,7 +127,7 @@ import Testing
         #expect(found == [.map(["a": "1"]), .map(["a": "4", "b": "5"])])
     }
 
-    @Test func `types are those that the beginning shows, and a cell that is of another is told`() throws {
+    @Test func `types are inferred from the first rows, and a cell of another type is reported`() throws {
         var dialect = CSVDialect(hasHeader: true)
         dialect.types = .inferred
         let start = "n,price,zip,ok\n" + String(repeating: "7, 1.50 ,01234,true\n,2,9,FALSE\n", count: 3_000)
@@ -140,7 +140,7 @@ import Testing
         #expect(error?.description.hasPrefix("'x' in the column 'n' is no integer") == true)
     }
 
-    @Test func `columns get the types that a program names`() throws {
+    @Test func `columns get the types that the program specifies`() throws {
         var dialect = CSVDialect(hasHeader: true)
         dialect.types = .named(["n": .integer, "price": .float])
 

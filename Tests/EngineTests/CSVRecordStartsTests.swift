@@ -4,10 +4,10 @@ import Testing
 
 @testable import Engine
 
-/// Parts of a file against the whole: wherever it is cut, each record is in one part.
+/// Checks that each record is in exactly one part of a file, wherever the file is split.
 @Suite struct CSVRecordStartsTests {
     @Test(arguments: 0..<UInt64(12))
-    func `records begin where reading the whole file finds them`(seed: UInt64) throws {
+    func `record starts match those found by reading the whole file`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let pieces = ["a", "\"", "\"", ",", "\n", "\r\n", " ", "\\", "#", "\"\"", "more than sixteen bytes"]
         for round in 0..<150 {
@@ -36,7 +36,7 @@ import Testing
         return bytes.count
     }
 
-    /// Where records lie, the rejected ones too.
+    /// Returns the offsets of all records, including rejected ones.
     private static func offsets(_ bytes: [UInt8], _ dialect: CSVDialect) throws -> [Int] {
         var reader = CSVReader(dialect: dialect)
         let block = StableBytes(bytes)

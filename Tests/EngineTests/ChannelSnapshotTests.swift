@@ -5,7 +5,7 @@ import WireFormat
 
 @testable import Engine
 
-/// Elements on their way between subtasks, as checkpoints hold them that overtake them.
+/// Tests the encoding of in-flight elements in unaligned checkpoints.
 @Suite struct ChannelSnapshotTests {
     private static func makeBatch(_ random: inout SplitMix64) -> RecordBatch {
         let batch = RecordBatch(form: .states, capacity: 64)
@@ -40,7 +40,7 @@ import WireFormat
         }
     }
 
-    /// The rows of a batch: key words, key and payload of each.
+    /// Returns the rows of a batch, each as its key words, key and payload.
     private static func rows(_ batch: RecordBatch) -> [[UInt8]] {
         var rows: [[UInt8]] = []
         var offset = 0
@@ -64,7 +64,7 @@ import WireFormat
     }
 
     @Test(arguments: Seeds.first(100))
-    func `an element comes back in its channel as it was`(seed: UInt64) throws {
+    func `an element round-trips with its channel`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let element = Self.random(&random)
         let channel = random.next(in: 0..<8)
@@ -78,7 +78,7 @@ import WireFormat
     }
 
     @Test(arguments: Seeds.first(200))
-    func `bytes that are damaged are refused, or are elements`(seed: UInt64) throws {
+    func `corrupt bytes are refused or decode to a valid element`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var chunk = try #require(ChannelSnapshot.chunk(of: Self.random(&random), channel: 1))
         switch random.next(in: 0..<3) {
@@ -92,7 +92,7 @@ import WireFormat
         #expect(ChannelSnapshot.chunk(of: found.element, channel: found.channel) != nil, "seed \(seed)")
     }
 
-    @Test func `barriers and ends aren't kept`() {
+    @Test func `barriers and end markers are not stored`() {
         #expect(ChannelSnapshot.chunk(of: .barrier(1), channel: 0) == nil)
         #expect(ChannelSnapshot.chunk(of: .end, channel: 0) == nil)
     }

@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct ColdFilterTests {
     @Test(arguments: 0..<UInt64(8))
-    func `every key that was inserted may be there, and few others`(seed: UInt64) {
+    func `the filter has no false negatives and few false positives`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let keyCount = random.next(in: 1_000..<20_000)
         // Ten bits for each key.
@@ -20,7 +20,7 @@ import Testing
         #expect(mistaken < 400, "seed \(seed)")
     }
 
-    @Test func `keys of one key group are told apart as well as others`() {
+    @Test func `keys of one key group have the usual false positive rate`() {
         var filter = ColdFilter(bytes: 12_500)
         let group: UInt64 = 0x5A << 56
         for number in 0..<10_000 as Range<UInt64> { filter.insert(group | number) }
@@ -30,7 +30,7 @@ import Testing
         #expect(mistaken < 400)
     }
 
-    @Test func `a filter that is far too small says that every key may be there`() {
+    @Test func `a filter that is far too small matches every key`() {
         var filter = ColdFilter(bytes: 0)
         for number in 0..<2_000 as Range<UInt64> { filter.insert(KeyWords(integer: Int64(number)).hash) }
 

@@ -12,7 +12,7 @@ import Testing
         ("(lambda (vs) (sum vs))", sum, .unknown),
         ("(lambda (vs) (reduce max vs))", "(lambda (k vs) (emit k (max vs)))", .float),
         ("(lambda (vs) (reduce * vs))", "(lambda (k vs) (emit k (reduce * vs)))", .unknown),
-        // Concatenation shows the order of its parts, but this reduce doesn't see it.
+        // Concatenation depends on order, but this reduce sorts its input.
         (
             "(lambda (vs) (flat-map (fn (v) v) vs))", "(lambda (k vs) (emit k (sort (flat-map (fn (v) v) vs))))",
             .list(.string)
@@ -25,7 +25,7 @@ import Testing
         // Wrong for negative numbers, but none are emitted.
         ("(lambda (vs) (fold max 0 vs))", "(lambda (k vs) (emit k (max vs)))", .constant(.integer(1))),
     ])
-    func `nothing is held against a combiner that is one`(combiner: String, reduce: String, shape: ValueShape) throws {
+    func `a correct combiner has no counter-example`(combiner: String, reduce: String, shape: ValueShape) throws {
         for seed in 0..<UInt64(3) {
             let verdict = try Self.verdict(combiner, reduce, shape, seed: seed)
 
@@ -43,12 +43,12 @@ import Testing
         ("(lambda (vs) (+ 1 (sum vs)))", sum, .integer, .parts),
         ("(lambda (vs) (max vs))", sum, .integer, .reduce),
         ("(lambda (vs) (sum vs))", "(lambda (k vs) (emit k (count vs)))", .integer, .reduce),
-        // A mean of ones keeps all laws of its own; only the reduce tells.
+        // A mean of ones satisfies every law by itself, so only the reduce exposes it.
         ("(lambda (vs) (/ (sum vs) (count vs)))", sum, .constant(.integer(1)), .reduce),
         ("(lambda (vs) (fn (x) (count vs)))", sum, .integer, .total),
         ("(lambda (vs) (if (> (count vs) 3) (throw \"many\") (sum vs)))", sum, .integer, .total),
     ])
-    func `a combiner that is none is refuted`(
+    func `an incorrect combiner is refuted`(
         combiner: String,
         reduce: String,
         shape: ValueShape,
@@ -66,7 +66,7 @@ import Testing
         #expect(laws.contains(law), "\(laws)")
     }
 
-    @Test func `values of unknown shape are those that the combiner takes`() throws {
+    @Test func `for an unknown shape, the values that the combiner accepts are used`() throws {
         let texts = try Self.verdict(
             "(lambda (vs) (reduce (fn (a b) (if (< (count (lower a)) (count (lower b))) b a)) vs))",
             "(lambda (k vs) (emit k (max (map count vs))))",
@@ -79,7 +79,7 @@ import Testing
         #expect(nothing.sampleCount > 0)
     }
 
-    @Test func `a combiner that takes nothing that can be made up isn't tried`() throws {
+    @Test func `a combiner that rejects all generated values is not tested`() throws {
         let verdict = try Self.verdict(
             "(lambda (vs) (throw \"never\"))",
             Self.sum,
@@ -91,7 +91,7 @@ import Testing
         #expect(verdict.counterexample == nil)
     }
 
-    @Test func `no value of a counter-example can be left out`() throws {
+    @Test func `a counter-example is minimal`() throws {
         for seed in 0..<UInt64(10) {
             let verdict = try Self.verdict("(lambda (vs) (count vs))", Self.sum, .constant(.integer(1)), seed: seed)
 
@@ -100,7 +100,7 @@ import Testing
         }
     }
 
-    @Test func `one seed gives one verdict`() throws {
+    @Test func `the same seed gives the same verdict`() throws {
         let verdicts = try (0..<5).map { _ in
             try Self.verdict("(lambda (vs) (reduce - vs))", Self.sum, .number, seed: 17)
         }
@@ -108,7 +108,7 @@ import Testing
         #expect(Set(verdicts).count == 1)
     }
 
-    @Test func `floats are equal to nine digits of the largest number in sight`() {
+    @Test func `floats are compared to nine digits of the largest number involved`() {
         let equality = ApproximateEquality(scaledTo: [.float(1e6)])
 
         #expect(equality.areEqual(.float(0.1), .float(0.1005)))

@@ -7,12 +7,12 @@ import WireFormat
 
 @testable import Engine
 
-/// Pairs, combiners and what is shipped of them, as the tests need them.
+/// Factories for the pairs and combiners that tests use.
 enum CombinerMaking {
-    /// A value to emit, or one that was shipped, without memory of its own.
+    /// An emitted or shipped pair that does not depend on an arena.
     typealias Pair = (key: String, value: Constant)
 
-    /// The lambda of a program `(define f (lambda …))`; other definitions are its globals.
+    /// Compiles the source text of a lambda to a closure without globals.
     static func closure(_ text: String) throws -> Closure {
         let source = SourceFile(name: "test.fl", text: "(define f \(text))")
         let checked = Frontend.check(source)
@@ -50,7 +50,7 @@ enum CombinerMaking {
         )
     }
 
-    /// What a combiner ships of pairs that come in batches of 128.
+    /// Returns the pairs that a combiner ships when its input arrives in batches of 128.
     static func shipped(_ pairs: [Pair], by step: CombineStep) throws(EngineError) -> [Pair] {
         let combiner = step.makePairCombiner()
         var rows = RowOutput(routing: Self.routing, batchBytes: 16 << 10)
@@ -107,7 +107,7 @@ enum CombinerMaking {
         return (key.text.string, constant)
     }
 
-    /// Values by key.
+    /// Groups values by key.
     static func groups(_ pairs: [Pair]) -> [String: [Constant]] {
         Dictionary(grouping: pairs, by: \.key).mapValues { $0.map(\.value) }
     }

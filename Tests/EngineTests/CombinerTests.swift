@@ -7,11 +7,12 @@ import WireFormat
 
 @testable import Engine
 
-/// Sums, minima and maxima before the shuffle.
+/// Tests combining of sums, minima and maxima before the shuffle.
 @Suite struct AggregateCombinerTests {
-    /// Any values under few keys: what is shipped aggregates to the same, to the last bit, and the rest is all there.
+    /// Checks that the shipped values aggregate to exactly the same result, and that values which cannot be combined
+    /// are kept.
     @Test(arguments: 0..<UInt64(30))
-    func `what is shipped comes to what the values come to`(seed: UInt64) throws {
+    func `the shipped values aggregate to the same result as the input`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let kind = [AggregateKind.sum, .min, .max][random.next(in: 0..<3)]
         let pairs = (0..<3_000).map { _ in (key: Self.key(&random), value: Self.value(&random)) }
@@ -38,7 +39,7 @@ import WireFormat
         }
     }
 
-    @Test func `a sum beyond 64 bits travels as several integers`() throws {
+    @Test func `a sum beyond 64 bits is shipped as several integers`() throws {
         let pairs = (0..<5).map { _ in (key: "k", value: Constant.integer(.max)) }
 
         let shipped = try CombinerMaking.shipped(pairs, by: try CombinerMaking.step(.sum))
@@ -46,7 +47,7 @@ import WireFormat
         #expect(shipped.map(\.value) == pairs.map(\.value))
     }
 
-    @Test func `an overflow on the way shows nowhere`() throws {
+    @Test func `an intermediate overflow does not affect the result`() throws {
         let values: [Int64] = [.max, .max, -.max, -.max, 7]
 
         let shipped = try CombinerMaking.shipped(
@@ -65,7 +66,7 @@ import WireFormat
         #expect(shipped.map(\.value) == [.float(1e16 + 2), .float(-0.5), .integer(3)])
     }
 
-    @Test func `strings have extremes beside those of numbers`() throws {
+    @Test func `strings and numbers have separate extremes`() throws {
         let values: [Constant] = [.string(Array("b".utf8)), .integer(3), .string(Array("a".utf8)), .float(2.5), .nil]
 
         let shipped = try CombinerMaking.shipped(values.map { ("k", $0) }, by: try CombinerMaking.step(.min))
@@ -74,7 +75,7 @@ import WireFormat
         #expect(shipped.count == 3)
     }
 
-    @Test func `keys that don't fit are shipped and come back`() throws {
+    @Test func `keys that do not fit in the table are shipped and can be added again`() throws {
         let pairs = (0..<60_000).map { (key: "key number \($0 % 20_000)", value: Constant.integer(1)) }
 
         let shipped = try CombinerMaking.shipped(pairs, by: try CombinerMaking.step(.sum, tableBytes: 512 << 10))
@@ -111,7 +112,9 @@ import WireFormat
         }
     }
 
-    /// What the values of a type come to, to the bit; an integer and a float of one value are the same extreme.
+    /// Returns the exact aggregate of the values of one type.
+    ///
+    /// An integer and an equal float are treated as the same extreme.
     private static func result(_ kind: AggregateKind, _ type: CombinableType, _ values: [Constant]) -> String {
         var arena = Arena(limitBytes: 1 << 20)
         var state = AggregateState()
@@ -129,10 +132,10 @@ import WireFormat
     }
 }
 
-/// Lambdas before the shuffle.
+/// Tests lambda combiners before the shuffle.
 @Suite struct BufferedCombinerTests {
     @Test(arguments: [16 << 10, 1 << 20, 64 << 20])
-    func `a lambda combines what is collected, whatever room there is`(tableBytes: Int) throws {
+    func `a lambda combines the collected values with any table size`(tableBytes: Int) throws {
         let pairs = (0..<40_000).map { (key: "key \($0 % 100)", value: Constant.integer(Int64($0))) }
         let step = try CombinerMaking.step("(lambda (vs) (reduce + vs))", tableBytes: tableBytes)
 
@@ -142,7 +145,7 @@ import WireFormat
         #expect(Self.sums(shipped) == Self.sums(pairs))
     }
 
-    @Test func `keys that hardly repeat are passed by, and none is lost`() throws {
+    @Test func `keys that rarely repeat bypass the combiner, and none is lost`() throws {
         let pairs = (0..<60_000).map { (key: "a rather long key, number \($0 % 50_000)", value: Constant.integer(1)) }
         let step = try CombinerMaking.step("(lambda (vs) (reduce + vs))", tableBytes: 1 << 20)
 
@@ -151,7 +154,7 @@ import WireFormat
         #expect(Self.sums(shipped) == Self.sums(pairs))
     }
 
-    @Test func `the combiner sees lists, maps and text, also its own`() throws {
+    @Test func `a combiner can receive and return collections and text`() throws {
         let values: [Constant] = [
             .list([.string(Array("b".utf8))]), .list([.string(Array("a".utf8)), .string(Array("b".utf8))]),
         ]
@@ -173,7 +176,7 @@ import WireFormat
         #expect(CombinerMaking.groups(shipped) == ["a": [.integer(1)], "b": [.integer(6)]])
     }
 
-    @Test func `a failing combiner fails with its place and the key`() throws {
+    @Test func `a failing combiner reports its location and the key`() throws {
         let step = try CombinerMaking.step("(lambda (vs) (quot 1 (- (reduce + vs) 3)))")
 
         do throws(EngineError) {
@@ -188,7 +191,7 @@ import WireFormat
         }
     }
 
-    @Test func `where records may fail, values of a failing combiner travel as they are`() throws {
+    @Test func `if errors are skipped, the values of a failing combiner are shipped unchanged`() throws {
         let pairs: [CombinerMaking.Pair] = [
             ("b", .integer(1)), ("b", .integer(2)), ("c", .integer(3)), ("c", .integer(4)),
         ]
@@ -201,7 +204,7 @@ import WireFormat
         #expect(groups["c"] == [.integer(3)])
     }
 
-    @Test func `a result that can't travel is the combiner's fault`() throws {
+    @Test func `a result that cannot be encoded is reported at the combiner`() throws {
         let step = try CombinerMaking.step("(lambda (vs) (fn (x) (count vs)))")
 
         do throws(EngineError) {
@@ -215,7 +218,7 @@ import WireFormat
         }
     }
 
-    @Test func `values themselves are a result`() throws {
+    @Test func `a combiner can return its list of values`() throws {
         let step = try CombinerMaking.step("(lambda (vs) vs)")
 
         let shipped = try CombinerMaking.shipped([("b", .integer(1)), ("b", .integer(2))], by: step)
@@ -228,10 +231,10 @@ import WireFormat
     }
 }
 
-/// Combining behind the shuffle, where values are spilled.
+/// Tests combining after the shuffle, when values are spilled.
 @Suite struct SpilledCombinerTests {
     @Test(arguments: [true, false])
-    func `fewer values are spilled where a combiner runs`(isLambda: Bool) throws {
+    func `fewer values are spilled with a combiner`(isLambda: Bool) throws {
         let step = isLambda ? try CombinerMaking.step("(lambda (vs) (reduce + vs))") : try CombinerMaking.step(.sum)
 
         let combined = try Self.spilled(GroupCombiner(step))
@@ -243,13 +246,13 @@ import WireFormat
         #expect(whole.sums.count == 200)
     }
 
-    @Test func `a combiner that fails there fails the job`() throws {
+    @Test func `a combiner that fails during a spill fails the job`() throws {
         let step = try CombinerMaking.step("(lambda (vs) (quot 1 0))")
 
         #expect(throws: EngineError.self) { _ = try Self.spilled(GroupCombiner(step)) }
     }
 
-    /// Sums of what a table of half a mebibyte spills and merges of 40,000 values.
+    /// Spills and merges 40,000 values with a 512 KiB table, and returns the spilled bytes and the sums.
     private static func spilled(_ combiner: consuming GroupCombiner?) throws -> (bytes: Int64, sums: [String: Int64]) {
         var tables = ReduceTables(
             kind: .groups,

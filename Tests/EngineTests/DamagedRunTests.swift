@@ -10,7 +10,7 @@ import WireFormat
     private static let routing = Routing(keyGroupCount: 128, partitionCount: 1, subtaskCount: 1)
 
     @Test(arguments: 0..<UInt64(20))
-    func `rows come back as they were written, large ones too`(seed: UInt64) throws {
+    func `rows round-trip, including large ones`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let rows = Self.makeRows(&random)
         let run = try Self.write(rows)
@@ -25,7 +25,7 @@ import WireFormat
         #expect(found == rows, "replay with seed \(seed)")
     }
 
-    @Test func `a large row is written in pieces from where it lies`() throws {
+    @Test func `a large row is written in chunks without being copied`() throws {
         let row = Row(key: [UInt8](repeating: 1, count: 3 << 20), payload: [UInt8](repeating: 2, count: 5_000_001))
 
         let run = try #require(try Self.write([row]).run as? InMemorySpillRun)
@@ -34,9 +34,11 @@ import WireFormat
         #expect(run.blocks.map(\.count) == [24] + whole + [805_697, 7])
     }
 
-    /// Every block may be cut, lengthened, or changed: what can't have been written is an error, and never a trap.
+    /// Any block may be truncated, extended or changed.
+    ///
+    /// Invalid data must cause an error, never a trap.
     @Test(arguments: 0..<UInt64(150))
-    func `damaged rows are refused or read, and never trap`(seed: UInt64) throws {
+    func `corrupt rows are refused or read, and never trap`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let intact = try Self.write(Self.makeRows(&random))
         var blocks = try #require(intact.run as? InMemorySpillRun).blocks
@@ -61,7 +63,7 @@ import WireFormat
         }
     }
 
-    @Test func `columns of another number are refused`() throws {
+    @Test func `a run with the wrong number of columns is refused`() throws {
         let intact = try Self.write([Row(key: [1], payload: [UInt8](repeating: 0, count: 16))], form: .integers)
         let run = SortedRun(form: .integers, run: intact.run, rowBytesMaximum: 100, payloadBytes: 24)
 
@@ -74,7 +76,7 @@ import WireFormat
     @Test(arguments: [
         (20, RecordRowError.truncatedHeader(byteCount: 20)), (32, .truncatedRow(size: 40, byteCount: 32)),
     ])
-    func `a row that doesn't lie in its bytes is refused`(_ row: (Int, RecordRowError)) {
+    func `a row that extends beyond its buffer is refused`(_ row: (Int, RecordRowError)) {
         let batch = RecordBatch(form: .value, capacity: 100)
         _ = unsafe batch.append(1, 2, key: nil, keyBytes: 0, payloadBytes: 9)
 
@@ -83,7 +85,7 @@ import WireFormat
         }
     }
 
-    @Test func `a length of four billion isn't believed`() {
+    @Test func `a length of four billion is refused`() {
         let batch = RecordBatch(form: .value, capacity: 100)
         _ = unsafe batch.append(1, 2, key: nil, keyBytes: 0, payloadBytes: 9)
         unsafe batch.base.storeBytes(of: UInt32.max, toByteOffset: 20, as: UInt32.self)
@@ -95,7 +97,7 @@ import WireFormat
 }
 
 extension DamagedRunTests {
-    /// Key and payload as bytes: a text key.
+    /// A row with a text key and a payload, both as bytes.
     fileprivate struct Row: Equatable {
         let key: [UInt8]
         let payload: [UInt8]
@@ -107,7 +109,7 @@ extension DamagedRunTests {
 
         init(_ row: KeyedRow, payloadBytes: Int) {
             var arena = Arena(limitBytes: 1 << 10)
-            // A short key is 16 bytes in the arena.
+            // A short key needs 16 bytes of the arena, so this cannot fail.
             self.key = (try? row.bytes(in: &arena).array) ?? []
             self.payload = unsafe Array(UnsafeRawBufferPointer(start: row.payload, count: payloadBytes))
         }
@@ -129,7 +131,7 @@ extension DamagedRunTests {
     fileprivate static func write(_ rows: [Row], form: RecordBatch.Form = .value) throws -> SortedRun {
         var writer = try SortedRunWriter(store: InMemorySpillStore(), form: form)
         for row in rows {
-            // Room behind the bytes, which short keys are read with.
+            // Add padding, because reading a short key reads past its end.
             let key = row.key + [UInt8](repeating: 0, count: 16)
             try unsafe key.withUnsafeBytes { key in
                 try unsafe row.payload.withUnsafeBytes { payload in

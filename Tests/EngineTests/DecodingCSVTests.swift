@@ -16,7 +16,7 @@ import Testing
         ("grüße,a\rb\n", [["grüße", "a\rb"]]),
         ("", []),
     ])
-    func `records are lists however blocks are cut`(text: String, expected: [[String]]) throws {
+    func `records are read as lists for any block boundaries`(text: String, expected: [[String]]) throws {
         for cut in 1...max(text.utf8.count, 1) {
             let found = try CSVProbe().read(text, cut: cut)
 
@@ -24,7 +24,7 @@ import Testing
         }
     }
 
-    @Test func `a header makes maps`() throws {
+    @Test func `records are read as maps if there is a header`() throws {
         let found = try CSVProbe(hasHeader: true).read("name,age\nada,36\n\"bob\",1\n", cut: 5)
 
         #expect(found == [.map(["name": "ada", "age": "36"]), .map(["name": "bob", "age": "1"])])
@@ -39,13 +39,13 @@ import Testing
         #expect(first + second == [.map(["a": "1"]), .map(["b": "2"])])
     }
 
-    @Test func `only wanted columns are produced`() throws {
+    @Test func `only the requested columns are produced`() throws {
         let found = try CSVProbe(hasHeader: true, fields: ["c", "x", "a"]).read("a,b,c\n1,2,3\n", cut: 4)
 
         #expect(found == [.projected(["3", nil, "1"])])
     }
 
-    @Test func `another separator separates`() throws {
+    @Test func `a custom separator is used instead of the comma`() throws {
         #expect(try CSVProbe(separator: "\t").read("a,b\tc\n", cut: 2) == [.list(["a,b", "c"])])
     }
 
@@ -54,7 +54,7 @@ import Testing
         ("ok\n\"a\"\rb\nok\n", .textAfterQuote(offset: 6, isEscaped: false), "\"a\"\rb"),
         ("ok\n\"a\\\"b\nok\n", .textAfterQuote(offset: 7, isEscaped: true), "\"a\\\"b"),
     ])
-    func `a broken record is rejected with its place, and the next one read`(
+    func `a malformed record is rejected with its offset, and reading continues`(
         text: String,
         error: CSVError,
         bytes: String
@@ -70,33 +70,33 @@ import Testing
         ("1,pipe 12\",5\n", ["1", "pipe 12\"", "5"]), ("a \"b\" c,d", ["a \"b\" c", "d"]),
         ("a, \"b, c\" ,d\n", ["a", "b, c", "d"]), ("a,  b ,\n", ["a", "  b ", ""]),
     ])
-    func `a quote begins a quoted field only where blanks at most are before it`(text: String, fields: [String]) throws
+    func `a quote starts a quoted field only if nothing but blanks precedes it`(text: String, fields: [String]) throws
     {
         for cut in 1...text.utf8.count {
             #expect(try CSVProbe().read(text, cut: cut) == [.list(fields)], "cut every \(cut) bytes")
         }
     }
 
-    @Test func `a quote that is never closed rejects the rest`() throws {
+    @Test func `an unclosed quote causes the rest of the input to be rejected`() throws {
         let found = try CSVProbe().read("a\n\"b\nc", cut: 2)
 
         #expect(found == [.list(["a"]), .rejected(.unclosedQuote(offset: 2), offset: 2, bytes: "\"b\nc")])
     }
 
-    @Test func `records with too few or many fields are rejected`() throws {
+    @Test func `records with too few or too many fields are rejected`() throws {
         let found = try CSVProbe(hasHeader: true).read("a,b\n1\n1,2,3\n1,2,,\n", cut: 4)
 
         #expect(
             found == [
                 .rejected(.fieldCount(expected: 2, actual: 1, headerLine: nil), offset: 4, bytes: "1"),
                 .rejected(.fieldCount(expected: 2, actual: 3, headerLine: nil), offset: 6, bytes: "1,2,3"),
-                // Nothing is lost of what is empty.
+                // Extra empty fields are accepted, because dropping them loses nothing.
                 .map(["a": "1", "b": "2"]),
             ]
         )
     }
 
-    @Test func `columns without a name or with one that is taken are called by their place or number`() throws {
+    @Test func `unnamed and duplicate columns get generated names`() throws {
         let found = try CSVProbe(hasHeader: true).read("a, b ,a,,a_2,a\n1,2,3,4,5,6\n", cut: 9)
 
         #expect(found == [.map(["a": "1", "b": "2", "a_3": "3", "column4": "4", "a_2": "5", "a_4": "6"])])
@@ -113,7 +113,7 @@ import Testing
         }
     }
 
-    @Test func `a record of several lines beyond the limit is an error that names its place`() {
+    @Test func `a multi-line record beyond the limit is an error that includes its offset`() {
         for cut in [1, 3, 100] {
             #expect(throws: CSVError.recordTooLong(offset: 2, limitBytes: 8)) {
                 try CSVProbe(recordLimitBytes: 8).read("a\n\"2345\n789\"\n", cut: cut)
@@ -122,7 +122,7 @@ import Testing
     }
 
     @Test(arguments: [UInt64(1), 2])
-    func `random records come back`(seed: UInt64) throws {
+    func `random records round-trip`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let pieces = ["a", "long text beyond sixteen bytes", "\"", ",", "\n", "\r\n", "é", " "]
         for round in 0..<500 {
@@ -144,7 +144,7 @@ import Testing
 }
 
 @Suite struct DecodingLineTests {
-    @Test func `lines are those of a simple loop`() {
+    @Test func `lines match those found by a simple loop`() {
         var random = SplitMix64(seed: 5)
         for round in 0..<2_000 {
             let bytes = (0..<Int(random.next() % 300)).map { _ in Array("a\r\nbcd\n".utf8)[Int(random.next() % 7)] }
@@ -168,7 +168,7 @@ import Testing
     }
 }
 
-/// What a reader answered, comparable.
+/// A result of a CSV reader, in a form that can be compared.
 enum CSVFound: Equatable {
     case list([String])
     case map([String: String])
@@ -176,13 +176,15 @@ enum CSVFound: Equatable {
     case rejected(CSVError, offset: Int64, bytes: String)
 }
 
-/// How to read.
+/// The options with which a test reads CSV.
 struct CSVProbe {
     var hasHeader = false
     var separator: Unicode.Scalar = ","
     var fields: [String]?
     var recordLimitBytes = CSVReader.recordLimitBytes
-    /// What is given and not recognised; nil: as above.
+    /// An explicit dialect.
+    ///
+    /// If nil, the dialect is built from the properties above.
     var dialect: CSVDialect?
 
     func read(_ text: String, cut: Int) throws(CSVError) -> [CSVFound] { try self.read(Array(text.utf8), cut: cut) }
@@ -192,14 +194,14 @@ struct CSVProbe {
         return try run.read(bytes, cut: cut)
     }
 
-    /// Reads a file, whose beginning shows how it is written.
+    /// Reads the text as a file, whose layout is detected from its first lines.
     func readFile(_ text: String) throws(CSVError) -> [CSVFound] {
         var run = CSVRun(self, isMessage: false)
         return try run.read(Array(text.utf8), cut: max(text.utf8.count, 1))
     }
 }
 
-/// Feeds a reader with blocks of some bytes.
+/// A driver that feeds a reader with blocks of a given size.
 struct CSVRun: ~Copyable {
     private var reader: CSVReader
     private var arena = Arena(limitBytes: 1 << 24)
@@ -264,7 +266,7 @@ struct CSVRun: ~Copyable {
     private static func text(_ value: Value) -> String {
         var buffer = ByteBuffer()
         var text = ValueText()
-        // A value without collections can always be shown.
+        // Formatting a scalar cannot fail.
         try? text.append(value, to: &buffer)
         return buffer.bytes.string
     }

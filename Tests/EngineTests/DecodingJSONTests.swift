@@ -5,7 +5,7 @@ import Testing
 @testable import Engine
 
 @Suite struct DecodingJSONTests {
-    @Test func `fields are taken out of a record`() throws {
+    @Test func `fields are extracted from a record`() throws {
         let found = try JSONProbe(["user", "ms", "none"]).fields(of: #"{"user":"ada","tags":[1,{"a":2}],"ms":42}"#)
 
         #expect(found == [.text("ada"), .integer(42), .absent])
@@ -34,19 +34,19 @@ import Testing
         ("{}", .absent),
         (" { } ", .absent),
     ])
-    func `a value is what the reader makes of it`(record: String, expected: Found) throws {
+    func `an extracted value matches the reader's value`(record: String, expected: Found) throws {
         let found = try JSONProbe(["a"]).fields(of: record)
 
         #expect(found == [expected])
     }
 
-    @Test func `a field that is asked for twice is given twice`() throws {
+    @Test func `a field that is requested twice is returned twice`() throws {
         let found = try JSONProbe(["a", "b", "a"]).fields(of: #"{"a":1,"b":2}"#)
 
         #expect(found == [.integer(1), .integer(2), .integer(1)])
     }
 
-    @Test func `a value that is no object is handed over whole`() throws {
+    @Test func `a value that is not an object is returned whole`() throws {
         let found = try JSONProbe(["a"]).fields(of: "[1]")
 
         #expect(found == nil)
@@ -61,7 +61,7 @@ import Testing
         #"{"b":2\#(String(repeating: "0", count: 220))e99}"#,
         #"{"b":1\#(String(repeating: "0", count: 309)).5}"#,
     ])
-    func `what is no JSON is refused with the reader's words`(record: String) throws {
+    func `invalid JSON is refused with the same error as in the reader`(record: String) throws {
         var arena = Arena(limitBytes: 1 << 20)
         let text = StableBytes(Array(record.utf8))
         let expected = #expect(throws: JSONError.self) { try JSONReader.read(text.bytes, in: &arena) }
@@ -71,7 +71,7 @@ import Testing
         #expect(actual == expected)
     }
 
-    @Test func `nesting is limited as it is for the reader`() throws {
+    @Test func `nesting has the same limit as in the reader`() throws {
         for depth in 126...132 {
             let array = String(repeating: "[", count: depth) + String(repeating: "]", count: depth)
             for record in [#"{"a":\#(array)}"#, #"{"b":\#(array)}"#, #"{"b":\#(array.replacing("[]", with: "[1]"))}"#] {
@@ -81,7 +81,7 @@ import Testing
     }
 
     @Test(arguments: [#"{"a":"x","user":1}"#, #"{"a": "x", "user": 1}"#])
-    func `a record that looks like the last one is still read as what it is`(last: String) {
+    func `a record that resembles the previous one is still read correctly`(last: String) {
         let values = [
             "1", "-1", "01", "1.", "1.5", "-", "", "1e2", "12345678901234567890", "0.12345678901234567", "true", "tru",
             "NaN", "-Infinity",
@@ -103,7 +103,7 @@ import Testing
     }
 
     @Test(arguments: Seeds.first(2))
-    func `a line is as long as up to its newline, and plain without backslashes and control characters`(seed: UInt64) {
+    func `a line ends at its newline, and is plain if it has no backslash or control character`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         var extractor = JSONFieldExtractor(fields: ["a"])
         let letters = Array("\"\",{ aé\\\t\r\n\u{1F}".utf8)
@@ -129,7 +129,7 @@ import Testing
     }
 
     @Test(arguments: Seeds.first(1))
-    func `extractor and reader agree on made-up and damaged records`(seed: UInt64) {
+    func `the extractor and the reader agree on generated and corrupt records`(seed: UInt64) {
         var maker = RecordMaker(seed: seed)
         let difference = JSONDifference(fields: ["user", "a", "ms", "long name of a field, longer than tokens", "a"])
 
@@ -139,7 +139,7 @@ import Testing
     }
 }
 
-/// A field's value, comparable.
+/// A field's value, in a form that can be compared.
 enum Found: Equatable, Sendable {
     case absent, nothing
     case boolean(Bool)
@@ -168,19 +168,19 @@ enum Found: Equatable, Sendable {
     private static func show(_ value: Value) -> String {
         var text = ValueText()
         var buffer = ByteBuffer()
-        // A value of JSON can always be shown.
+        // Formatting a JSON value cannot fail.
         try? text.append(value, to: &buffer)
         return buffer.bytes.string
     }
 }
 
-/// Bytes that stay where they are, with nothing readable promised behind them.
+/// Bytes at a stable address, with no guarantee that the memory after them is readable.
 @safe
 final class StableBytes {
     let bytes: Bytes
     private let space: UnsafeMutablePointer<UInt8>
 
-    /// With `slack`, so many bytes that would change the meaning of the text lie behind it.
+    /// Copies the array and appends `slack` bytes that would change the meaning of the text if they were parsed.
     init(_ array: [UInt8], slack: Int = 0) {
         unsafe self.space = .allocate(capacity: array.count + slack + 1)
         for (index, byte) in array.enumerated() { unsafe self.space[index] = byte }
@@ -194,7 +194,7 @@ final class StableBytes {
     deinit { unsafe self.space.deallocate() }
 }
 
-/// Runs an extractor on one record.
+/// A driver that runs an extractor on one record.
 struct JSONProbe {
     let names: [String]
 
@@ -224,7 +224,7 @@ struct JSONProbe {
     }
 }
 
-/// Compares extractors that have seen other records with a reader.
+/// A comparison between a reader and an extractor that has seen earlier records.
 final class JSONDifference {
     private let fields: [String]
     private var extractor: JSONFieldExtractor

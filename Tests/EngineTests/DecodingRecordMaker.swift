@@ -1,6 +1,6 @@
 import CoreTypes
 
-/// Makes up JSON records that resemble each other, and damages some of them.
+/// A generator of similar JSON records, some of which are corrupt.
 struct RecordMaker {
     private var random: SplitMix64
     private var last: [UInt8] = Array("{}".utf8)
@@ -43,7 +43,7 @@ struct RecordMaker {
 
     private mutating func record() -> String {
         if self.below(40) == 0 { return self.value(depth: 0) }
-        // The first fields mostly come in the same order: what the extractor predicts.
+        // Often use the same field order, which the extractor predicts.
         if self.below(2) == 0 {
             return #"{"user":\#(self.value(depth: 3)),"ms":\#(self.value(depth: 3)),"a":\#(self.value(depth: 2))}"#
         }

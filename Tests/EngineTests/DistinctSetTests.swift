@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct DistinctSetTests {
     @Test(arguments: 0..<UInt64(40))
-    func `each key has the values that it got, each once`(seed: UInt64) {
+    func `each key holds each of its values once`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let set = DistinctSet()
         let memory = KeyMemory()
@@ -37,7 +37,7 @@ import Testing
         #expect(set.count == model.values.reduce(0) { $0 + $1.count })
     }
 
-    @Test func `a set that keeps repeats has every value that came, the newest first`() {
+    @Test func `a set that keeps duplicates returns every value, newest first`() {
         let set = DistinctSet(keepsRepeats: true)
         let memory = KeyMemory()
         var newest: UInt64 = 0
@@ -53,7 +53,7 @@ import Testing
         #expect(set.count == 500)
     }
 
-    @Test func `many values are held in little more than they take`() {
+    @Test func `many values are stored with little overhead`() {
         let set = DistinctSet()
         var newest: UInt64 = 0
 
@@ -70,7 +70,7 @@ import Testing
         #expect(set.bytes < 50_000 * 2 * 56)
     }
 
-    @Test func `what no key has got is empty`() {
+    @Test func `a key without values yields nothing`() {
         var count = 0
 
         DistinctSet().forEachValue(from: 0) { _, _ in count += 1 }
@@ -79,7 +79,7 @@ import Testing
     }
 
     private static func withBytes<Result>(_ bytes: [UInt8], _ body: (Bytes) -> Result) -> Result {
-        // Room behind the bytes, which short keys are read with.
+        // Add padding, because reading a short key reads past its end.
         let padded = bytes + [UInt8](repeating: 0, count: 16)
         return unsafe padded.withUnsafeBufferPointer { buffer in
             body(unsafe Bytes(start: buffer.baseAddress.unsafelyUnwrapped, count: bytes.count))
@@ -89,7 +89,7 @@ import Testing
 
 @Suite struct ValueSketchTests {
     @Test(arguments: [0, 1, 2, 10, 100, 1_000, 5_000, 10_000, 12_000, 15_000, 20_000, 50_000, 200_000])
-    func `the estimate is within five in a hundred`(count: Int) {
+    func `the estimate is within five percent`(count: Int) {
         for shape in [NumberShape.counted, .spread, .multiples] {
             let sketch = TestSketch()
 
@@ -100,7 +100,7 @@ import Testing
         }
     }
 
-    @Test func `values that come again change nothing`() {
+    @Test func `repeated values do not change the estimate`() {
         let sketch = TestSketch()
         for number in 0..<3_000 { sketch.add(number) }
         let before = sketch.estimate
@@ -123,16 +123,16 @@ import Testing
         #expect(low.estimate == all.estimate)
     }
 
-    /// Registers that no values could have filled, as damage leaves them.
+    /// Uses register values that only corruption can produce.
     @Test(arguments: [53, 54, 255] as [UInt8])
-    func `full registers give a number`(register: UInt8) {
+    func `full registers still give an estimate`(register: UInt8) {
         let sketch = TestSketch(register: register)
 
         #expect(sketch.estimate > 0)
     }
 }
 
-/// What the distinct numbers of a test look like.
+/// The distribution of the distinct numbers in a test.
 private enum NumberShape {
     case counted
     case spread
@@ -148,7 +148,7 @@ private enum NumberShape {
     }
 }
 
-/// Registers on the heap.
+/// A sketch whose registers are on the heap.
 @safe
 private final class TestSketch {
     private let registers: UnsafeMutablePointer<UInt8>

@@ -4,13 +4,13 @@ import Testing
 
 @testable import Engine
 
-/// Loops that only emit pieces run without instructions: nobody may notice.
+/// Checks that the fast path for loops that only emit split pieces has no observable effect.
 @Suite struct EmittedPiecesTests {
     private static let separators = [##"#"\s+""##, ##"#"\s""##, ##"#"[,;]""##, ##"" ""##, ##"#", ?""##]
     private static let bytes = Array("abcdefgh  ,;\té\u{0}".utf8) + [0xFF]
 
     @Test(arguments: separators, ["1", "2.5", "\"text\"", "(count word)"])
-    func `a loop emits the same pieces for the same steps, directly and through its host`(
+    func `a loop emits the same pieces and uses the same steps directly and through its host`(
         separator: String,
         value: String
     ) throws {
@@ -33,7 +33,9 @@ import Testing
         var stepsLeft: Int
     }
 
-    /// Pieces of all lengths, often longer than what a key holds by itself, sometimes many.
+    /// Returns a random line.
+    ///
+    /// Its pieces vary in number and length, and are often too long for an inline key.
     private static func line(_ random: inout SplitMix64) -> [UInt8] {
         var line: [UInt8] = []
         for _ in 0..<random.next(in: 0..<[4, 20, 400][random.next(in: 0..<3)]) {
@@ -68,7 +70,7 @@ import Testing
     }
 }
 
-/// Keeps pairs in a buffer: those that the machine adds by itself, or all that it is told.
+/// A host that collects pairs in a buffer, either added directly by the machine or passed to `emit`.
 private struct PairHost: MachineHost, ~Copyable {
     var pairs: PairBuffer
     private let isDirect: Bool

@@ -7,7 +7,7 @@ import Testing
 
 @Suite struct GroupSpoolLengthTests {
     @Test(arguments: Seeds.first(2))
-    func `values come back in order, as often as asked`(seed: UInt64) throws {
+    func `values are returned in order after each rewind`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let values = (0..<random.next(in: 0..<60)).map { _ in
             let length = random.next(in: 0..<(random.chance(percent: 20) ? 3_000_000 : 30_000))
@@ -23,7 +23,7 @@ import Testing
         }
     }
 
-    @Test func `putting long values together copies each byte a few times, however long they are`() throws {
+    @Test func `assembling long values copies each byte a bounded number of times`() throws {
         let spool = GroupSpool(store: InMemorySpillStore())
         let length = 4 << 20
         for byte in UInt8(0)..<3 { try spool.append([UInt8](repeating: byte, count: length)) }
@@ -35,7 +35,7 @@ import Testing
     }
 
     @Test(arguments: [UInt64.max, 1 << 62, 600_001])
-    func `a length that no value had is refused before room is made for it`(length: UInt64) throws {
+    func `an impossible length is refused before memory is allocated for it`(length: UInt64) throws {
         var block = [UInt8](repeating: 0, count: 100)
         unsafe block.withUnsafeMutableBytes { unsafe $0.storeBytes(of: length, as: UInt64.self) }
         let spool = GroupSpool(store: DamagingStore(first: block))
@@ -47,7 +47,7 @@ import Testing
         #expect(error?.reason == .corrupt)
     }
 
-    @Test func `an end inside a value is refused`() throws {
+    @Test func `a run that ends inside a value is refused`() throws {
         var block = [UInt8](repeating: 0, count: 100)
         unsafe block.withUnsafeMutableBytes { unsafe $0.storeBytes(of: 600_000, as: UInt64.self) }
         let spool = GroupSpool(store: DamagingStore(first: block))
@@ -60,7 +60,7 @@ import Testing
     }
 }
 
-/// Whatever is written, one block comes back.
+/// A store that returns one fixed block, regardless of what is written.
 private final class DamagingStore: SpillStore {
     private let first: [UInt8]
 

@@ -6,7 +6,7 @@ import Testing
 
 @Suite struct GroupSpoolTests {
     @Test(arguments: 0..<UInt64(20))
-    func `values come back in order each time the spool is rewound`(seed: UInt64) throws {
+    func `values are returned in order each time the spool is rewound`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let isLarge = random.chance(percent: 60)
         let values = (0..<random.next(in: 0..<200)).map { number in
@@ -23,7 +23,7 @@ import Testing
         }
     }
 
-    @Test func `a rewind in the middle starts again`() throws {
+    @Test func `a rewind during a traversal restarts it`() throws {
         let values = (0..<300).map { Array(repeating: UInt8(truncatingIfNeeded: $0), count: 5_000) }
         let spool = GroupSpool(store: InMemorySpillStore())
         for value in values { try Self.append(value, to: spool) }
@@ -36,7 +36,7 @@ import Testing
         #expect(firstDifference(found, values) == nil)
     }
 
-    @Test func `few values need no disk`() throws {
+    @Test func `a small number of values needs no disk`() throws {
         let store = InMemorySpillStore()
         let spool = GroupSpool(store: store)
 
@@ -48,7 +48,7 @@ import Testing
     }
 
     @Test(arguments: [600_000, 1 << 20, (1 << 20) + 1, 3_500_000])
-    func `a value larger than what is held in memory comes back whole`(count: Int) throws {
+    func `a value larger than the memory buffer is returned intact`(count: Int) throws {
         let values: [[UInt8]] = [[1], Array(repeating: 2, count: count), [3], Array(repeating: 4, count: count), []]
         let spool = GroupSpool(store: InMemorySpillStore())
 
@@ -65,7 +65,7 @@ import Testing
         InMemorySpillStore.Fault.makingRun(call: 1), .appending(call: 1), .appending(call: 2), .finishing(call: 1),
         .opening(call: 1), .reading(call: 1), .reading(call: 2),
     ])
-    func `a store that breaks is reported and left empty`(fault: InMemorySpillStore.Fault) {
+    func `a store failure is reported and leaves no runs`(fault: InMemorySpillStore.Fault) {
         let store = InMemorySpillStore(fault: fault)
 
         let error = #expect(throws: SpillError.self) {

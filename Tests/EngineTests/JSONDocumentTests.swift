@@ -6,10 +6,10 @@ import Testing
 
 @testable import Engine
 
-/// Files of JSON as programs and people write them.
+/// Tests JSON files in the layouts that programs and users write.
 @Suite struct JSONDocumentTests {
     @Test(arguments: [
-        // A value a line, whatever it is.
+        // One value per line, of any type.
         (#"{"a":1}\#n{"a":2}\#n"#, RecordUse.fields, [#"{"a":1}"#, #"{"a":2}"#]),
         ("[1,2]\n[3,4]\n", .fields, ["[1,2]", "[3,4]"]),
         ("[1,2]", .unknown, ["[1,2]"]),
@@ -21,7 +21,7 @@ import Testing
         (#"[{"a":1}, {"a":[2,{}]}]"#, .fields, [#"{"a":1}"#, #"{"a":[2,{}]}"#]),
         (#"[{"a":1},{"a":2}]\#n \#n"#, .unknown, [#"{"a":1}"#, #"{"a":2}"#]),
         (#"[{"a":1},{"a":2}]\#n[{"a":3}]"#, .fields, [#"{"a":1}"#, #"{"a":2}"#, #"{"a":3}"#]),
-        // Values over several lines.
+        // Values that span several lines.
         ("[\n{\"a\":1},\n{\"a\":2}\n]\n", .elements, [#"{"a":1}"#, #"{"a":2}"#]),
         (
             "\u{FEFF}[\n  {\n    \"a\": \"]\\\",\"\n  }\n, 2, [3]]", .fields,
@@ -30,7 +30,7 @@ import Testing
         ("{\r\n \"a\": 1\r\n}\r\n{\r\n \"a\": 2\r\n} 3", .unknown, [#"{   "a": 1  }"#, #"{   "a": 2  }"#, "3"]),
         ("", .fields, []), ("\n\n", .fields, []), ("[\n]", .fields, []),
     ])
-    func `a file is read as the values that it holds`(text: String, use: RecordUse, expected: [String]) throws {
+    func `a file is read as the values that it contains`(text: String, use: RecordUse, expected: [String]) throws {
         for blockBytes in [1, 3, 7, 1_000] {
             let source = JSONDocumentSource(InMemorySource([text], blockBytes: blockBytes), use: use)
             let pipe = InMemorySource([text], blockBytes: blockBytes)
@@ -45,7 +45,7 @@ import Testing
     }
 
     @Test(arguments: Seeds.first(4))
-    func `elements are the same however they are laid out and cut`(seed: UInt64) throws {
+    func `elements are the same for any layout and block size`(seed: UInt64) throws {
         var maker = RecordMaker(seed: seed)
         var random = SplitMix64(seed: seed)
 
@@ -66,7 +66,7 @@ import Testing
         }
     }
 
-    @Test func `an array without its end is told from a whole one`() throws {
+    @Test func `an array without its closing bracket is reported`() throws {
         let source = JSONDocumentSource(InMemorySource(["[\n{\"a\":1},\n{\"a\":2}"]), use: .fields)
 
         let error = #expect(throws: ConnectorError.self) { try Self.lines(of: source) }
@@ -74,7 +74,7 @@ import Testing
         #expect(error?.message.contains("whose last ] is missing") == true)
     }
 
-    @Test func `a value has a longest length, and an array on one line none`() throws {
+    @Test func `the length of a value is limited, but that of a single-line array is not`() throws {
         let record = #"{"a":"\#(String(repeating: "x", count: 100))"}"#
         let array = "[" + Array(repeating: record, count: 1_000).joined(separator: ",") + "]"
 
@@ -96,7 +96,7 @@ import Testing
         ("(lambda (e) (emit (get e 0) 1))", .elements), ("(lambda (e) (emit (name-of e) 1))", .fields),
         ("(lambda (e) (emit e 1))", .unknown), ("(lambda (e) (emit \"all\" 1))", .unknown),
     ])
-    func `what a map takes a record for shows in its text`(map: String, expected: RecordUse) throws {
+    func `the way a map uses its record is inferred from its source`(map: String, expected: RecordUse) throws {
         let program = try JobProgram(
             """
             (define name-of (lambda (r) (get r :name)))
@@ -112,7 +112,7 @@ import Testing
         #expect(found == expected)
     }
 
-    /// The lines that a source gives, without white space around them.
+    /// Returns the lines of a source, without surrounding white space.
     private static func lines(of source: any Source, lengthLimit: Int = 1 << 20) throws -> [String] {
         let framing = Framing.lines(lengthLimit: lengthLimit)
         let block = SourceBlock(capacity: 64)
@@ -139,7 +139,7 @@ import Testing
         return String(line)
     }
 
-    /// A record in UTF-8, unless it is no JSON.
+    /// Returns the record as valid UTF-8, or nil if it is not JSON.
     private static func value(_ record: [UInt8]) -> [UInt8]? {
         var arena = Arena(limitBytes: 1 << 24)
         let repaired = Array(String(decoding: record, as: UTF8.self).utf8)
@@ -153,13 +153,13 @@ import Testing
         guard let value = try? JSONReader.read(text.bytes, in: &arena) else { return "no JSON" }
         var buffer = ByteBuffer()
         var shown = ValueText()
-        // A value of JSON can always be shown.
+        // Formatting a JSON value cannot fail.
         try? shown.append(value, to: &buffer)
         return buffer.bytes.string
     }
 }
 
-/// A source whose only split has no size, as what is piped in.
+/// A source whose only split has no known size, like a pipe.
 private struct PipedSource: Source {
     let pipe: InMemorySource
 

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Engine
 
-/// What a join keeps, and when it lets go.
+/// Tests which records a join buffers, and when it releases them.
 @Suite struct JoinStageTests {
     private static func left(_ key: String = "a", at time: Int64) -> StreamEvent {
         StreamEvent(key: key, value: 2, time: time)
@@ -14,7 +14,7 @@ import Testing
     }
 
     @Test(arguments: [Int64(-100), -30, 0, 30])
-    func `what nothing can be joined with any more gives its memory back`(from: Int64) throws {
+    func `records that can no longer be joined release their memory`(from: Int64) throws {
         let run = try KeyedRun(.join(from: from, to: from + 60), parallelism: 2)
         for round in 0..<20 {
             let start = Int64(round) * 1_000
@@ -26,7 +26,7 @@ import Testing
         #expect(run.stateBytes < 500 * 500)
     }
 
-    @Test func `a key that goes on forgets what can't be joined when it is touched`() throws {
+    @Test func `an active key discards its expired records when it is accessed`() throws {
         let run = try KeyedRun(.join(from: 0, to: 10), parallelism: 1)
         var sizes: [Int] = []
         for round in 0..<2_000 {
@@ -35,7 +35,7 @@ import Testing
             sizes.append(try run.snapshots().reduce(0) { $0 + $1.count })
         }
 
-        // A right record matches what is not behind it: no later left one.
+        // A right record matches only left records that are not later than it.
         #expect(try #require(sizes.max()) < 3_000)
     }
 
@@ -47,11 +47,11 @@ import Testing
         #expect(run.takeOutputs()["a"]?.map(\.time) == [100, 110])
     }
 
-    @Test func `a record is waited for as long as one may come that it is joined with`() throws {
+    @Test func `a record is kept as long as a matching record can still arrive`() throws {
         let run = try KeyedRun(.join(from: -5, to: 10, lateness: 20), parallelism: 1)
         try run.read([Self.left("l", at: 100), Self.right("r", at: 100)])
 
-        // Left ones wait for 110, right ones for 105, and what is late comes up to 20 behind.
+        // Left records wait until 110 and right records until 105, plus 20 of allowed lateness.
         try run.advance(to: 124)
         #expect(run.keyCount == 2)
         try run.advance(to: 125)
@@ -59,14 +59,14 @@ import Testing
         try run.advance(to: 129)
         try run.read([Self.right("l", at: 110)])
         #expect(run.takeOutputs()["l"]?.map(\.time) == [110])
-        // That one waits for 115.
+        // The new right record waits until 115.
         try run.advance(to: 134)
         #expect(run.keyCount == 1)
         try run.advance(to: 135)
         #expect(run.keyCount == 0)
     }
 
-    @Test func `a record that comes later than that is joined with nothing, and counted`() throws {
+    @Test func `a record beyond the allowed lateness is not joined and is counted as late`() throws {
         let run = try KeyedRun(.join(from: 0, to: 1_000, lateness: 20), parallelism: 1)
         try run.read([Self.left(at: 50)])
         try run.advance(to: 100)
@@ -79,7 +79,7 @@ import Testing
         #expect(run.lateCount == 1)
     }
 
-    @Test func `a record that is joined with many takes several steps`() throws {
+    @Test func `a record with many matches takes several steps`() throws {
         let run = try KeyedRun(.join(from: 0, to: 10), parallelism: 1)
         try run.read((0..<2_000).map { _ in Self.left(at: 5) })
 
@@ -89,7 +89,7 @@ import Testing
         #expect(run.largestStep <= 256)
     }
 
-    @Test func `a key that would keep too much is named, and what it keeps already stays`() throws {
+    @Test func `a key that exceeds its limit is reported and keeps its buffered records`() throws {
         let run = try KeyedRun(.join(from: 0, to: 10), parallelism: 1)
         try run.read((0..<18).map { _ in Self.left(at: 5) }, padding: 1 << 20)
 
@@ -102,7 +102,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(200))
-    func `a damaged snapshot of a join is refused, or can be gone on from, and never traps`(seed: UInt64) throws {
+    func `a corrupt snapshot of a join is refused or can be resumed, and never traps`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let shape = KeyedShape.join(from: -20, to: 20)
         let whole = try KeyedRun(shape, parallelism: 1)

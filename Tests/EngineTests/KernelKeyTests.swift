@@ -6,9 +6,9 @@ import Testing
 
 @testable import Engine
 
-/// Keys that kernels put together, shipped one by one and summed up in tables.
+/// Tests keys that kernels concatenate, both shipped individually and summed in tables.
 @Suite struct KernelKeyTests {
-    /// Keys of words: of up to eight bytes, of up to fifteen, and of more in some batch.
+    /// Key expressions whose results have up to 8 bytes, up to 15 bytes, or more in some batches.
     static let keys = [
         #"(str (substring w 0 1) "-" (count w))"#,
         #"(str "<" "/" (substring w 0 1))"#,
@@ -29,7 +29,7 @@ import Testing
     ]
 
     @Test(arguments: keys)
-    func `a key that is put together is the one that the machine makes`(key: String) throws {
+    func `a key concatenated by a kernel matches the machine's key`(key: String) throws {
         for map in ["(emit \(key) 1)", "(emit \(key) (count w))", "(when (> (count w) 3) (emit \(key) 2))"] {
             let expected = try Self.run(map, kernelsEnabled: false)
 
@@ -39,7 +39,7 @@ import Testing
     }
 
     @Test(arguments: keys)
-    func `a text that is put together is a value and takes part in conditions`(key: String) throws {
+    func `a concatenated string can be used as a value and in conditions`(key: String) throws {
         let test = #"(or (ends-with? k "1") (< (count k) 4) (contains? k "-"))"#
         let map = "(let ((k \(key))) (emit w k) (if \(test) (emit k 1) (emit (count k) k)))"
         let reduce = "(lambda (key values) (emit key (count-distinct values)))"
@@ -51,7 +51,9 @@ import Testing
 
     // MARK: Running
 
-    /// Words of all lengths, long ones in the last batches only.
+    /// Lines of words of varying length.
+    ///
+    /// Long words appear only in the last batches.
     private static let lines: [String] = {
         var random = SplitMix64(seed: 11)
         return (0..<900).map { line in

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Engine
 
-/// One map for each thing that kernels can do, over lines that make it matter.
+/// Tests each kernel operation with a map and input lines that exercise it.
 @Suite struct KernelStepTests {
     struct Step: Sendable, CustomStringConvertible {
         /// The body of a map over `line`.
@@ -100,8 +100,8 @@ import Testing
     ]
 
     @Test(arguments: rows + texts + integers + conditions)
-    func `each step gives what the language says, on kernels and on the machine`(step: Step) throws {
-        // So many lines that there are several batches, in which no two rows next to each other are alike.
+    func `each step gives the specified result, on kernels and on the machine`(step: Step) throws {
+        // Use enough lines for several batches, with adjacent rows that differ.
         let lines = (0..<300).flatMap { _ in step.lines }
         let expected = step.expected.map { Self.repeated($0, 300) }
 
@@ -118,7 +118,7 @@ import Testing
         ("(emit line (+ 9223372036854775807 (count line)))", "integer-overflow"),
         ("(emit (substring line 3 5) 1)", "index-out-of-range"),
     ])
-    func `what kernels can't do is the machine's error, at its record`(map: String, code: String) throws {
+    func `a kernel failure is reported as the machine's error at the right record`(map: String, code: String) throws {
         let lines = (0..<2_000).map { $0 == 1_500 ? "ab" : $0 == 1_501 ? "ab" : "" }
         let guarded = "(when (not (empty? line)) \(map))"
         var places: [RecordPlace] = []
@@ -137,8 +137,8 @@ import Testing
     }
 
     @Test(arguments: [0, 1_023, 1_024, 2_900])
-    func `a record that kernels give up late is emitted once`(position: Int) throws {
-        // One line of several batches, of which one piece has letters beyond ASCII.
+    func `a record that kernels abandon partway is emitted once`(position: Int) throws {
+        // A single line that spans several batches and has one piece with non-ASCII letters.
         let line = (0..<3_000).map { $0 == position ? "ÄÖ" : "W\($0 % 7)" }.joined(separator: " ")
         let map = #"(for (w (split line #"\s+")) (emit (lower w) 1))"#
 
@@ -176,7 +176,7 @@ import Testing
         return KernelPlan(try #require(function), decode: try #require(decode)) != nil
     }
 
-    /// The line of a key whose values come `count` times each.
+    /// Returns a key's output line with each value repeated `count` times.
     private static func repeated(_ line: String, _ count: Int) -> String {
         let parts = line.split(separator: "\t", omittingEmptySubsequences: false)
         let values = parts[1].dropFirst().dropLast().split(separator: ",")

@@ -4,9 +4,9 @@ import Testing
 @testable import Engine
 
 @Suite struct KeyTableTests {
-    /// Growth from the smallest table on, several times over.
+    /// Starts with the smallest table, so that it grows several times.
     @Test(arguments: 0..<UInt64(10))
-    func `payloads of short keys are those of a dictionary, through every growth`(seed: UInt64) {
+    func `payloads of short keys match a dictionary as the table grows`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let memory = KeyMemory()
         var table = KeyTable(payloadWordCount: 2, hasAddress: false, slotCount: 4, isDense: seed % 2 == 1)
@@ -33,7 +33,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(10))
-    func `payloads of long keys are those of a dictionary, through every growth`(seed: UInt64) {
+    func `payloads of long keys match a dictionary as the table grows`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let memory = KeyMemory()
         var table = KeyTable(payloadWordCount: 1, hasAddress: true, slotCount: 4, isDense: seed % 2 == 1)
@@ -63,10 +63,10 @@ import Testing
         #expect(found == Dictionary(uniqueKeysWithValues: model.map { ($0.key.bytes, $0.value) }))
     }
 
-    @Test func `long keys with equal words are told apart by their bytes`() {
+    @Test func `long keys with equal words are distinguished by their bytes`() {
         let memory = KeyMemory()
         var table = KeyTable(payloadWordCount: 1, hasAddress: true)
-        // As if two keys had equal hashes: nobody can wait until two are found.
+        // Simulate a hash collision, because finding a real one would take too long.
         let words = KeyWords(a: 1, b: UInt64(20) | UInt64(KeyKind.longText) << 56)
         let keys = (0..<5).map { Array(repeating: 120, count: 19) + [UInt8($0)] }
 
@@ -85,7 +85,7 @@ import Testing
         #expect(table.count == 5)
     }
 
-    @Test func `a table that was made large enough doesn't move while so many keys come`() {
+    @Test func `a table with reserved capacity does not grow while that many keys are added`() {
         for reserved in [1, 2, 500, 512, 5_000] {
             let memory = KeyMemory()
             var table = KeyTable(payloadWordCount: 1, hasAddress: false, slotCount: 4)
@@ -104,7 +104,7 @@ import Testing
         }
     }
 
-    @Test func `an emptied table is as a new one`() {
+    @Test func `a cleared table behaves like a new one`() {
         let memory = KeyMemory()
         var table = KeyTable(payloadWordCount: 1, hasAddress: false)
         let bytes = table.bytes
@@ -124,7 +124,7 @@ import Testing
 
     // MARK: Keys
 
-    /// What a slot's words say, to be found again.
+    /// The key words of a slot, in hashable form.
     private struct Words: Hashable {
         let a: UInt64
         let b: UInt64

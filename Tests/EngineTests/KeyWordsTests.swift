@@ -4,7 +4,7 @@ import Testing
 @testable import Engine
 
 @Suite struct KeyWordsTests {
-    @Test func `text with zero bytes isn't text without them`() {
+    @Test func `a trailing zero byte makes a different key`() {
         let plain = Array("a".utf8)
         let zero = Array("a\0".utf8)
 
@@ -13,7 +13,7 @@ import Testing
     }
 
     @Test(arguments: [0, 1, 7, 8, 9, 15, 16, 17, 31, 32, 33, 1_000])
-    func `a key has its length and never an empty slot's mark`(count: Int) {
+    func `a key records its length and never looks like an empty slot`(count: Int) {
         let key = KeyWords.make(Array(repeating: 0, count: count))
 
         #expect(key.count == count)
@@ -21,7 +21,7 @@ import Testing
         #expect(key.isLong == (count > KeyWords.inlineLimit))
     }
 
-    @Test func `the bytes behind a short key don't count`() {
+    @Test func `the bytes after a short key are ignored`() {
         let first = Array("word then more text".utf8)
         let second = Array("word and other text".utf8)
 
@@ -36,10 +36,10 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(20))
-    func `short keys are equal where their bytes are, and give them back`(seed: UInt64) {
+    func `short keys are equal exactly if their bytes are, and return those bytes`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         for _ in 0..<300 {
-            // Of so few bytes that many keys are equal.
+            // Use few distinct bytes, so that many keys are equal.
             let keys = (0..<2).map { _ in (0..<random.next(in: 0..<4)).map { _ in UInt8(random.next(in: 0..<2)) } }
             let long = keys.map { $0 + Array(repeating: 7, count: 12) }
             for (left, right) in [(keys[0], keys[1]), (long[0], long[1])] {
@@ -63,7 +63,7 @@ import Testing
     }
 
     @Test(arguments: 0...15)
-    func `a key at the end of a page is the one that lies in its middle`(count: Int) {
+    func `a key at the end of a page equals the same key elsewhere`(count: Int) {
         let page = UnsafeMutableRawBufferPointer.allocate(byteCount: 8_192, alignment: 4_096)
         defer { unsafe page.deallocate() }
         for index in 0..<8_192 { unsafe page[index] = UInt8(truncatingIfNeeded: index * 7 + 1) }
@@ -76,7 +76,7 @@ import Testing
     }
 
     @Test(arguments: [0, 1, 15, 16, 40, 1_000])
-    func `a key knows whether it is text, however long it is`(count: Int) {
+    func `a key of any length records whether it is text`(count: Int) {
         let bytes = Array(repeating: UInt8(9), count: count)
 
         #expect(KeyWords.make(bytes, isText: true).isText)
@@ -114,7 +114,7 @@ extension KeyWords {
 
 @Suite struct IntegerKeyTests {
     @Test(arguments: [0, 1, -1, 255, 256, Int64.max, Int64.min, 1 << 56])
-    func `an integer's words are those of its encoding`(integer: Int64) throws {
+    func `an integer's words match those of its encoding`(integer: Int64) throws {
         var buffer = ByteBuffer()
         try ValueCodec.encodeKey(Value(integer), into: &buffer)
 

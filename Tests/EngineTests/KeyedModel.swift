@@ -1,13 +1,13 @@
 @testable import Engine
 
-/// What the keyed stages of the tests should do, key by key, with dictionaries.
+/// A dictionary-based reference model of the keyed stages in the tests.
 struct KeyedModel {
     private struct Key {
         var state: (value: Int64, writtenAt: Int64)?
         var timers: Set<Int64> = []
-        /// Event times of the events that were let through.
+        /// The event times of the events that passed deduplication.
         var passed: [Int64] = []
-        /// What may be joined, in the order it came.
+        /// The events that may be joined, in arrival order.
         var kept: [StreamEvent] = []
     }
 
@@ -22,10 +22,10 @@ struct KeyedModel {
         self.shape = shape
     }
 
-    /// Keys that have a state or a timer, where states are never dropped.
+    /// The number of keys that have a state or a timer, assuming that states never expire.
     var keyCount: Int { self.keys.values.count { $0.state != nil || !$0.timers.isEmpty } }
 
-    /// What is handed on when these are taken, by key.
+    /// Processes events and returns the output by key.
     mutating func read(_ events: [StreamEvent]) -> [String: [KeyedOutput]] {
         var outputs: [String: [KeyedOutput]] = [:]
         for event in events {
@@ -47,12 +47,12 @@ struct KeyedModel {
             }
             self.keys[event.key] = key
         }
-        // Timers for times that have passed fire at once.
+        // Timers for times that have passed fire immediately.
         outputs.merge(self.fire()) { $0 + $1 }
         return outputs.filter { !$0.value.isEmpty }
     }
 
-    /// What an event is joined with among all that came before it.
+    /// Joins an event with the earlier events of its key.
     private mutating func join(
         _ event: StreamEvent,
         _ others: [StreamEvent],
@@ -92,7 +92,7 @@ struct KeyedModel {
 
     private static func isMultiple(_ value: Int64, of number: Int64) -> Bool { value % number == 0 }
 
-    /// What is handed on when event time comes to a watermark, by key.
+    /// Advances event time to a watermark and returns the output by key.
     mutating func advance(to watermark: Int64) -> [String: [KeyedOutput]] {
         self.watermark = max(self.watermark, watermark)
         let outputs = self.fire()
@@ -127,7 +127,7 @@ struct KeyedModel {
 }
 
 extension StreamEvent {
-    /// Itself, as a stage hands it on that changes nothing.
+    /// The output of a stage that forwards this event unchanged.
     fileprivate var passedOn: KeyedOutput {
         KeyedOutput(time: self.time, text: #"{"k":"\#(self.key)","v":\#(self.value),"t":\#(self.time)}"#)
     }

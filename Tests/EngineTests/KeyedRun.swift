@@ -7,12 +7,16 @@ import WireFormat
 
 @testable import Engine
 
-/// A keyed stage of the tests.
+/// A kind of keyed stage that the tests use.
 enum KeyedShape {
-    /// Counts up, forgets, and sets timers, as the values of events say; see ``KeyedModel``.
+    /// A stage that sums values, clears its state and sets timers, depending on each event's value.
+    ///
+    /// See ``KeyedModel``.
     case process(timeToLive: Int64?)
     case deduplicate(within: Int64)
-    /// Events with even values are left, those with odd ones right; see ``KeyedModel``.
+    /// A join of events with even values (left) and odd values (right).
+    ///
+    /// See ``KeyedModel``.
     case join(from: Int64, to: Int64, lateness: Int64 = 0)
 
     private static let joinProgram = """
@@ -40,7 +44,7 @@ enum KeyedShape {
               (set-state (+ 1 (or state 0)))))))
         """
 
-    /// The functions above, lowered.
+    /// Returns the lowered functions of a program.
     private static func functions(of program: String = Self.program) throws -> [String: Closure] {
         let checked = Frontend.check(SourceFile(name: "keyed.fl", text: program))
         var closures: [String: Closure] = [:]
@@ -54,7 +58,9 @@ enum KeyedShape {
         return closures
     }
 
-    /// Where it names sides, emits whether a record is a right one, and the record.
+    /// Returns a map function that emits each record.
+    ///
+    /// If `namesSides` is true, it pairs the record with whether it is a right record.
     private static func emission(by field: String?, namesSides: Bool = false) -> Closure {
         let range = SourceRange(start: 0, end: 0)
         let record = Expression(.variable(Variable(id: 0, name: "record")), range: range)
@@ -133,7 +139,7 @@ enum KeyedShape {
     }
 }
 
-/// What a keyed stage handed on.
+/// A record emitted by a keyed stage.
 struct KeyedOutput: Hashable, CustomStringConvertible {
     let time: Int64
     let text: String
@@ -141,7 +147,7 @@ struct KeyedOutput: Hashable, CustomStringConvertible {
     var description: String { "\(self.time): \(self.text)" }
 }
 
-/// The subtasks of a keyed stage, stepped by hand.
+/// The subtasks of a keyed stage, which the test steps manually.
 final class KeyedRun {
     private final class Keeper {
         var stage: KeyedStage
@@ -163,14 +169,14 @@ final class KeyedRun {
     private var keepers: [Keeper] = []
     private var position: Int64 = 0
 
-    /// What complete checkpoints hold, by subtask.
+    /// The pieces stored by completed checkpoints, by subtask.
     private var shelf: [[PieceID: [[UInt8]]]]
     private var checkpointNumber: Int64 = 0
 
-    /// By key, in the order it was handed on.
+    /// The output by key, in emission order.
     private var outputs: [String: [KeyedOutput]] = [:]
 
-    /// What was handed on, in its order.
+    /// All output, in emission order.
     private(set) var sequence: [KeyedOutput] = []
 
     init(
@@ -191,7 +197,9 @@ final class KeyedRun {
         }
     }
 
-    /// Goes on from a checkpoint, whose pieces its own may name where its parallelism is the same.
+    /// Resumes from a checkpoint.
+    ///
+    /// If the parallelism is unchanged, later checkpoints may reuse its pieces.
     convenience init(
         _ shape: KeyedShape,
         parallelism: Int,
@@ -223,16 +231,18 @@ final class KeyedRun {
     var rejectedCount: Int { self.keepers.reduce(0) { $0 + $1.stage.rejectedCount } }
     var rejectedExamples: [RejectedRecord] { self.keepers.flatMap { $0.stage.rejectedExamples } }
 
-    /// The most that one step handed on.
+    /// The largest number of records that one step emitted.
     private(set) var largestStep = 0
 
-    /// What was handed on since this was last asked, by key.
+    /// Returns the output since the previous call, by key.
     func takeOutputs() -> [String: [KeyedOutput]] {
         defer { self.outputs = [:] }
         return self.outputs
     }
 
-    /// Takes events in their order; `padding` makes each of them larger by so many bytes.
+    /// Processes events in order.
+    ///
+    /// `padding` adds that many bytes to each event.
     func read(_ events: [StreamEvent], padding: Int = 0) throws {
         let more = padding == 0 ? "" : #","p":"\#(String(repeating: "x", count: padding))""#
         let lines = events.map { #"{"k":"\#($0.key)","v":\#($0.value),"t":\#($0.time)\#(more)}"# }
@@ -249,7 +259,7 @@ final class KeyedRun {
         }
     }
 
-    /// Event time comes to a watermark everywhere.
+    /// Advances event time to a watermark in all subtasks.
     func advance(to watermark: Int64) throws {
         for keeper in self.keepers {
             keeper.stage.advance(to: watermark)
@@ -257,7 +267,9 @@ final class KeyedRun {
         }
     }
 
-    /// Steps that a call takes at most: a timer far back that is set again and again takes as many as time allows.
+    /// The maximum number of steps per call.
+    ///
+    /// An old timer that keeps setting itself would otherwise fire until it reaches the watermark.
     var stepLimit = Int.max
 
     private func step(_ keeper: Keeper) throws {
@@ -273,7 +285,7 @@ final class KeyedRun {
                 var json = ValueJSON()
                 try json.append(record, to: &line)
                 let text = line.bytes.string
-                // The key is the first text in it.
+                // The key is the record's first string value.
                 let key = text.split(separator: "\"", omittingEmptySubsequences: false)[3]
                 let output = KeyedOutput(time: emitted.time(index), text: text)
                 self.outputs[String(key), default: []].append(output)
@@ -287,7 +299,7 @@ final class KeyedRun {
         try self.takeCheckpoint(isStored: false).subtasks.joined().flatMap(\.chunks)
     }
 
-    /// Lets all subtasks hand over their state, and tells them what became of it.
+    /// Takes a checkpoint of all subtasks, and notifies them of whether it was stored.
     func takeCheckpoint(isStored: Bool) throws -> KeyedCheckpoint {
         self.checkpointNumber += 1
         var checkpoint = KeyedCheckpoint(number: self.checkpointNumber)
@@ -328,7 +340,7 @@ struct KeyedCheckpoint {
     let number: Int64
     var subtasks: [[Piece]] = []
 
-    /// Keys and bytes that were written for it.
+    /// The number of keys and bytes that this checkpoint wrote.
     var written: (keyCount: Int, bytes: Int) {
         let pieces = self.subtasks.joined().filter(\.isNew)
         return (

@@ -6,17 +6,19 @@ import Testing
 
 @testable import Engine
 
-/// Where the states of a test are kept.
+/// The storage in which a test keeps keyed state.
 enum StoreWorld: Hashable, CustomTestStringConvertible {
     case memory
-    /// So many bytes of memory, and a table of the tests.
+    /// A memory limit, with the in-memory test table as the cold tier.
     case tiers(bytes: Int)
-    /// So many bytes of memory, and RocksDB.
+    /// A memory limit, with RocksDB as the cold tier.
     case rocks(bytes: Int)
 
     static let all: [StoreWorld] = [.memory, .tiers(bytes: 1), .tiers(bytes: 6_000), .tiers(bytes: 20_000)]
 
-    /// Makes a database for each seed, which takes longer.
+    /// The RocksDB configurations.
+    ///
+    /// They are slower, because each seed creates a database.
     static let rocks: [StoreWorld] = [.rocks(bytes: 1), .rocks(bytes: 6_000)]
 
     static let rocksTier = RocksTier(scratch: LocalScratchSpace(), directory: "/tmp")
@@ -40,7 +42,7 @@ enum StoreWorld: Hashable, CustomTestStringConvertible {
 
 @Suite struct KeyedStateStoreTests {
     @Test(arguments: Seeds.first(15), StoreWorld.all)
-    func `states and timers come back as they were kept, however keys come and go`(
+    func `states and timers match a model as keys are added and removed`(
         seed: UInt64,
         world: StoreWorld
     ) throws {
@@ -48,7 +50,7 @@ enum StoreWorld: Hashable, CustomTestStringConvertible {
     }
 
     @Test(arguments: Seeds.first(4), StoreWorld.rocks)
-    func `states and timers come back from a database as they were kept`(seed: UInt64, world: StoreWorld) throws {
+    func `states and timers in a database match a model`(seed: UInt64, world: StoreWorld) throws {
         try Self.keep(seed: seed, world)
     }
 
@@ -56,7 +58,7 @@ enum StoreWorld: Hashable, CustomTestStringConvertible {
         var random = SplitMix64(seed: seed)
         let expires = random.chance(percent: 50)
         var store = TieredStateStore(expires: expires, spill: world.spill)
-        // The order of timers at one time has to be the same, too.
+        // Timers with equal times must also fire in the same order.
         var memory = MemoryStateStore(expires: expires)
         var model = StoreModel()
         let keyCount = random.next(in: 1..<60)
@@ -111,12 +113,12 @@ enum StoreWorld: Hashable, CustomTestStringConvertible {
     }
 
     @Test(arguments: Seeds.first(3), StoreWorld.all)
-    func `states are dropped that were written long ago, and no others`(seed: UInt64, world: StoreWorld) throws {
+    func `only expired states are dropped`(seed: UInt64, world: StoreWorld) throws {
         try Self.drop(seed: seed, world)
     }
 
     @Test(arguments: Seeds.first(2), StoreWorld.rocks)
-    func `states in a database are dropped that were written long ago`(seed: UInt64, world: StoreWorld) throws {
+    func `expired states are dropped from a database`(seed: UInt64, world: StoreWorld) throws {
         try Self.drop(seed: seed, world)
     }
 
@@ -127,7 +129,7 @@ enum StoreWorld: Hashable, CustomTestStringConvertible {
         var timed: Set<Int> = []
         for round in 0..<3_000 {
             let number = random.next(in: 0..<2_000)
-            // What was written never becomes older.
+            // The write time of a key never decreases.
             let time = max(Int64(random.next(in: 0..<1_000)), writtenAt[number] ?? 0)
             var change = StoreChange(.set([1]), at: time)
             try change.apply(to: &store, number)
@@ -152,7 +154,7 @@ enum StoreWorld: Hashable, CustomTestStringConvertible {
         #expect(store.keyCount == writtenAt.values.count { $0 > 900 }, "seed \(seed)")
     }
 
-    @Test func `what was handed over stays as it is while the store goes on`() throws {
+    @Test func `a frozen state is unaffected by later changes to the store`() throws {
         for world in StoreWorld.all + StoreWorld.rocks {
             var store = TieredStateStore(expires: false, spill: world.spill)
             for number in 0..<300 { try StoreChange(.set([1]), at: 1).apply(to: &store, number) }
@@ -168,7 +170,7 @@ enum StoreWorld: Hashable, CustomTestStringConvertible {
         }
     }
 
-    @Test func `memory is kept to its limit, and everything else lies on disk`() throws {
+    @Test func `memory stays within its limit, and the rest is stored on disk`() throws {
         let limit = 400_000
         for world in [StoreWorld.tiers(bytes: limit), .rocks(bytes: limit)] {
             var store = TieredStateStore(expires: true, spill: world.spill)
@@ -181,7 +183,7 @@ enum StoreWorld: Hashable, CustomTestStringConvertible {
 
             #expect(store.keyCount == 30_000)
             #expect(store.diskBytes > 0 || store.spills.bytes > 1_000_000)
-            // The least that a database takes is more than its part of so little.
+            // The minimum memory of a database exceeds its share of such a small limit.
             #expect(largest < limit + (world == .rocks(bytes: limit) ? 2 << 20 : 0), "\(world.testDescription)")
         }
     }
@@ -190,7 +192,7 @@ enum StoreWorld: Hashable, CustomTestStringConvertible {
         InMemoryColdTier.Fault.making(call: 1), .reading(call: 1), .reading(call: 40), .committing(call: 1),
         .committing(call: 30), .scanning(call: 1), .freezing(call: 1),
     ])
-    func `a disk that refuses is reported`(fault: InMemoryColdTier.Fault) throws {
+    func `a disk failure is reported`(fault: InMemoryColdTier.Fault) throws {
         let tier = InMemoryColdTier(fault: fault)
         var found: SpillError?
         do throws(SpillError) {
@@ -244,7 +246,7 @@ private struct StoreTimer: Hashable, Comparable {
     }
 }
 
-/// What becomes of a key.
+/// A change to one key.
 private struct StoreChange {
     enum Kind {
         case set([UInt8])
@@ -294,7 +296,7 @@ private struct StoreChange {
     }
 }
 
-/// What a store should hold.
+/// A reference model of a store.
 private struct StoreModel {
     struct State: Equatable {
         let value: [UInt8]
@@ -328,7 +330,7 @@ private struct StoreModel {
         }
     }
 
-    /// Removes the timers up to a time.
+    /// Removes and returns the timers up to `time`.
     mutating func fire(upTo time: Int64) -> [StoreTimer] {
         var fired: [StoreTimer] = []
         for (number, times) in self.timers {
@@ -347,7 +349,7 @@ private struct StoreModel {
     }
 }
 
-/// Short keys and long ones, by number.
+/// A mapping from numbers to short and long keys.
 private enum StoreKey {
     static func with<Failure: Error>(_ number: Int, _ body: (StateKey) throws(Failure) -> Void) throws(Failure) {
         let text = Array((number % 2 == 0 ? "\(number)" : "a key that is longer than fits, \(number)").utf8)

@@ -5,7 +5,7 @@ import Testing
 
 @testable import Engine
 
-/// What one subtask had in a checkpoint, as a test kept it.
+/// The chunks of one subtask's checkpoint, as recorded by a test.
 struct RecordedChunks: LazilyRestoredState {
     private var rest: ArraySlice<(piece: StatePiece, chunk: [UInt8])>
     private let failsAtSlices: Bool
@@ -30,12 +30,12 @@ struct RecordedChunks: LazilyRestoredState {
     }
 }
 
-/// Stages that are at work before what they had is read.
+/// Tests stages that process records while their state is still being restored.
 @Suite struct LazyRestoringTests {
     private static let long = StreamShape(window: .tumbling(size: 1_000_000, offset: 0))
 
     @Test(arguments: Seeds.first(60))
-    func `a stage that is still being restored gives what one that never stopped gives`(seed: UInt64) throws {
+    func `a lazily restored stage gives the same results as one that never stopped`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let shape = StreamShape.random(&random)
         let parallelism = random.next(in: 1..<4)
@@ -63,7 +63,7 @@ struct RecordedChunks: LazilyRestoredState {
         #expect(run.takeResults() == model.end(), "seed \(seed)")
     }
 
-    @Test func `a checkpoint that is taken meanwhile names what isn't read yet, and holds everything`() throws {
+    @Test func `a checkpoint during a restore references the unread pieces and is complete`() throws {
         let before = try StreamRun(Self.long, parallelism: 2)
         try before.read(Self.events(0..<400))
         let first = try before.snapshot()
@@ -84,7 +84,7 @@ struct RecordedChunks: LazilyRestoredState {
         #expect(results.filter { $0.numbers[0] == 2 }.count == 10)
     }
 
-    @Test func `a checkpoint behind a savepoint names nothing of it, and holds everything`() throws {
+    @Test func `a checkpoint after a savepoint references none of its pieces and is complete`() throws {
         let before = try StreamRun(Self.long, parallelism: 2)
         try before.read(Self.events(0..<400))
         let savepoint = try before.snapshot()
@@ -104,7 +104,7 @@ struct RecordedChunks: LazilyRestoredState {
         #expect(after.takeResults().count == 410)
     }
 
-    @Test func `a state that can't be read ends the stream with what was wrong, before any window gives less`() throws {
+    @Test func `an unreadable state fails the stream before any window gives a partial result`() throws {
         let before = try StreamRun(Self.long, parallelism: 1)
         try before.read(Self.events(0..<10))
         let snapshot = try before.snapshot()
@@ -124,8 +124,8 @@ struct RecordedChunks: LazilyRestoredState {
         #expect(after.takeResults().isEmpty)
     }
 
-    /// All of it takes some 2 MB in memory.
-    @Test func `what was on disk goes there again, piece by piece`() throws {
+    /// The whole state takes about 2 MB in memory.
+    @Test func `spilled state is restored to disk piece by piece`() throws {
         var small = Self.long
         small.tableBytes = 400_000
         let before = try StreamRun(small, parallelism: 1)
@@ -149,7 +149,7 @@ struct RecordedChunks: LazilyRestoredState {
         #expect(after.takeResults().count == 10_000)
     }
 
-    @Test func `what doesn't fit in memory isn't left for later`() throws {
+    @Test func `state that does not fit in memory is not restored lazily`() throws {
         var small = Self.long
         small.tableBytes = 1_000
         let before = try StreamRun(small, parallelism: 1)

@@ -2,16 +2,16 @@ internal import CKernels
 
 @testable import Engine
 
-/// Walks over the lines of a block: 64 bytes are compared at a time.
+/// An iterator over the lines of a block, which scans 64 bytes at a time.
 ///
-/// A line ends at a newline or with the block; a carriage return before the newline isn't part of it. Behind a last
-/// newline there is no further line.
+/// A line ends at a newline or at the end of the block. A carriage return before the newline is not part of the line.
+/// No line follows a final newline.
 @safe
 struct LineReader {
     private let block: Bytes
-    /// Where the next line starts.
+    /// The offset of the next line.
     private var start = 0
-    /// Where the bytes begin that ``newlines`` speaks of.
+    /// The offset of the bytes that ``newlines`` describes.
     private var window = 0
     private var newlines: UInt64 = 0
 
@@ -20,7 +20,7 @@ struct LineReader {
         self.newlines = Self.newlines(in: block, at: 0)
     }
 
-    /// Offset and length of the next line, which may be empty.
+    /// Returns the offset and length of the next line, which may be empty.
     @inline(__always)
     mutating func next() -> (start: Int, count: Int)? {
         while self.newlines == 0 {
@@ -38,7 +38,7 @@ struct LineReader {
 
     private mutating func last() -> (start: Int, count: Int)? {
         let start = self.start
-        // Stays at the end, however often it is asked again.
+        // Stay at the end on subsequent calls.
         self.window = self.block.count
         self.start = self.block.count
         return start < self.block.count ? (start, self.block.count &- start) : nil
@@ -50,7 +50,7 @@ struct LineReader {
         return unsafe weir_byte_mask(block.start + offset, UInt8(ascii: "\n"))
     }
 
-    /// The same for fewer than 64 bytes.
+    /// Returns the newline mask of a final window of fewer than 64 bytes.
     private static func lastNewlines(in block: Bytes, at offset: Int) -> UInt64 {
         var mask: UInt64 = 0
         for index in offset..<max(block.count, offset) where block[index] == UInt8(ascii: "\n") {

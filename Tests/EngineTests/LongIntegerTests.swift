@@ -3,9 +3,11 @@ import Testing
 
 @testable import Engine
 
-/// Neighbours of 2⁶³, 2⁶⁴ and 10³⁰⁰, which floats can't tell from each other.
+/// Tests integers near 2⁶³, 2⁶⁴ and 10³⁰⁰, which floats cannot distinguish.
 @Suite struct LongIntegerTests {
-    /// In their order; the floats are 2⁶³, 2⁶⁴ and the one nearest to 10³⁰⁰, which is a little larger.
+    /// Numbers in ascending order.
+    ///
+    /// The floats include 2⁶⁴ and the float nearest to 10³⁰⁰, which is slightly larger than it.
     private static let ordered: [(text: String, float: Double?)] = [
         ("-18446744073709551617", nil), ("", -0x1p64), ("-18446744073709551615", nil), ("-9223372036854775809", nil),
         ("9223372036854775807", nil), ("9223372036854775809", nil), ("18446744073709551614", nil),
@@ -27,7 +29,7 @@ import Testing
         }
     }
 
-    @Test func `a float equals the integer of its value, and is another key`() throws {
+    @Test func `a float equals the integer of the same value but is a different key`() throws {
         var arena = Arena(limitBytes: 1 << 20)
         let digits = Self.read("18446744073709551616", in: &arena)
         var key = ByteBuffer()
@@ -42,7 +44,7 @@ import Testing
         #expect(key.bytes.array != other.bytes.array)
     }
 
-    @Test func `sums and extremes keep the digits, also when they travel`() throws {
+    @Test func `sums and extremes keep all digits through encoding and merging`() throws {
         var arena = Arena(limitBytes: 1 << 20)
         var state = AggregateState()
         for text in ["18446744073709551614", "18446744073709551615", "7"] { state.add(Self.read(text, in: &arena)) }
@@ -62,7 +64,7 @@ import Testing
         #expect(largest.text.string == "18446744073709551615")
     }
 
-    @Test func `what stands for some values has the same sum`() throws {
+    @Test func `the stand-in values for a state have the same sum`() throws {
         var arena = Arena(limitBytes: 1 << 20)
         for texts in [
             ["18446744073709551615", "18446744073709551615"], ["9223372036854775808", "-9223372036854775807"],
@@ -85,7 +87,7 @@ import Testing
         }
     }
 
-    @Test func `of an integer and a float of its value the integer is the extreme, whichever came first`() {
+    @Test func `an integer is preferred to an equal float as the extreme, in either order`() {
         var arena = Arena(limitBytes: 1 << 20)
         let digits = Self.read("18446744073709551616", in: &arena)
 

@@ -6,12 +6,12 @@ import Testing
 
 @testable import Engine
 
-/// Reduces of a key that has nearly all values: what they make of these has no room in the memory of a record.
+/// Tests reducing a key with so many values that derived lists exceed the memory limit of a record.
 @Suite struct LongListTests {
     private static let count = 60_000
     private static let map = #"(lambda (line) (emit "all" (parse-int line)))"#
 
-    /// Text of 16 bytes beside the 16 of its value: twice what a record may take.
+    /// Limits under which the values take twice the allowed memory, at 16 bytes of text plus 16 bytes for each value.
     private static let limits = MachineLimits(memoryBytes: 1 << 20)
 
     private static func written(_ reduction: String, limits: MachineLimits = Self.limits) throws -> [String] {
@@ -35,11 +35,11 @@ import Testing
         ),
         ("(median values)", "29999"),
     ])
-    func `what has no room is aggregated all the same`(_ row: (String, String)) throws {
+    func `lists that do not fit in memory are still aggregated`(_ row: (String, String)) throws {
         #expect(try Self.written(row.0) == ["all\t\(row.1)"])
     }
 
-    @Test func `a list that would be needed whole fails at the limit`() throws {
+    @Test func `a list that must be materialised fails at the memory limit`() throws {
         let error = #expect(throws: EngineError.self) {
             try Self.written("(last (sort (map (fn (v) (str \"page \" v)) values)))")
         }
@@ -54,7 +54,7 @@ import Testing
     // MARK: Ranks
 
     @Test(arguments: Seeds.first(60))
-    func `the number of a rank is the one that a stable sort has there`(seed: UInt64) {
+    func `the number found for a rank matches a stable sort`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let range = [3, 1_000, 1 << 40][random.next(in: 0..<3)]
         let special = [

@@ -6,15 +6,15 @@ import Testing
 
 @testable import Engine
 
-/// Tables against a dictionary, and what can't be one.
+/// Compares lookup tables with a dictionary, and tests invalid input.
 @Suite struct LookupTableTests {
     @Test(arguments: [1, 2, 3, 4] as [UInt64])
-    func `each key has the record that was added last, and no other key has one`(seed: UInt64) throws {
+    func `each key maps to its most recently added record, and other keys are absent`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var model: [String: Int] = [:]
         var lines: [String] = []
         for number in 0..<random.next(in: 1..<6_000) {
-            // Keys of both forms that tables of keys have, and numbers.
+            // Use short keys, long keys and numbers.
             let id = random.next(in: 0..<3_000)
             let key = id % 3 == 0 ? "\(id)" : "\"\(String(repeating: "k", count: id % 40))\(id)\""
             lines.append("{\"n\":\(number),\"id\":\(key)}\n")
@@ -32,10 +32,10 @@ import Testing
     }
 
     @Test(arguments: [5, 6, 7] as [UInt64])
-    func `of messages the last of a key counts, and one without a value removes it`(seed: UInt64) throws {
+    func `the last message for a key wins, and a message without a value removes the key`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var model: [String: Int] = [:]
-        // Small enough that what was replaced must go.
+        // The limit is small enough that replaced records must be discarded.
         var builder = LookupTableBuilder(try Self.definition(), bytesLimit: 48 << 10)
         for number in 0..<20_000 {
             let id = random.next(in: 0..<300)
@@ -85,7 +85,7 @@ import Testing
         ("\"07\"", "seven"), ("\"7\"", nil), ("0", "none"), ("2.5", "more"), ("9223372036854775807", "many"),
         ("4", "four"), ("5", "five"), ("6", nil), ("3", "three"), ("18446744073709551615", "most"), ("10", nil),
     ])
-    func `text of CSV is found by the number that it spells, if no other does`(key: String, name: String?) throws {
+    func `a number finds the CSV key that spells it, unless that is ambiguous`(key: String, name: String?) throws {
         let lines = [
             "1,one", "2,\"two, or so\"", "-3,minus three", "07,seven", "-0,none", "2.50,more", "4.0,four", " 5 ,five",
             "06,six", "6.0,six", "3,three", "03,third", "18446744073709551615,most", "1e1,ten",
@@ -103,7 +103,7 @@ import Testing
         ("\"-8\"", "less"), ("\"8.0\"", "eight"), ("\"8x\"", nil), ("\"\"", nil), ("\"-\"", nil),
         ("\"99999999999999999999\"", nil),
     ])
-    func `an integer is found by text that spells it, and what has both forms by each`(
+    func `a string finds the integer key that it spells, unless it matches a string key`(
         key: String,
         name: String?
     ) throws {
@@ -115,14 +115,14 @@ import Testing
         #expect(Self.text(of: key, "name", in: table) == name)
     }
 
-    @Test func `an integer finds what an integral float is the key of`() throws {
+    @Test func `an integer finds a key that is an integral float`() throws {
         let table = try Self.makeTable(["{\"id\":2.0,\"n\":7}\n"])
 
         #expect(Self.number(of: "2", in: table) == 7)
     }
 
     @Test(arguments: ["{\"n\":1}\n", "{\"id\":null}\n", "[1]\n", "{\"id\":1\n"])
-    func `a record without its key, or that isn't one, is named with its place`(line: String) throws {
+    func `a malformed record or one without a key is reported with its location`(line: String) throws {
         let error = #expect(throws: LookupTableError.self) {
             _ = try Self.makeTable(["{\"id\":1}\n", line])
         }
@@ -130,7 +130,7 @@ import Testing
         #expect(error?.description.hasPrefix("table.json at offset 9: ") == true)
     }
 
-    @Test func `a table beyond its limit is refused with the limit`() throws {
+    @Test func `an oversized table is refused with an error that states the limit`() throws {
         let lines = (0..<50_000).map { "{\"id\":\($0),\"text\":\"0123456789012345678901234567890123456789\"}\n" }
 
         let error = #expect(throws: LookupTableError.self) { _ = try Self.makeTable(lines, bytesLimit: 2 << 20) }
@@ -139,14 +139,14 @@ import Testing
         #expect(try Self.makeTable(lines, bytesLimit: 16 << 20).byteCount <= 16 << 20)
     }
 
-    @Test func `an empty source makes an empty table`() throws {
+    @Test func `an empty source produces an empty table`() throws {
         let table = try Self.makeTable([])
 
         #expect(table.recordCount == 0)
         #expect(Self.number(of: "1", in: table) == nil)
     }
 
-    // MARK: Making
+    // MARK: Factories
 
     private static func definition(_ format: RecordFormat = .json) throws -> TableDefinition {
         let source = ConnectorCall(
@@ -194,7 +194,9 @@ import Testing
         return .connector(ConnectorCall(name: "csv", arguments: [], options: [header], range: range))
     }
 
-    /// A field of the record whose key is written as JSON; `isExact`: in no other form.
+    /// Returns a field of the record for a key given as JSON.
+    ///
+    /// If `isExact` is true, other spellings of the key do not match.
     private static func field(
         _ name: String,
         of key: String,

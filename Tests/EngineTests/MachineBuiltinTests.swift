@@ -99,11 +99,11 @@ import Testing
     ]
 
     @Test(arguments: values)
-    func `builtins give their values`(_ row: (String, String)) {
+    func `builtins return the expected values`(_ row: (String, String)) {
         #expect(MachineRunner.show(row.0) == row.1)
     }
 
-    /// What is expected comes from Python.
+    /// The expected values come from Python.
     @Test(arguments: [
         ("(+ 18446744073709551615 1)", "18446744073709551616"), ("(- 18446744073709551615 18446744073709551614)", "1"),
         ("(* 18446744073709551615 18446744073709551615)", "340282366920938463426481119284349108225"),
@@ -127,7 +127,7 @@ import Testing
         ("(list (integer? 18446744073709551615) (float? 18446744073709551615))", "[true false]"),
         ("(parse-json \"-18446744073709551615\")", "-18446744073709551615"),
     ])
-    func `integers beyond 64 bits are computed with exactly`(_ row: (String, String)) {
+    func `arithmetic on integers beyond 64 bits is exact`(_ row: (String, String)) {
         #expect(MachineRunner.show(row.0) == row.1)
     }
 
@@ -160,7 +160,7 @@ import Testing
         ("(re-match #\"(a+)+$\" \"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaab\")", .regexLimit),
         ("(to-json inc)", .typeMismatch(operation: "to-json", expected: "a JSON value", found: "a function")),
     ])
-    func `builtins fail with their codes`(_ row: (String, EvaluationError.Code)) {
+    func `builtins fail with the expected error codes`(_ row: (String, EvaluationError.Code)) {
         guard case .failure(let error) = MachineRunner.run(row.0).outcome else {
             Issue.record("\(row.0) gave \(MachineRunner.show(row.0))")
             return

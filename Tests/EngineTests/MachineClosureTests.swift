@@ -13,7 +13,7 @@ import Testing
         ("(lambda (line) (emit :line (trim line)))", [":line \"a  b c,d\""]),
         ("(lambda (key line) (emit [key] {:n (+ key 1)}))", ["[7] {:n 8}"]),
     ])
-    func `a lambda emits`(_ row: (String, [String])) throws {
+    func `a lambda emits the expected pairs`(_ row: (String, [String])) throws {
         let (program, function, count) = try MachineRunner.compileMap(row.0)
         var machine = Machine(program: program, host: MachineTestHost())
         var arena = Arena(limitBytes: 1 << 20)
@@ -27,7 +27,7 @@ import Testing
         #expect(machine.host.emitted == row.1 + row.1)
     }
 
-    @Test func `a captured lambda travels with the globals that it needs, and no others`() throws {
+    @Test func `an exported closure includes only the globals that it needs`() throws {
         let text = """
             (define base 100)
             (define (even n) (if (= n 0) true (odd (- n 1))))
@@ -68,7 +68,7 @@ import Testing
         #expect(result.integer == 3)
     }
 
-    @Test func `after a failure the machine goes on`() throws {
+    @Test func `the machine can be used again after a failure`() throws {
         let (program, function, _) = try MachineRunner.compileMap("(lambda (key line) (emit (quot 10 key) line))")
         var machine = Machine(program: program, host: MachineTestHost())
 
@@ -79,7 +79,7 @@ import Testing
         #expect(machine.host.emitted == ["2 nil"])
     }
 
-    @Test func `a bad regex is a diagnostic`() throws {
+    @Test func `an invalid regex causes a diagnostic`() throws {
         let text = "(define f (lambda (x) (split x #\"(\")))"
         let program = try #require(Frontend.check(SourceFile(name: "test.fl", text: text)).program)
         var compiler = ProgramCompiler()

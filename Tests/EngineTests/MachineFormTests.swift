@@ -57,7 +57,7 @@ import Testing
         ("{1.0 :x}", "{1 :x}"),
         ("(= + +)", "true"),
     ])
-    func `forms have their values`(_ row: (String, String)) {
+    func `forms evaluate to the expected values`(_ row: (String, String)) {
         #expect(MachineRunner.show(row.0) == row.1)
     }
 
@@ -80,7 +80,7 @@ import Testing
         ("(define (f s) (f (str s s))) (f \"0123456789\")", "!memory-limit", "(str s s)"),
         ("(try (do (for (i (range 1000000)) (for (j (range 1000000)) i)) 1) (catch e e))", "!step-limit", nil),
     ])
-    func `failures have their code and place`(_ row: (String, String, String?)) {
+    func `failures have the expected code and location`(_ row: (String, String, String?)) {
         let limits = MachineLimits(steps: 1_000_000, memoryBytes: 8 << 20)
 
         let result = MachineRunner.run(row.0, limits: limits)

@@ -18,7 +18,7 @@ import Testing
         ),
         ("(for-each (lambda (x) [x [x]]) values)", "nil"),
     ])
-    func `a giant stream is reduced in little memory`(_ row: (String, String?)) {
+    func `a very large stream is reduced in little memory`(_ row: (String, String?)) {
         var host = MachineTestHost()
         host.streamed = { $0 < 300_000 ? .integer(Int64($0)) : nil }
 
@@ -87,7 +87,7 @@ import Testing
     }
 
     @Test(arguments: ["(sort xs)", "(str xs)", "(= xs ys)", "(hash xs)", "(to-json xs)"])
-    func `deep nesting is refused, not a crash`(_ form: String) {
+    func `deep nesting causes an error instead of a crash`(_ form: String) {
         let program = """
             (define (nest n) (reduce (lambda (a i) [a]) [] (range n)))
             (let ((xs [(nest 100000) (nest 100000)]) (ys [(nest 100000) (nest 100000)])) (if (= 1 1) \(form) [xs ys]))
@@ -104,7 +104,7 @@ import Testing
         "(for (p (split t #\"x\")) 1)", "(count t)", "(contains? t \"x\")", "(upper t)", "(replace t \"x\" \"y\")",
         "(hash t)", "(str [t])", "(to-json t)", "(substring t 1 2)",
     ])
-    func `long text takes steps by its length`(_ form: String) {
+    func `operations on long text use steps in proportion to its length`(_ form: String) {
         let program = """
             (define (long n) (reduce (lambda (a i) (str a a)) " 123456789 abcde " (range n)))
             (let ((t (long 14)) (u (long 14))) (for-each (lambda (i) \(form)) (range 100000)) [t u])

@@ -3,11 +3,11 @@ import FluentSyntax
 import JobPlan
 import Testing
 
-/// A host that keeps what is emitted and printed as text, and feeds one stream.
+/// A host that records emitted and printed values as text, and supplies one stream.
 struct MachineTestHost: MachineHost {
     var emitted: [String] = []
     var printed: [String] = []
-    /// Values of stream 0, made of their number; nil at the end.
+    /// A function that returns the value of stream 0 at an index, or nil at the end.
     var streamed: @Sendable (Int) -> Constant? = { _ in nil }
     var position = 0
     var rewindCount = 0
@@ -67,7 +67,7 @@ extension Value {
 }
 
 extension [Value] {
-    /// Lends the values as elements.
+    /// Calls `body` with the values as `Elements`.
     func withElements<Result>(_ body: (Elements) throws(ValueWalkError) -> Result) throws(ValueWalkError) -> Result {
         let space = UnsafeMutablePointer<Value>.allocate(capacity: Swift.max(self.count, 1))
         defer { unsafe space.deallocate() }
@@ -76,7 +76,7 @@ extension [Value] {
     }
 }
 
-/// Runs programs in tests.
+/// A runner for programs in tests.
 enum MachineRunner {
     enum Outcome: Equatable, CustomStringConvertible {
         case value(String)
@@ -96,7 +96,7 @@ enum MachineRunner {
         let rangeText: String
     }
 
-    /// Evaluates all forms of a program; the value of the last one.
+    /// Evaluates all forms of a program and returns the value of the last one.
     static func run(
         _ text: String,
         limits: MachineLimits = MachineLimits(),
@@ -143,7 +143,7 @@ enum MachineRunner {
         return Result(outcome: .value(last), host: machine.host, rangeText: "")
     }
 
-    /// The function that a job has as its map, and how many parameters that takes.
+    /// Compiles a lambda as a job's map, and returns the program, the function and its parameter count.
     static func compileMap(_ lambda: String) throws -> (CompiledProgram, FunctionIndex, Int) {
         let text = "(define-mapreduce job :input (distributed-files \"x\") :output (stdout) :map \(lambda))"
         let checked = Frontend.check(SourceFile(name: "test.fl", text: text))
@@ -160,12 +160,12 @@ enum MachineRunner {
 }
 
 extension Arena {
-    /// A text value.
+    /// Creates a text value.
     mutating func text(_ tag: Value.Tag, _ text: String) -> Value {
         self.makeText(tag, utf8: text) ?? .nil
     }
 
-    /// A list of two.
+    /// Creates a list of two values.
     mutating func pair(_ first: Value, _ second: Value) -> Value {
         guard let elements = self.makeElements(2) else { return .nil }
         elements[0] = first

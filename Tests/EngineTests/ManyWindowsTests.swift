@@ -6,7 +6,7 @@ import Testing
 
 @testable import Engine
 
-/// Far more windows are open than have many keys.
+/// Tests many open windows that have few keys each.
 @Suite struct ManyWindowsTests {
     private static let count = 20_000
     private static let shape = StreamShape(window: .tumbling(size: 10, offset: 0), bound: 1_000_000)
@@ -15,13 +15,13 @@ import Testing
         FiredResult(end: $0.time + 10, key: "k", values: [$0.value], isGeneral: false)
     }
 
-    @Test func `an open window takes little more than its keys do`() throws {
+    @Test func `an open window uses little more memory than its keys`() throws {
         let run = try StreamRun(Self.shape, parallelism: 1)
 
         for start in stride(from: 0, to: Self.count, by: 1_000) {
             try run.read(Array(Self.events[start..<start + 1_000]))
         }
-        // A row is 24 bytes of a key, and here 8, 17 and 18 of its aggregates.
+        // A row has 24 bytes for the key and, here, 8, 17 and 18 bytes for the aggregates.
         try run.pass(clock: 0)
         let bytes = run.keepers[0].stage.stateBytes
         let keys = run.keepers[0].stage.keyCount
@@ -35,7 +35,7 @@ import Testing
         #expect(run.keepers[0].stage.keyCount == 0)
     }
 
-    @Test func `a window is forgotten when it has fired, however many fire at once`() throws {
+    @Test func `a window is released as soon as it fires, even if many fire together`() throws {
         let run = try StreamRun(Self.shape, parallelism: 1)
         try run.read(Self.events)
         try run.pass(clock: 0)
@@ -46,7 +46,7 @@ import Testing
         #expect(run.keepers[0].stage.keyCount == Self.count / 2)
     }
 
-    @Test func `a reader ships a slice once, when the first window of it is over`() throws {
+    @Test func `a reader ships a slice once, when its first window ends`() throws {
         let stream = try StreamShape(window: .tumbling(size: 10, offset: 0)).compiled(parallelism: 1)
         var stage = stream.makeMapStage()
         _ = stage.addSplit(named: "split", latest: WatermarkTracker.none)
@@ -66,7 +66,7 @@ import Testing
     }
 
     @Test(arguments: [StreamRun.Restoring.restarted, .keepingPieces, .lazily])
-    func `many windows go on from a checkpoint, and get more then`(restoring: StreamRun.Restoring) throws {
+    func `many windows resume from a checkpoint and accept more records`(restoring: StreamRun.Restoring) throws {
         let before = try StreamRun(Self.shape, parallelism: 1)
         try before.read(Self.events.filter { $0.value % 3 == 0 })
         try before.read(Self.events.filter { $0.value % 3 == 1 })

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Engine
 
-/// What functions of a stream's records read of the message beside its value.
+/// Tests the message metadata that a stream's record functions can read.
 @Suite struct MessageReadTests {
     private static let key: StaticString = "k1"
 
@@ -30,7 +30,7 @@ import Testing
         #expect(reader.asked == ["tenant"])
     }
 
-    @Test func `a record of a file has its source alone`() throws {
+    @Test func `a record from a file has only a source name`() throws {
         let context = RecordContext(tables: [])
 
         context.begin(nil, reader: nil, origin: SplitOrigin(sourceName: "asia:clicks"))
@@ -39,7 +39,7 @@ import Testing
     }
 
     @Test(arguments: [nil, SplitOrigin(sourceName: "")])
-    func `a record of a file of a source without a name has nothing of that`(origin: SplitOrigin?) throws {
+    func `a record from a file of an unnamed source has no metadata`(origin: SplitOrigin?) throws {
         let context = RecordContext(tables: [])
 
         context.begin(nil, reader: nil, origin: origin)
@@ -48,15 +48,15 @@ import Testing
     }
 
     @Test(arguments: ["clicks", "clicks/", "clicks/x", ""])
-    func `a split that isn't called as a partition has no origin`(name: String) {
+    func `a split whose name is not that of a partition has no origin`(name: String) {
         #expect(MessageOrigin(split: name) == nil)
     }
 
-    @Test func `a function that reads nothing of its message costs nothing`() throws {
+    @Test func `a function that reads no message metadata needs no record context`() throws {
         #expect(try StreamShape(window: .global).compiled(parallelism: 1).plan.usesRecordContext == false)
     }
 
-    /// The message's key, header, topic, partition, offset, and source.
+    /// Returns the message's key, header, topic, partition, offset and source.
     private static func texts(_ context: RecordContext) throws -> [String] {
         var arena = Arena(limitBytes: 1 << 20)
         let made = arena.makeText(.string, utf8: "tenant")
@@ -74,7 +74,7 @@ import Testing
     }
 }
 
-/// Says that every header is the key.
+/// A reader that returns the message's key for every header.
 private final class HeaderReader: StreamReader {
     private(set) var asked: [String] = []
 

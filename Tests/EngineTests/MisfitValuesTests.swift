@@ -6,7 +6,7 @@ import Testing
 
 @testable import Engine
 
-/// Which record made the aggregate of its key fail.
+/// Tests the tracking of the records that cause an aggregate to fail.
 @Suite struct MisfitValuesTests {
     private static func misfits(_ texts: [String], reduction: String = "(sum values)") throws -> [MisfitRecord] {
         let program = try JobProgram.make(
@@ -30,7 +30,7 @@ import Testing
         return stage.misfits
     }
 
-    @Test func `the record of each value that is no number is known by file, offset and line`() throws {
+    @Test func `the record of each non-numeric value is identified by file, offset and line`() throws {
         let numbers = (0..<500).map { "ann \($0)\n" }.joined()
 
         let misfits = try Self.misfits(["ann 1\nbob 2\n", numbers + "bob x\nann 3\n", "ann 1,5\r\n"])
@@ -45,7 +45,7 @@ import Testing
         #expect(misfits.map { String(decoding: $0.line, as: UTF8.self) } == ["bob x", "ann 1,5"])
     }
 
-    @Test func `nothing is noted where values are only counted`() throws {
+    @Test func `nothing is recorded if values are only counted`() throws {
         #expect(try Self.misfits(["ann x\n"], reduction: "(count values)").isEmpty)
     }
 }

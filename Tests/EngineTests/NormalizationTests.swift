@@ -29,18 +29,18 @@ import Testing
             ("Å", "nfc", [0xC5]), ("①②", "nfkd", [0x31, 0x32]), ("\u{1D7CE}\u{1CCF9}", "nfkd", [0x30, 0x39]),
         ] as [(String, String, [UInt32])]
     )
-    func `text has the form that is asked for`(text: String, form: String, codes: [UInt32]) throws {
+    func `text is normalised to the requested form`(text: String, form: String, codes: [UInt32]) throws {
         #expect(try Self.codes(text, form) == codes)
     }
 
-    @Test func `bytes that aren't UTF-8 stay where they are`() throws {
+    @Test func `invalid UTF-8 bytes are preserved`() throws {
         let text: [UInt8] = [0x61, 0xFF, 0x65, 0xCC, 0x81, 0xC3]
 
         #expect(try Self.normalised(text, "nfc") == [0x61, 0xFF, 0xC3, 0xA9, 0xC3])
     }
 
-    @Test func `what would grow beyond the limit is given up`() throws {
-        // One character of three bytes stands for eighteen.
+    @Test func `normalisation fails if the result would exceed the limit`() throws {
+        // This three-byte character expands to eighteen characters.
         let text = Array(String(repeating: "\u{FDFA}", count: 1_000).utf8)
 
         #expect(try Self.normalised(text, "nfkd", bytesLimit: 10_000) == nil)

@@ -11,7 +11,7 @@ import Testing
     }
 
     @Test(arguments: Seeds.first(30))
-    func `whatever is added, changed and taken away, they are in order and found`(seed: UInt64) {
+    func `slices stay sorted and searchable through insertions, changes and removals`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         var slices = OrderedSlices<Entry>()
         var model: [Entry] = []

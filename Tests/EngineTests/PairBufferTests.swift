@@ -7,7 +7,7 @@ import WireFormat
     private static let large = PairBuffer.largeTextBytes + 1
 
     @Test(arguments: [(5, large), (40, large), (large, 5), (large, large)])
-    func `a pair with long text is a row already, and the same pair`(_ lengths: (key: Int, value: Int)) throws {
+    func `a pair with long text is stored directly as a row and reads back unchanged`(_ lengths: (key: Int, value: Int)) throws {
         var arena = Arena(limitBytes: 4 << 20)
         let key = arena.text(.string, String(repeating: "k", count: lengths.key))
         let value = arena.text(.string, String(repeating: "v", count: lengths.value))
@@ -45,7 +45,7 @@ import WireFormat
         #expect(Bytes.areEqual(found.key, key.text))
     }
 
-    @Test func `what a failing record emitted is taken back, large rows too`() throws {
+    @Test func `the pairs of a failing record are rolled back, including large rows`() throws {
         var arena = Arena(limitBytes: 4 << 20)
         let long = arena.text(.string, String(repeating: "k", count: Self.large))
         var pairs = PairBuffer()
@@ -62,7 +62,7 @@ import WireFormat
         #expect(!left.isHeavy)
     }
 
-    @Test func `many bytes make it heavy, and nothing of them is kept`() throws {
+    @Test func `a buffer with many bytes is heavy, and clearing it releases them`() throws {
         var arena = Arena(limitBytes: 4 << 20)
         let value = arena.text(.string, String(repeating: "v", count: 100_000))
         var pairs = PairBuffer()

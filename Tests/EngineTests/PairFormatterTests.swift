@@ -19,7 +19,7 @@ import Testing
         (#""k""#, "{:a 1}", "k\t{\"a\":1}\n"),
         (#"["x" 1]"#, #""ü""#, "[\"x\",1]\tü\n"),
     ])
-    func `text is a line of key, tab and value`(key: String, value: String, line: String) throws {
+    func `text output is a line with the key, a tab and the value`(key: String, value: String, line: String) throws {
         #expect(try Self.format(key, value, as: .text) == line)
     }
 
@@ -28,7 +28,7 @@ import Testing
         ("nil", "[1 [2.5 true] {:a nil}]", #"{"key":null,"value":[1,[2.5,true],{"a":null}]}"#),
         (#""a\"b""#, #""line\nend""#, #"{"key":"a\"b","value":"line\nend"}"#),
     ])
-    func `json is an object of key and value`(key: String, value: String, line: String) throws {
+    func `json output is an object with the key and the value`(key: String, value: String, line: String) throws {
         #expect(try Self.format(key, value, as: .json) == line + "\n")
     }
 
@@ -40,19 +40,19 @@ import Testing
         (#""k""#, "[[1 2] {:a 1}]", "k,\"[1,2]\",\"{\"\"a\"\":1}\"\r\n"),
         (#""k""#, "[]", "k\r\n"),
     ])
-    func `csv is a record of the key and the value, or each of a list`(key: String, value: String, line: String) throws
+    func `csv output is a record with the key and the value, or each element of a list`(key: String, value: String, line: String) throws
     {
         #expect(try Self.format(key, value, as: Self.csv) == line)
     }
 
-    @Test func `another separator is quoted instead of the comma`() throws {
+    @Test func `a custom separator is quoted instead of the comma`() throws {
         let format = RecordFormat.csv(CSVDialect(separator: UInt8(ascii: ";")))
 
         #expect(try Self.format(#""a,b""#, #""c;d""#, as: format) == "a,b;\"c;d\"\r\n")
     }
 
     @Test(arguments: [(false, "\"\"\r\na\r\n"), (true, "value\n\"\"\na\n")])
-    func `a record whose only field is empty is no empty line`(hasHeader: Bool, lines: String) throws {
+    func `a record whose only field is empty is not written as an empty line`(hasHeader: Bool, lines: String) throws {
         var formatter = PairFormatter(format: .csv(CSVDialect(hasHeader: hasHeader)))
         var arena = Arena(limitBytes: 1 << 20)
 
@@ -71,7 +71,7 @@ import Testing
     ]
 
     @Test(arguments: Self.namedParts.indices)
-    func `a part of csv begins with the names of its columns`(index: Int) throws {
+    func `each part of csv output starts with the column names`(index: Int) throws {
         let (names, emitted, value, lines) = Self.namedParts[index]
         var dialect = CSVDialect(hasHeader: true)
         dialect.names = names
@@ -90,7 +90,7 @@ import Testing
         #expect(formatter.buffer.bytes.string.hasPrefix(lines.prefix { $0 != "\n" }))
     }
 
-    @Test func `a record that the names don't fit is an error`() throws {
+    @Test func `a record that does not match the header is an error`() throws {
         var formatter = PairFormatter(format: .csv(CSVDialect(hasHeader: true)))
         var arena = Arena(limitBytes: 1 << 20)
         let key = try Self.literal("1", in: &arena)
@@ -106,12 +106,12 @@ import Testing
     }
 
     @Test(arguments: [(#""a\tb\n""#, "a\tb\n"), ("12", "12"), ("nil", ""), ("[1 2]", "[1 2]")])
-    func `bytes are the value alone, as it is`(value: String, content: String) throws {
+    func `bytes output is only the value, unescaped`(value: String, content: String) throws {
         #expect(try Self.format(#""key""#, value, as: .bytes) == content)
     }
 
     @Test(arguments: 0..<UInt64(40))
-    func `text that was escaped is one line and can be read back`(seed: UInt64) throws {
+    func `escaped text is a single line and can be read back`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let alphabet: [UInt8] = [9, 10, 13, 92, 97, 110, 114, 116, 0, 34, 0xC3, 0xFF]
         var formatter = PairFormatter(format: .text)
@@ -149,7 +149,7 @@ import Testing
         return result
     }
 
-    /// A pair of literals as an output has it.
+    /// Formats a pair of literals for output.
     private static func format(_ key: String, _ value: String, as format: RecordFormat) throws -> String {
         var arena = Arena(limitBytes: 1 << 20)
         var formatter = PairFormatter(format: format)
@@ -157,7 +157,7 @@ import Testing
         return formatter.buffer.bytes.string
     }
 
-    /// The value of a literal.
+    /// Evaluates a literal.
     private static func literal(_ text: String, in arena: inout Arena) throws -> Value {
         let program = try #require(Frontend.check(SourceFile(name: "literal.fl", text: text)).program)
         var compiler = ProgramCompiler()

@@ -5,9 +5,9 @@ import Testing
 
 @testable import Engine
 
-/// What callers of a machine hold while its functions collect garbage.
+/// Checks that the values held by a machine's callers survive garbage collection.
 @Suite struct PinnedValueTests {
-    /// Collects at the end of each round of a loop, and spoils what is left behind.
+    /// Limits that collect garbage after every loop iteration and poison the freed memory.
     private static let limits = {
         var limits = MachineLimits()
         limits.isStressed = true
@@ -17,7 +17,7 @@ import Testing
     private static let map = #"(lambda (line) (let ((f (split line ","))) (emit [(nth f 0) (nth f 1)] (nth f 2))))"#
     private static let lines = (0..<50).map { "north,2024-03-01,\($0).50\n" }.joined()
 
-    @Test func `a reduce that fails behind a collection names its key`() throws {
+    @Test func `a reduce that fails after a collection reports its key`() throws {
         let program = try JobProgram.make(
             map: Self.map,
             reduce: #"(lambda (key amounts) (emit key (sum (map (fn (amount) (replace amount "." "")) amounts))))"#
@@ -33,7 +33,7 @@ import Testing
         #expect(place == RecordPlace(ofKey: #"["north" "2024-03-01"]"#))
     }
 
-    @Test func `a stream's map gets its record whole behind a time that made garbage`() throws {
+    @Test func `a stream's map gets an intact record after the time function has produced garbage`() throws {
         var program = ProgramCompiler()
         let time = try program.add(Self.closure("(lambda (r) (count (for (x (range 30)) (str x (get r :k)))))"))
         let map = try program.add(Self.closure("(lambda (r) (str (get r :k) (get r :v)))"))
@@ -52,7 +52,7 @@ import Testing
         #expect(written == #"a key that is long["and" "more"]"#)
     }
 
-    @Test func `windows are written under their keys whatever the reduce collects`() throws {
+    @Test func `windows are written under the right keys when the reduce collects garbage`() throws {
         var shape = StreamShape(window: .tumbling(size: 10, offset: 0))
         shape.isGeneral = true
         shape.isStressed = true

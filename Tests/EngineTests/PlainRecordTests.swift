@@ -5,8 +5,7 @@ import Testing
 
 @testable import Engine
 
-/// Most records of a file are like those before them, and most results like those beside them: both are taken in shorter ways
-/// than others, which nobody may notice.
+/// Checks that the fast paths for uniform records and uniform results have no observable effect.
 @Suite struct PlainRecordTests {
     private static let windows = [
         "(window (tumbling-window 1000) (group-by :user (aggregate :n (count))))",
@@ -19,7 +18,7 @@ import Testing
     ]
 
     @Test(arguments: Seeds.first(140))
-    func `lines give what they give where the machine takes them one by one`(seed: UInt64) throws {
+    func `kernels give the same results as the machine processing lines one by one`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let window = Self.windows[Int(seed) % Self.windows.count]
         let strangeness = [0, 2, 30][random.next(in: 0..<3)]
@@ -33,7 +32,7 @@ import Testing
         #expect(strangeness > 2 || found.lines.count > 20, "seed \(seed)")
     }
 
-    @Test func `an event time that no clock shows is refused although its window holds it`() throws {
+    @Test func `an out-of-range event time is refused even if its window contains it`() throws {
         let text = #"{"user":"a","ts":5}\#n{"user":"a","ts":8640000000000001}\#n"#
         let window = "(window (global-window) (group-by :user (aggregate :n (count))))"
 
@@ -43,9 +42,9 @@ import Testing
     }
 }
 
-/// Lines of JSON, of which some are strange.
+/// A generator of JSON lines, some of which are unusual.
 private struct LineMaker {
-    /// How many in a hundred.
+    /// The probability of each irregularity, in percent.
     let strangeness: Int
 
     private static let strangeValues = [
@@ -91,12 +90,12 @@ private struct LineMaker {
     }
 }
 
-/// A processor over blocks of lines, stepped by hand.
+/// A processor over blocks of lines, which the test steps manually.
 private struct PlainRun {
-    /// What it wrote, sorted.
+    /// The output lines, sorted.
     var lines: [String] = []
 
-    /// Records, pairs, those that were rejected, those that were late, and the largest time.
+    /// The numbers of records, pairs, rejected records and late records, and the largest event time.
     var metrics: [Int] = []
 
     static func result(

@@ -7,14 +7,14 @@ import Testing
 
 @Suite struct ProcessStageTests {
     @Test(arguments: Seeds.first(30))
-    func `functions see the state and timers of their key, whatever the parallelism`(seed: UInt64) throws {
+    func `functions see the state and timers of their key at any parallelism`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let ttl: Int64? = random.chance(percent: 50) ? nil : Int64(random.next(in: 1..<60))
         try Self.compare(.process(timeToLive: ttl), random: &random, seed: seed)
     }
 
     @Test(arguments: 0..<UInt64(100))
-    func `of events of a key that are near each other only the first is handed on`(seed: UInt64) throws {
+    func `deduplication passes only the first of a key's events that are close in time`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let shape = KeyedShape.deduplicate(within: Int64(random.next(in: 1..<60)))
         let model = try Self.compare(shape, random: &random, seed: seed)
@@ -23,7 +23,7 @@ import Testing
     }
 
     @Test(arguments: Seeds.first(40))
-    func `records of two sides are joined where their times are near enough, whoever came first`(seed: UInt64) throws {
+    func `records of two sides are joined if their times are close enough, in either order`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let from = Int64(random.next(in: -60..<40))
         let to = from + (random.chance(percent: 20) ? 0 : Int64(random.next(in: 0..<80)))
@@ -34,7 +34,8 @@ import Testing
         #expect(to - from < 40 || model.pairCount > 0, "seed \(seed)")
     }
 
-    /// Reads events and lets time go on, with a checkpoint now and then from which another parallelism goes on.
+    /// Compares a stage with its model while reading events, advancing time, and occasionally resuming from a
+    /// checkpoint at another parallelism.
     @discardableResult
     private static func compare(
         _ shape: KeyedShape,
@@ -48,7 +49,7 @@ import Testing
         var watermark = Int64.min
         var failures = 0
         for _ in 0..<random.next(in: 8..<30) {
-            // None comes at or behind the watermark: what is late may find its state gone.
+            // No event is at or before the watermark, because the state for a late event may have expired.
             let earliest = max(watermark, -1_000_000) - lateness + 1
             let events = StreamEvent.random(random.next(in: 1..<20), from: &time, disorder: 20, &random)
                 .map { StreamEvent(key: $0.key, value: max($0.value, 1), time: max($0.time, earliest)) }
@@ -75,7 +76,8 @@ import Testing
         return model
     }
 
-    /// Half of the runs go on in another store than the one before: what one writes the other reads.
+    /// Returns a random store, so that about half of the runs resume in a different store from the one that wrote the
+    /// checkpoint.
     private static func world(_ random: inout SplitMix64) -> StoreWorld {
         switch random.next(in: 0..<40) {
         case 0..<20: .memory
@@ -86,7 +88,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(6))
-    func `keys on disk are handed on in the same order as those in memory`(seed: UInt64) throws {
+    func `keys on disk produce output in the same order as keys in memory`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let ttl: Int64? = random.chance(percent: 50) ? nil : Int64(random.next(in: 1..<60))
         let worlds: [StoreWorld] = [.memory, .tiers(bytes: 1), .tiers(bytes: 5_000), .rocks(bytes: 1)]
@@ -108,14 +110,14 @@ import Testing
         #expect(runs[1].spilledBytes > 0 && runs[3].spilledBytes > 0, "seed \(seed)")
     }
 
-    @Test func `a disk that refuses fails the stage`() throws {
+    @Test func `a disk failure fails the stage`() throws {
         for fault in [InMemoryColdTier.Fault.making(call: 1), .committing(call: 3), .reading(call: 5)] {
             let tier = InMemoryColdTier(fault: fault)
             let stream = try KeyedShape.deduplicate(within: 10).compiled(parallelism: 1, tableBytes: 1)
             var stage = stream.makeKeyedStage(0, subtask: 0, form: .lines, cold: tier)
             let state = try Self.snapshotOfKeys(100)
 
-            // The second time every key is there already.
+            // In the second pass, every key already exists.
             let error = #expect(throws: EngineError.self) {
                 for _ in 0..<2 { try stage.restore(state) }
             }
@@ -133,7 +135,7 @@ import Testing
         return try run.snapshots()[1]
     }
 
-    @Test func `a state that nobody may see any more gives its memory back`() throws {
+    @Test func `an expired state releases its memory`() throws {
         let run = try KeyedRun(.deduplicate(within: 100), parallelism: 2)
         for round in 0..<20 {
             let start = Int64(round) * 1_000
@@ -145,9 +147,9 @@ import Testing
         #expect(run.stateBytes < 500 * 400)
     }
 
-    @Test func `a timer that is set twice for a time fires once`() throws {
+    @Test func `a timer that is set twice for the same time fires once`() throws {
         let run = try KeyedRun(.process(timeToLive: nil), parallelism: 1)
-        // Multiples of 3 set a timer at twice their value behind the event.
+        // A multiple of 3 sets a timer for the event time plus twice its value.
         try run.read([StreamEvent(key: "a", value: 3, time: 10), StreamEvent(key: "a", value: 3, time: 10)])
 
         try run.advance(to: 15)
@@ -156,7 +158,7 @@ import Testing
         #expect(run.takeOutputs()["a"]?.map(\.time) == [16])
     }
 
-    @Test func `a record far behind the watermark is handed on, and doesn't stay in memory`() throws {
+    @Test func `a record far behind the watermark is forwarded and does not stay in memory`() throws {
         let run = try KeyedRun(.deduplicate(within: 10), parallelism: 1)
         try run.advance(to: 1_000)
 
@@ -169,7 +171,7 @@ import Testing
 
 @Suite struct DamagedKeyedSnapshotTests {
     @Test(arguments: 0..<UInt64(40))
-    func `a snapshot of keys that is cut or lengthened is refused`(seed: UInt64) throws {
+    func `a truncated or extended snapshot of keys is refused`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let state = try Self.makeSnapshot(&random)
 
@@ -180,13 +182,13 @@ import Testing
         }
     }
 
-    @Test func `the state of many keys is handed over in chunks, each of which can be restored by itself`() throws {
+    @Test func `the state of many keys is split into chunks that can be restored independently`() throws {
         let run = try KeyedRun(.process(timeToLive: nil), parallelism: 1)
         try run.read(
             (0..<30_000).map { StreamEvent(key: "a key with a name of some length, \($0)", value: 1, time: 5) }
         )
 
-        // The first is that of the stage.
+        // The first chunk holds the stage's own state.
         let chunks = try run.snapshots().dropFirst()
         let keyCounts = try chunks.map { try KeyedRun(.process(timeToLive: nil), parallelism: 1, from: [$0]).keyCount }
         let restored = try KeyedRun(.process(timeToLive: nil), parallelism: 3, from: chunks.reversed())
@@ -197,7 +199,7 @@ import Testing
         #expect(restored.keyCount == 30_000)
     }
 
-    @Test func `a checkpoint writes the keys that have changed, also where they lie on disk`() throws {
+    @Test func `a checkpoint writes only the changed keys, even if they are on disk`() throws {
         for world in StoreWorld.all + StoreWorld.rocks {
             let shape = KeyedShape.process(timeToLive: nil)
             let run = try KeyedRun(shape, parallelism: 2, in: world)
@@ -219,7 +221,7 @@ import Testing
         }
     }
 
-    @Test func `what was meant for a checkpoint that was given up is in the next one`() throws {
+    @Test func `the changes of an aborted checkpoint are included in the next one`() throws {
         for world in StoreWorld.all {
             let shape = KeyedShape.deduplicate(within: 10)
             let run = try KeyedRun(shape, parallelism: 1, in: world)
@@ -234,7 +236,7 @@ import Testing
     }
 
     @Test(arguments: Seeds.first(40))
-    func `a damaged snapshot of keys is refused, or can be gone on from, and never traps`(seed: UInt64) throws {
+    func `a corrupt snapshot of keys is refused or can be resumed, and never traps`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var state = try Self.makeSnapshot(&random)
         TableWorld.damage(&state, &random)

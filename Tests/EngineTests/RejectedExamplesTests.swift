@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct RejectedExamplesTests {
     @Test(arguments: 0..<UInt64(50))
-    func `the first by file and offset are kept, in whatever order they come`(seed: UInt64) {
+    func `the first examples by file and offset are kept, regardless of arrival order`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let records = (0..<40).map { number in
             let place =
@@ -14,7 +14,7 @@ import Testing
             return RejectedRecord(place: place, bytes: [1, 2, 3], reason: "it failed", range: nil)
         }
         let shuffled = records.map { ($0, random.next()) }.sorted { $0.1 < $1.1 }.map(\.0)
-        // Each subtask keeps its own, and then they are put together.
+        // Each subtask keeps its own examples, which are then merged.
         var halves = [RejectedExamples(), RejectedExamples()]
         for record in shuffled { halves[random.next(in: 0..<2)].add(record) }
 
@@ -26,7 +26,7 @@ import Testing
         #expect(examples.records.allSatisfy { $0.bytes.isEmpty })
     }
 
-    @Test func `keys come behind records, in the order of their text`() {
+    @Test func `keys sort after records, in the order of their text`() {
         var examples = RejectedExamples()
 
         for key in ["b", "c", "a"] {

@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct SliceGridTests {
     @Test(arguments: 0..<UInt64(300))
-    func `slices lie between the starts and ends of windows`(seed: UInt64) {
+    func `slices are bounded by the starts and ends of windows`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let (grid, model) = Self.makeGrid(&random)
 
@@ -19,7 +19,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(300))
-    func `a window is made of whole slices`(seed: UInt64) {
+    func `a window consists of whole slices`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let (grid, model) = Self.makeGrid(&random)
 
@@ -35,7 +35,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(300))
-    func `the windows of a time are those that begin at or before it and end behind it`(seed: UInt64) {
+    func `a time belongs to the windows that start at or before it and end after it`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let (grid, model) = Self.makeGrid(&random)
 
@@ -53,7 +53,7 @@ import Testing
         }
     }
 
-    @Test func `tumbling windows are slices themselves, before 1970 too`() {
+    @Test func `each tumbling window is one slice, even before 1970`() {
         let grid = SliceGrid(size: 10, slide: 10, offset: 3)
 
         #expect(grid.sliceStart(of: -1) == -7)
@@ -62,7 +62,7 @@ import Testing
         #expect(grid.firstWindowEnd(holding: -8) == -7)
     }
 
-    @Test func `between windows that don't touch lies a slice of no window`() {
+    @Test func `the gap between non-adjacent windows is a slice that belongs to no window`() {
         let grid = SliceGrid(size: 3, slide: 10)
 
         #expect(grid.contains(2))
@@ -72,8 +72,8 @@ import Testing
         #expect(grid.firstWindowEnd(holding: 5) == 13)
     }
 
-    /// Every corner of what is allowed: nothing traps, and the answers fit together.
-    @Test func `the largest times and sizes can be calculated with`() {
+    /// Checks that nothing traps and that the results are consistent at every extreme of the allowed ranges.
+    @Test func `calculations work with the largest times and sizes`() {
         let limit = SliceGrid.timeLimit
         let lengths: [Int64] = [1, 2, 3, limit / 2, limit - 1, limit]
         let times = [-limit, -limit + 1, -1, 0, 1, limit - 1, limit]
@@ -98,7 +98,7 @@ import Testing
     }
 }
 
-/// The windows of a grid around time 0, one by one.
+/// An explicit list of a grid's windows around time 0.
 private struct WindowList {
     let windowStarts: [Int64]
     private let boundaries: [Int64]
@@ -114,7 +114,7 @@ private struct WindowList {
 }
 
 extension SliceGridTests {
-    /// Sizes below, at and above the slide.
+    /// Returns a random grid, whose size may be less than, equal to or greater than its slide.
     fileprivate static func makeGrid(_ random: inout SplitMix64) -> (SliceGrid, WindowList) {
         let slide = random.next(in: 1..<14)
         let grid = SliceGrid(

@@ -6,10 +6,10 @@ import Testing
 
 @testable import Engine
 
-/// Slices of a rolling window may consist of several tables, in which nobody has looked for values that repeat.
+/// Tests the slices of a rolling window, which may consist of several tables whose values have not been deduplicated.
 @Suite struct SliceLayerTests {
     @Test(arguments: Seeds.first(60))
-    func `distinct values are counted once however their slices come, are stored and are put together`(
+    func `distinct values are counted once however their slices arrive, are stored and are merged`(
         seed: UInt64
     ) throws {
         var random = SplitMix64(seed: seed)
@@ -30,7 +30,7 @@ import Testing
     }
 }
 
-/// One subtask that keeps windows, and lists of what it got.
+/// A window subtask, together with lists of the records that it received.
 private struct LayeredRun: ~Copyable {
     static let size: Int64 = 3_000
     static let slide: Int64 = 1_000
@@ -51,11 +51,11 @@ private struct LayeredRun: ~Copyable {
     private var firedEnd: Int64 = 0
     private var arena = Arena(limitBytes: 64 << 20)
 
-    /// What was fired, and what should have been.
+    /// The lines that were fired, followed by the expected lines.
     private(set) var lines: [String] = []
     private(set) var expected: [String] = []
 
-    /// What tells tables that values hardly ever repeat.
+    /// A hint to tables that values rarely repeat.
     private let expectation: TableExpectation
 
     static func begun() throws -> LayeredRun {
@@ -90,12 +90,12 @@ private struct LayeredRun: ~Copyable {
         }
     }
 
-    /// Takes a table of a slice, which may be late.
+    /// Receives a table for a slice, which may be late.
     mutating func receive(slice: Int64, _ random: inout SplitMix64) throws {
         let isLookedAt = random.chance(percent: 30)
         let box = SliceBox(self.layout, expectation: self.expectation, isShipped: !isLookedAt)
         #expect(box.table.isComplete == isLookedAt)
-        // Few rows are kept as they are.
+        // A table with few rows is kept unchanged.
         for _ in 0..<random.next(in: 1..<(random.chance(percent: 20) ? 3 : 200)) {
             let user = Int64(random.next(in: 0..<Int(Self.userCount)))
             let visit = Visit(slice: slice, user: user, page: random.next(in: 0..<60))
@@ -108,7 +108,7 @@ private struct LayeredRun: ~Copyable {
         self.takeLines()
     }
 
-    /// Lets event time pass the ends of windows.
+    /// Advances event time through `end` and fires the windows.
     mutating func fire(through end: Int64) throws {
         self.stage.advance(to: end - 1)
         while try self.stage.step() {}
@@ -132,7 +132,7 @@ private struct LayeredRun: ~Copyable {
         self.stage.output.removeAll()
     }
 
-    /// Takes a checkpoint, goes on from it, or puts layers together.
+    /// Randomly takes a checkpoint, resumes from one, or merges layers.
     mutating func disturb(_ random: inout SplitMix64) throws {
         if random.chance(percent: 40) {
             while try self.stage.tidy(), random.chance(percent: 80) {}
@@ -149,7 +149,7 @@ private struct LayeredRun: ~Copyable {
         }
         self.stage.settle(self.checkpoint, isStored: true)
         guard random.chance(percent: 30) else { return }
-        // What came since isn't in it.
+        // Take another checkpoint, because the previous one lacks what arrived since.
         self.checkpoint += 1
         let last = try self.stage.freeze(self.checkpoint).pieces
         var next = self.stream.makeWindowStage(subtask: 0, form: .lines)

@@ -7,7 +7,7 @@ import Testing
 
 @Suite struct SliceTableTests {
     @Test(arguments: 0..<UInt64(200))
-    func `keys get what the plain model says`(seed: UInt64) {
+    func `the results of each key match a simple model`(seed: UInt64) {
         let world = TableWorld(seed: seed)
         let box = SliceBox(world.layout)
 
@@ -17,13 +17,13 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(200))
-    func `tables that are merged hold what one table would`(seed: UInt64) {
+    func `merged tables match a single table`(seed: UInt64) {
         let world = TableWorld(seed: seed)
         let shares = world.shares
 
         let merged = SliceBox(world.layout)
         for share in shares {
-            // Goes away when it is merged: nothing may point into it.
+            // This table is released after the merge, so nothing may point into it.
             let part = SliceBox(world.layout)
             for record in share { world.add(record, to: part) }
             merged.table.merge(part.table)
@@ -33,7 +33,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(200))
-    func `encoded states hold what the table would`(seed: UInt64) throws {
+    func `merged encoded states match a single table`(seed: UInt64) throws {
         let world = TableWorld(seed: seed)
         let shares = world.shares
         let merged = SliceBox(world.layout)
@@ -42,7 +42,7 @@ import Testing
         for (index, share) in shares.enumerated() {
             let part = SliceBox(world.layout)
             for record in share { world.add(record, to: part) }
-            // Directly and encoded in turn.
+            // Alternate between merging directly and merging encoded states.
             if index % 3 == 2 {
                 merged.table.merge(part.table)
                 continue
@@ -59,7 +59,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(100))
-    func `states that were encoded twice are the same bytes`(seed: UInt64) throws {
+    func `a decoded state is re-encoded to the same bytes`(seed: UInt64) throws {
         let world = TableWorld(seed: seed)
         let box = SliceBox(world.layout)
         for record in world.records { world.add(record, to: box) }
@@ -80,7 +80,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(400))
-    func `damaged states are refused, or can be used, and never trap`(seed: UInt64) {
+    func `corrupt states are refused or can be used, and never trap`(seed: UInt64) {
         let world = TableWorld(seed: seed)
         let box = SliceBox(world.layout)
         for record in world.records { world.add(record, to: box) }
@@ -96,7 +96,7 @@ import Testing
             try? TableWorld.withBytes(bytes) { bytes throws(ValueDecodingError) in
                 try unsafe target.table.merge(bytes, into: states, arena: &arena)
             }
-            // Which may move the table.
+            // The merge may reallocate the table.
             target.table.merge(box.table)
             let merged = unsafe target.table.states(of: row.key, longKey: row.longKey)
             _ = unsafe world.results(target, UnsafeRawPointer(merged))
@@ -105,7 +105,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(100))
-    func `states that were cut or lengthened are refused`(seed: UInt64) {
+    func `truncated or extended states are refused`(seed: UInt64) {
         let world = TableWorld(seed: seed, recordLimit: 6)
         let box = SliceBox(world.layout)
         for record in world.records { world.add(record, to: box) }
@@ -126,7 +126,7 @@ import Testing
         }
     }
 
-    @Test func `registers that no value fills are refused`() {
+    @Test func `impossible register values are refused`() {
         let layout = WindowLayout([.make(.countDistinctApproximate)])
         let box = SliceBox(layout)
         let states = unsafe box.table.states(of: KeyWords(integer: 1), longKey: nil)
@@ -143,7 +143,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(100))
-    func `sums of integers are exact beyond 64 bits on the way`(seed: UInt64) {
+    func `sums of integers are exact even if intermediate results exceed 64 bits`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let layout = WindowLayout([.make(.sum), .make(.mean), .make(.min), .make(.max)])
         let values = (0..<random.next(in: 1..<30)).map { _ in
@@ -173,7 +173,7 @@ import Testing
         #expect(found[3]?.integer == values.max(), "seed \(seed)")
     }
 
-    @Test func `the newest value takes the place of the one before, whatever came`() {
+    @Test func `first and last replace their value without accumulating memory`() {
         let layout = WindowLayout([.make(.last), .make(.first)])
         let box = SliceBox(layout)
         let states = unsafe box.table.states(of: KeyWords(integer: 1), longKey: nil)
@@ -187,7 +187,7 @@ import Testing
         #expect(box.table.bytes - before < 1 << 20)
     }
 
-    @Test func `what must be equal as keys counts once`() throws {
+    @Test func `values that are equal as keys are counted once`() throws {
         let world = TableWorld(seed: 0)
         let pairs: [(String, Int64)] = [("a", 1), ("b", 2)]
         let values = [

@@ -9,7 +9,7 @@ import WireFormat
 @Suite struct SortedRunTests {
     private static let routing = Routing(keyGroupCount: 128, partitionCount: 4, subtaskCount: 1)
 
-    /// Runs as a table writes them, merged, are one stable sort of all of them.
+    /// Checks that merging sorted runs is equivalent to one stable sort of all their rows.
     @Test(arguments: 0..<UInt64(30))
     func `merged runs are a stable sort by partition and key`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
@@ -30,7 +30,7 @@ import WireFormat
     }
 
     @Test(arguments: 0..<UInt64(6))
-    func `rows of any size come back, whatever blocks they take`(seed: UInt64) throws {
+    func `rows of any size round-trip across block boundaries`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let memory = KeyMemory()
         let sizes = [0, 1, 8, 1_000, SortedRunWriter.blockBytes - 40, SortedRunWriter.blockBytes, 1 << 20, 2_500_000]
@@ -51,7 +51,7 @@ import WireFormat
         #expect(firstDifference(merged, rows.map(\.payload)) == nil, "replay with seed \(seed)")
     }
 
-    @Test func `no runs, and runs without rows, have nothing to merge`() throws {
+    @Test func `merging no runs or empty runs yields nothing`() throws {
         let empty = try Self.write([], to: InMemorySpillStore(), KeyMemory())
 
         #expect(try Self.merge([]) == [])
@@ -59,10 +59,10 @@ import WireFormat
     }
 
     @Test(arguments: [1, 23, 24, 40])
-    func `a row that reaches beyond its block is refused`(count: Int) throws {
+    func `a row that extends beyond its block is refused`(count: Int) throws {
         let store = InMemorySpillStore()
         let writer = try store.makeRun()
-        // A header that promises a payload of 1,000 bytes, and what a shorter block has of it.
+        // A header that declares a payload of 1,000 bytes, truncated to a shorter block.
         let words = Array(repeating: UInt8(1), count: 16)
         let header = words + [0, 0, 0, 0, 0xE8, 3, 0, 0] + Array(repeating: 0, count: 16)
         try unsafe header.prefix(count).withUnsafeBytes { try unsafe writer.append($0) }
@@ -73,7 +73,7 @@ import WireFormat
         #expect(error?.reason == .corrupt)
     }
 
-    @Test func `a writer that is given up gives its run back`() throws {
+    @Test func `an abandoned writer releases its run`() throws {
         let store = InMemorySpillStore()
         let memory = KeyMemory()
 
@@ -120,7 +120,7 @@ import WireFormat
         return try writer.finish()
     }
 
-    /// The payloads of all rows in the merger's order.
+    /// Returns the payloads of all rows in merged order.
     private static func merge(_ runs: [SortedRun]) throws -> [[UInt8]] {
         var merger = try RunMerger(runs, routing: self.routing)
         var payloads: [[UInt8]] = []
@@ -134,7 +134,7 @@ import WireFormat
 
 @Suite struct RowOrderTests {
     @Test(arguments: 0..<UInt64(30))
-    func `rows are dealt to partitions and sorted in each as their values are`(seed: UInt64) throws {
+    func `rows are assigned to partitions and sorted by key within each`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let routing = Routing(keyGroupCount: 128, partitionCount: random.next(in: 1..<9), subtaskCount: 1)
         let keys = Set((0..<random.next(in: 0..<400)).map { _ in TestKey.random(&random) })
@@ -161,7 +161,7 @@ import WireFormat
         #expect(firstDifference(found, members) == nil, "replay with seed \(seed)")
     }
 
-    /// What was found in one partition: the payloads tell the keys.
+    /// The keys found in one partition, as identified by their payloads.
     private struct Found: Hashable {
         let partition: Int
         var keys: [[UInt8]]
@@ -191,7 +191,7 @@ import WireFormat
 
 @Suite struct KeyOrderTests {
     @Test(arguments: 0..<UInt64(20))
-    func `keys are ordered as the values that they stand for, and only equal ones tie`(seed: UInt64) {
+    func `keys are ordered like the values that they encode, and only equal keys tie`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let memory = KeyMemory()
 

@@ -6,9 +6,9 @@ import Testing
 
 @testable import Engine
 
-/// A store that breaks at each call in turn: the stage says so and nothing is left.
+/// Fails each call to the store in turn, and checks that the stage reports the error and releases everything.
 @Suite struct SpillFaultTests {
-    /// Aggregates, groups, and groups with a key so large that a second look at its values needs the disk.
+    /// The workloads: aggregates, groups, and a group so large that a second traversal of its values needs the disk.
     enum Work: CaseIterable {
         case aggregates
         case groups
@@ -31,11 +31,11 @@ import Testing
         }
     }
 
-    /// Calls that are tried of each kind: the first ones, and some of the others.
+    /// The approximate number of calls of each kind to fail, in addition to the first few.
     private static let tryLimit = 6
 
     @Test(arguments: Work.allCases)
-    func `each call of the store that fails stops the stage and leaves nothing`(work: Work) throws {
+    func `any failing store call stops the stage and leaks nothing`(work: Work) throws {
         let job = try Self.compile(work)
         let whole = InMemorySpillStore()
         _ = try StageRun(job, store: whole).run(over: InMemorySource([work.text], blockBytes: 2_000))

@@ -5,7 +5,7 @@ import Testing
 
 @testable import Engine
 
-/// Whole jobs with tables so small that they spill all the time, against dictionaries.
+/// Compares whole jobs with dictionaries, using tables so small that they spill constantly.
 @Suite struct SpilledReduceTests {
     private static let splitMap =
         #"(lambda (line) (let ((f (split line " "))) (emit (nth f 0) (parse-int (nth f 1)))))"#
@@ -29,7 +29,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(16))
-    func `integers of short and long keys come out as from a dictionary`(seed: UInt64) throws {
+    func `integer results for short and long keys match a dictionary`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let reduction = Int(seed % 4)
         var model: [String: [Int64]] = [:]
@@ -58,13 +58,13 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(5))
-    func `sums that leave 64 bits on the way are exact at the end`(seed: UInt64) throws {
+    func `sums are exact even if intermediate results exceed 64 bits`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var lines: [String] = []
         var model: [String: Int64] = [:]
         for number in 0..<200 {
             let key = random.chance(percent: 50) ? "k\(number)" : "a-key-too-long-for-its-slot-\(number)"
-            // Three of the largest, taken back by three others: partial sums overflow, the whole doesn't.
+            // Three large values are cancelled by three others, so partial sums overflow but the total does not.
             let large = Int64.max / 2
             let rest = Int64(random.next(in: -9..<10))
             lines += Array(repeating: "\(key) \(large)\n", count: 3) + Array(repeating: "\(key) \(-large)\n", count: 3)
@@ -116,7 +116,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(6))
-    func `the first and the last text of a key survive being spilled`(seed: UInt64) throws {
+    func `the minimum and maximum strings of a key survive a spill`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var model: [String: [String]] = [:]
         let text = (0..<random.next(in: 100..<900)).map { _ in
@@ -139,7 +139,7 @@ import Testing
         #expect(metrics.spilledRuns > 0, "replay with seed \(seed)")
     }
 
-    @Test func `more runs than are merged at a time are merged in levels`() throws {
+    @Test func `runs are merged in levels if there are too many for one merge`() throws {
         var random = SplitMix64(seed: 1)
         let text = (0..<6_000).map { "key-\($0 % 1_500) \($0 % 7)\n" }.joined()
         let program = try JobProgram.make(
@@ -151,7 +151,7 @@ import Testing
 
         let (sink, metrics) = try Self.run(program, [text], &random, options: options)
 
-        // Values of a key are in the order they came, however often they were merged.
+        // The values of a key stay in arrival order through any number of merges.
         let lines = (0..<1_500).map { key in
             "key-\(key)\t" + (0..<4).map { "\((key + 1_500 * $0) % 7)" }.joined(separator: ",")
         }
@@ -176,7 +176,7 @@ import Testing
         for part in parts { #expect(part == part.sorted()) }
     }
 
-    @Test func `a value larger than a spill block comes back whole`() throws {
+    @Test func `a value larger than a spill block is returned intact`() throws {
         var random = SplitMix64(seed: 3)
         let large = String(repeating: "x", count: 3_000_000)
         let text = "a 1\nb \(large)\na 2\nb y\n"
@@ -193,7 +193,7 @@ import Testing
 
     // MARK: Running
 
-    /// Runs a job whose tables get a few KiB.
+    /// Runs a job whose tables are limited to a few KiB.
     private static func run(
         _ program: JobProgram,
         _ texts: [String],
@@ -225,7 +225,7 @@ import Testing
         }
     }
 
-    /// A key as it is written, and as it comes out.
+    /// Returns a random key in its input form and its output form.
     private static func jsonKey(_ random: inout SplitMix64) -> (written: String, key: String) {
         let number = random.next(in: 0..<40)
         switch random.next(in: 0..<9) {

@@ -5,7 +5,7 @@ import Testing
 
 @testable import Engine
 
-/// Windows that don't fit in memory.
+/// Tests windows that do not fit in memory.
 @Suite struct SpilledWindowTests {
     private static let sliding = StreamShape(
         window: .sliding(size: 400, slide: 100),
@@ -60,7 +60,7 @@ import Testing
         }
     }
 
-    @Test func `the next checkpoint names what is on disk and stored, and writes the rest`() throws {
+    @Test func `the next checkpoint references stored spilled state and writes only the rest`() throws {
         let shape = StreamShape(window: .tumbling(size: 1_000_000, offset: 0), tableBytes: 200_000)
         let run = try StreamRun(shape, parallelism: 1)
         try run.read(Self.events(20_000, keyCount: 9_000, span: 300))
@@ -79,7 +79,7 @@ import Testing
         InMemorySpillStore.Fault.makingRun(call: 3), .appending(call: 5), .finishing(call: 2), .opening(call: 4),
         .reading(call: 6),
     ])
-    func `a disk that fails ends the stream with what it said`(fault: InMemorySpillStore.Fault) throws {
+    func `a disk failure fails the stream with the disk's error`(fault: InMemorySpillStore.Fault) throws {
         let spill = InMemorySpillStore(fault: fault)
         let run = try StreamRun(Self.sliding, parallelism: 1, spill: spill)
 
@@ -97,7 +97,7 @@ import Testing
         #expect(reason == .injected)
     }
 
-    @Test func `a checkpoint under way reads what is spilled meanwhile`() throws {
+    @Test func `a checkpoint in progress can read state that is spilled concurrently`() throws {
         let shape = StreamShape(window: .tumbling(size: 1_000_000, offset: 0), tableBytes: 400_000)
         let run = try StreamRun(shape, parallelism: 1)
         let before = Self.events(3_000, keyCount: 1_500, span: 300)
@@ -116,7 +116,7 @@ import Testing
         #expect(try again.takeResults() == Self.resultsInMemory(shape, before))
     }
 
-    /// What comes of them where there is memory for all.
+    /// Returns the results of the same stream without a memory limit.
     private static func resultsInMemory(_ shape: StreamShape, _ events: [StreamEvent]) throws -> [FiredResult] {
         var shape = shape
         shape.tableBytes = nil
@@ -127,7 +127,7 @@ import Testing
         return run.takeResults()
     }
 
-    /// Some keys short and some long, in the order of time.
+    /// Returns events with short and long keys, in time order.
     private static func events(_ count: Int, keyCount: Int, span: Int64) -> [StreamEvent] {
         (0..<count).map { index in
             let number = index * 7_919 % keyCount

@@ -4,7 +4,7 @@ import Testing
 @testable import Engine
 
 @Suite struct SplitAlignerTests {
-    @Test func `a split that is too far ahead waits, and goes on when it is half as far`() {
+    @Test func `a split that is too far ahead pauses, and resumes at half the limit`() {
         var clock = WatermarkTracker(outOfOrdernessBound: 0)
         let (slow, fast) = (clock.addSplit(), clock.addSplit())
         var aligner = SplitAligner(limit: 100)
@@ -24,7 +24,7 @@ import Testing
         #expect(near == [SplitAligner.Change(split: fast, waits: false)])
     }
 
-    @Test func `splits of other subtasks are waited for`() {
+    @Test func `a split waits for the splits of other subtasks`() {
         var clock = WatermarkTracker(outOfOrdernessBound: 0)
         let split = clock.addSplit()
         var aligner = SplitAligner(limit: 10)
@@ -37,7 +37,7 @@ import Testing
         #expect(gone == [SplitAligner.Change(split: split, waits: false)])
     }
 
-    @Test func `nobody waits for splits that are idle, finished or have shown no time`() {
+    @Test func `no split waits for splits that are idle, finished or have no event time yet`() {
         var clock = WatermarkTracker(outOfOrdernessBound: 0)
         let splits = (0..<4).map { _ in clock.addSplit() }
         clock.observe(0, in: splits[0])
@@ -52,7 +52,7 @@ import Testing
         #expect(changes == [])
     }
 
-    @Test func `one that waits and falls idle is read on, so that it can wake`() {
+    @Test func `a paused split that becomes idle is resumed, so that it can become active again`() {
         var clock = WatermarkTracker(outOfOrdernessBound: 0)
         let (slow, fast) = (clock.addSplit(), clock.addSplit())
         clock.observe(0, in: slow)
@@ -66,9 +66,10 @@ import Testing
         #expect(changes == [SplitAligner.Change(split: fast, waits: false)])
     }
 
-    /// Subtasks that see each other's least time late, splits of any pace that end or fall silent at any moment.
+    /// Simulates subtasks that learn each other's minimum time late, and splits of any pace that end or become idle at
+    /// any time.
     @Test(arguments: 0..<UInt64(200))
-    func `every record is read, and none that is further ahead than the limit and one block`(seed: UInt64) {
+    func `every record is read, and no split gets further ahead than the limit plus one block`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let limit = Int64(random.next(in: 0..<60))
         let blockLimit = 20
@@ -85,13 +86,14 @@ import Testing
             subtasks[index].align(least: board.min() ?? .max)
             let before = board.min() ?? .max
             guard let time = subtasks[index].read(atMost: blockLimit, &random), before != .max else { continue }
-            // A step of time is at most 5, and a split is stopped behind the block in which it went too far.
+            // Time advances by at most 5 per record, and a split is paused after the block in which it exceeded the
+            // limit.
             #expect(time - before <= limit + Int64(blockLimit) * 5, "seed \(seed)")
         }
     }
 }
 
-/// A subtask and its splits, as many records each as it has steps.
+/// A subtask with splits that each have a random number of records.
 private struct PacedSubtask {
     var clock = WatermarkTracker(outOfOrdernessBound: 0)
     private var aligner: SplitAligner
@@ -110,12 +112,12 @@ private struct PacedSubtask {
     var isDone: Bool { self.left.allSatisfy { $0 == 0 } }
 
     mutating func align(least: Int64) {
-        // A silent split is found idle sooner or later.
+        // A split without records is eventually marked idle.
         for split in self.left.indices where self.left[split] == 0 { self.clock.setIdle(split) }
         for change in self.aligner.update(self.clock, least: least) { self.isPaused[change.split] = change.waits }
     }
 
-    /// Reads some records of a split that may be read; answers its time.
+    /// Reads some records from a split that is not paused, and returns that split's time.
     mutating func read(atMost limit: Int, _ random: inout SplitMix64) -> Int64? {
         let open = self.left.indices.filter { self.left[$0] > 0 && !self.isPaused[$0] }
         guard !open.isEmpty else { return nil }

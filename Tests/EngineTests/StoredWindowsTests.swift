@@ -5,10 +5,10 @@ import Testing
 
 @testable import Engine
 
-/// Sessions, windows of so many records and global ones that don't fit in memory.
+/// Tests session, count and global windows that do not fit in memory.
 @Suite struct StoredWindowsTests {
     @Test(arguments: Seeds.first(75))
-    func `windows of keys fire on disk as they do in memory, through checkpoints of either`(seed: UInt64) throws {
+    func `keyed windows fire the same on disk and in memory, across checkpoints of either`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let shape = StreamShape.randomKeyed(&random)
         var pair = RunPair(
@@ -40,7 +40,7 @@ import Testing
     }
 
     @Test(arguments: Seeds.first(200))
-    func `a damaged checkpoint of windows on disk is refused, or can be gone on from, and never traps`(
+    func `a corrupt checkpoint of windows on disk is refused or can be resumed, and never traps`(
         seed: UInt64
     ) throws {
         var random = SplitMix64(seed: seed)
@@ -67,7 +67,7 @@ import Testing
     }
 
     @Test(arguments: [WindowSpecification.session(gap: 10), .count(count: 1, slide: 1)])
-    func `memory holds a share of the keys, and the end of the input fires all of them`(
+    func `memory holds only some of the keys, and the end of the input fires all of them`(
         window: WindowSpecification
     ) throws {
         let tier = InMemoryColdTier()
@@ -88,7 +88,7 @@ import Testing
     }
 
     @Test(arguments: [InMemoryColdTier.Fault.making(call: 1), .committing(call: 2), .reading(call: 4)])
-    func `a disk that takes no more stops the stream with its own words`(fault: InMemoryColdTier.Fault) throws {
+    func `a disk failure stops the stream with a spill error`(fault: InMemoryColdTier.Fault) throws {
         let tier = InMemoryColdTier(fault: fault)
         let run = try StreamRun(StreamShape(window: .session(gap: 10)).onDisk(0), parallelism: 1, cold: tier)
         let events = (0..<300).map { StreamEvent(key: "key \($0 % 100)", value: 1, time: 5) }
@@ -103,7 +103,7 @@ import Testing
     }
 }
 
-/// A stream whose windows fit in memory, and the same where they don't.
+/// Two runs of a stream, one with its windows in memory and one with them on disk.
 private struct RunPair {
     var inMemory: StreamRun
     var onDisk: StreamRun
@@ -122,7 +122,7 @@ private struct RunPair {
 }
 
 extension StreamShape {
-    /// The same where windows of a subtask take so many bytes before they go to disk.
+    /// Returns this shape with a limit on the bytes that a subtask's windows use before they spill to disk.
     fileprivate func onDisk(_ tableBytes: Int) -> StreamShape {
         var shape = self
         shape.tableBytes = Int64(tableBytes)

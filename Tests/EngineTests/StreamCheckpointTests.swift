@@ -5,9 +5,9 @@ import Testing
 
 @testable import Engine
 
-/// Checkpoints that are written while the stream goes on, and that hold what changed.
+/// Tests incremental checkpoints that are written while the stream continues.
 @Suite struct StreamCheckpointTests {
-    /// One that was taken: what was read behind it and what came of that.
+    /// A checkpoint, with the blocks that were read after it and their results.
     private struct Taken {
         let snapshot: StreamRun.Snapshot
         var blocks: [[StreamEvent]] = []
@@ -15,7 +15,7 @@ import Testing
     }
 
     @Test(arguments: Seeds.first(20))
-    func `a checkpoint between two records of a block holds what came before it`(seed: UInt64) throws {
+    func `a checkpoint in the middle of a block includes the records before it`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let shape = StreamShape.random(&random)
         let run = try StreamRun(shape, parallelism: random.next(in: 1..<4))
@@ -45,7 +45,7 @@ import Testing
     }
 
     @Test(arguments: Seeds.first(50))
-    func `what is read while a checkpoint is written isn't in it, and is in the next`(seed: UInt64) throws {
+    func `records read while a checkpoint is written are included only in the next one`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let shape = StreamShape.random(&random)
         var parallelism = random.next(in: 1..<4)
@@ -78,7 +78,7 @@ import Testing
             taken.append(Taken(snapshot: snapshot, blocks: checkpoint.blocks, results: checkpoint.results))
             try run.tidySome(&random)
             guard random.chance(percent: 20), checkpoint.blocks.isEmpty else { continue }
-            // And after a restart.
+            // Also test after a restart.
             if random.chance(percent: 50) { parallelism = random.next(in: 1..<4) }
             let isSame = snapshot.states.count == parallelism
             let restoring: StreamRun.Restoring = random.chance(percent: 50) ? .lazily : .keepingPieces
@@ -101,7 +101,7 @@ import Testing
         }
     }
 
-    @Test func `a checkpoint writes the keys that changed since the one before`() throws {
+    @Test func `a checkpoint writes the keys that changed since the previous one`() throws {
         let shape = StreamShape(window: .tumbling(size: 1_000_000, offset: 0))
         let run = try StreamRun(shape, parallelism: 2)
         try run.read(Self.events(0..<2_000))
@@ -116,7 +116,7 @@ import Testing
         #expect(counts == [2_000, 20, 0, 30])
     }
 
-    @Test func `the next checkpoint behind one that was given up writes what that one would have`() throws {
+    @Test func `the checkpoint after an aborted one also writes the aborted changes`() throws {
         let shape = StreamShape(window: .tumbling(size: 1_000_000, offset: 0))
         let run = try StreamRun(shape, parallelism: 1)
         try run.read(Self.events(0..<100))
@@ -131,7 +131,7 @@ import Testing
     }
 
     @Test(arguments: [StreamRun.Restoring.keepingPieces, .lazily])
-    func `what was restored at the same parallelism isn't written again`(restoring: StreamRun.Restoring) throws {
+    func `state restored at the same parallelism is not written again`(restoring: StreamRun.Restoring) throws {
         let shape = StreamShape(window: .tumbling(size: 1_000_000, offset: 0))
         let before = try StreamRun(shape, parallelism: 2)
         try before.read(Self.events(0..<500))
@@ -146,7 +146,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(10))
-    func `however many checkpoints there are, few pieces hold the state of a slice`(seed: UInt64) throws {
+    func `a slice's state stays in few pieces after any number of checkpoints`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let shape = StreamShape(window: .tumbling(size: 1_000_000, offset: 0))
         let run = try StreamRun(shape, parallelism: 1)

@@ -8,14 +8,14 @@ import WireFormat
 
 @testable import Engine
 
-/// A record of the tests' streams.
+/// A record of a test stream.
 struct StreamEvent: Hashable {
     let key: String
     let value: Int64
     let time: Int64
 }
 
-/// What a window of a key gave: how many values, their sum, and where they are told, the values in their order.
+/// The result of a key's window: the count and sum of its values and, if they are reported, the sorted values.
 struct FiredResult: Hashable, Comparable {
     let end: Int64
     let key: String
@@ -27,7 +27,7 @@ struct FiredResult: Hashable, Comparable {
         self.numbers = [Int64(values.count), values.reduce(0, +)] + (isGeneral ? [] : values.sorted())
     }
 
-    /// From the record for a sink.
+    /// Parses an output record.
     init(_ block: OutputBlock, _ index: Int) {
         self = unsafe block.withRecord(index) { key, value, timestamp in
             let numbers = unsafe (value.map { unsafe String(decoding: $0, as: UTF8.self) } ?? "")
@@ -53,23 +53,23 @@ struct FiredResult: Hashable, Comparable {
     }
 }
 
-/// What a stream of the tests is.
+/// The configuration of a test stream.
 struct StreamShape {
     var window: WindowSpecification
     var allowedLateness: Int64 = 0
     var bound: Int64 = 0
 
-    /// Whether the reduce reads its values, not aggregates.
+    /// Whether the reduce reads its values instead of aggregates.
     var isGeneral = false
 
-    /// Whether the reduce gives the pane before everything else.
+    /// Whether the reduce emits the pane number first.
     var tellsPane = false
     var trigger = TriggerSpecification()
 
-    /// What the windows of a subtask take before they go to disk; nil: what fits.
+    /// The number of bytes that a subtask's windows use before they spill to disk, or nil for as many as fit in memory.
     var tableBytes: Int64?
 
-    /// Whether functions collect garbage wherever they may.
+    /// Whether functions collect garbage at every opportunity.
     var isStressed = false
 
     private static let program = """
@@ -151,11 +151,11 @@ struct StreamShape {
     }
 }
 
-/// The subtasks of a stream, stepped by hand: what reads, what keeps windows, and what is on its way between them.
+/// The reader subtasks, window subtasks and channels of a stream, which the test steps manually.
 final class StreamRun {
-    /// What a checkpoint holds.
+    /// The contents of a checkpoint.
     struct Snapshot {
-        /// By subtask: the chunks of its state, each under the name of its piece, and the pieces.
+        /// The state chunks of each subtask, each with the name of its piece.
         var states: [[(piece: String, chunk: [UInt8])]] = []
         var pieces: [[StatePiece]] = []
         var watermark = WatermarkTracker.none
@@ -166,17 +166,17 @@ final class StreamRun {
 
         init() {}
 
-        /// The state of one subtask.
+        /// Creates a snapshot from the state of one subtask.
         init(_ state: [(piece: String, chunk: [UInt8])], watermark: Int64 = WatermarkTracker.none) {
             self.states = [state]
             self.watermark = watermark
             self.latest = [0]
         }
 
-        /// What all checkpoints have stored so far, by subtask.
+        /// The pieces that all checkpoints have stored so far, by subtask.
         fileprivate(set) var shelf: [[PieceID: [[UInt8]]]] = []
 
-        /// Keys that this one wrote.
+        /// The number of keys that this checkpoint wrote.
         var writtenKeyCount: Int { self.pieces.joined().reduce(0) { $0 + ($1.content == nil ? 0 : $1.keyCount) } }
     }
 
@@ -201,7 +201,7 @@ final class StreamRun {
     private var readers: [Reader] = []
     private(set) var keepers: [Keeper] = []
 
-    /// By reading subtask, then by the one that keeps windows.
+    /// The elements in flight, by reader subtask and then by window subtask.
     private var channels: [[[StreamElement]]]
     private var results: [FiredResult] = []
     private(set) var lateLines: [String] = []
@@ -209,22 +209,22 @@ final class StreamRun {
     private var shelf: [[PieceID: [[UInt8]]]] = []
     private var checkpoint: Int64 = 0
 
-    /// How a run goes on from a snapshot.
+    /// The way in which a run resumes from a snapshot.
     enum Restoring {
-        /// As anybody would: later checkpoints write everything again.
+        /// A full restore, after which checkpoints write everything again.
         case restarted
 
-        /// At its own parallelism: later checkpoints may name its pieces.
+        /// A restore at the same parallelism, after which checkpoints may reference the restored pieces.
         case keepingPieces
 
-        /// So, too, and windows are read while the stream is at work, where that can be.
+        /// Like `keepingPieces`, but windows are read while the stream is running, if possible.
         case lazily
 
-        /// So, but no later checkpoint may name what is read, as behind a savepoint.
+        /// Like `lazily`, but later checkpoints may not reference the pieces, as after a savepoint.
         case lazilyOnce
     }
 
-    /// Begins, or goes on from a snapshot.
+    /// Starts a run, or resumes one from a snapshot.
     init(
         _ shape: StreamShape,
         readerCount: Int = 1,
@@ -240,7 +240,7 @@ final class StreamRun {
             var stage = stream.makeMapStage()
             if let snapshot { stage.restore(sentWatermark: snapshot.watermark) }
             _ = stage.addSplit(named: "split/\(index)", latest: snapshot?.latest[index] ?? WatermarkTracker.none)
-            // Tables go as they are or as rows, as it does between processes.
+            // Send tables either directly or as rows, as they are sent between processes.
             if (index + parallelism) % 3 != 0 { stage.handOverTables() }
             self.readers.append(Reader(stage))
         }
@@ -272,13 +272,13 @@ final class StreamRun {
 
     var lateCount: Int { self.keepers.reduce(0) { $0 + $1.stage.lateCount } }
 
-    /// What was fired since this was last asked, sorted.
+    /// Returns the results fired since the previous call, sorted.
     func takeResults() -> [FiredResult] {
         defer { self.results = [] }
         return self.results.sorted()
     }
 
-    /// What came too late since this was last asked, sorted.
+    /// Returns the records dropped as late since the previous call, sorted.
     func takeLateLines() -> [String] {
         defer { self.lateLines = [] }
         return self.lateLines.sorted()
@@ -286,8 +286,9 @@ final class StreamRun {
 
     // MARK: Reading
 
-    /// Reads events as one block, and sends what time they say it is; `onPause` is called between two records, every now
-    /// and then, with how many were read.
+    /// Reads events as one block and sends the resulting watermark.
+    ///
+    /// `onPause` is called periodically between records with the number of records read.
     func read(_ events: [StreamEvent], reader: Int = 0, onPause: (Int) throws -> Void = { _ in }) throws {
         let lines = events.map { #"{"k":"\#($0.key)","v":\#($0.value)}"# }
         try MessageBlock.withMessages(zip(lines, events.map(\.time)), from: &self.position) { block in
@@ -299,19 +300,19 @@ final class StreamRun {
         self.advance(reader)
     }
 
-    /// A reader sends on what it holds.
+    /// Flushes a reader's buffered output.
     func ship(reader: Int = 0) {
         self.readers[reader].stage.pass(clock: 0)
         self.advance(reader)
     }
 
-    /// A reader has nothing to say, and holds time back no longer.
+    /// Marks a reader as idle, so that it no longer holds back the watermark.
     func setIdle(_ reader: Int) {
         self.readers[reader].stage.setIdle(0)
         self.advance(reader)
     }
 
-    /// The clock goes on.
+    /// Advances processing time.
     func pass(clock now: Int64) throws {
         for reader in self.readers.indices {
             self.readers[reader].stage.pass(clock: now)
@@ -320,7 +321,7 @@ final class StreamRun {
         try self.deliverAll()
     }
 
-    /// A reader is at its end.
+    /// Ends a reader's input.
     func end(_ reader: Int) throws {
         try self.readers[reader].stage.endSplit(0)
         self.readers[reader].stage.advance(isComplete: true, isForced: true)
@@ -328,7 +329,7 @@ final class StreamRun {
         self.collect(reader)
     }
 
-    /// Sends on what time a reader's events say it is.
+    /// Sends a reader's current watermark.
     func advance(_ reader: Int) {
         self.readers[reader].stage.advance(isComplete: false, isForced: true)
         self.collect(reader)
@@ -374,7 +375,7 @@ final class StreamRun {
         return true
     }
 
-    /// Lets event time come to a watermark in one subtask alone.
+    /// Advances event time to a watermark in a single subtask.
     func advance(keeper number: Int, to watermark: Int64) throws {
         self.keepers[number].stage.advance(to: watermark)
         try self.step(number)
@@ -396,13 +397,13 @@ final class StreamRun {
 
     // MARK: Checkpoints
 
-    /// Takes the state of everything, behind what was read.
+    /// Takes and stores a checkpoint that covers everything read so far.
     func snapshot() throws -> Snapshot {
         let snapshot = try self.freeze()
         return try self.settle(snapshot, isStored: true)
     }
 
-    /// Lets all subtasks hand over their state, behind what was read.
+    /// Freezes the state of all subtasks after everything read so far.
     func freeze() throws -> Snapshot {
         var snapshot = Snapshot()
         self.checkpoint += 1
@@ -421,7 +422,7 @@ final class StreamRun {
         return snapshot
     }
 
-    /// Writes what was handed over, or doesn't, and tells the subtasks.
+    /// Stores or discards a frozen checkpoint, and notifies the subtasks.
     func settle(_ frozen: Snapshot, isStored: Bool) throws -> Snapshot {
         var snapshot = frozen
         if self.shelf.isEmpty { self.shelf = self.keepers.map { _ in [:] } }
@@ -442,7 +443,7 @@ final class StreamRun {
         return snapshot
     }
 
-    /// Lets subtasks read some more of what they had, and put some of their layers together.
+    /// Lets random subtasks continue restoring their state or merge some of their layers.
     func tidySome(_ random: inout SplitMix64) throws {
         for keeper in self.keepers where random.chance(percent: 50) {
             if keeper.stage.isRestoring, random.chance(percent: 80) {
@@ -480,7 +481,7 @@ extension MessageBlock {
     }
 }
 
-/// The reader of messages that a test made.
+/// A stub reader for messages that a test supplies.
 final class SilentReader: StreamReader {
     var warning: String? { nil }
     func add(_ splits: [StreamSplit]) throws(ConnectorError) {}

@@ -5,7 +5,9 @@ import JobPlan
 @testable import Engine
 
 extension TableWorld {
-    /// What an aggregate over some records may be shown as: one text, but for estimates.
+    /// Returns the acceptable results of an aggregate over some records, as text.
+    ///
+    /// Only estimates have more than one.
     func expected(_ aggregate: WindowAggregate, _ records: [TestRecord]) -> [String] {
         let column = aggregate.column ?? 0
         let isCounted = aggregate.function == .count && aggregate.column == nil
@@ -41,31 +43,33 @@ extension TableWorld {
         Set(
             values.map { value in
                 var buffer = ByteBuffer()
-                // These values can be encoded.
+                // Encoding these values cannot fail.
                 try? ValueCodec.encodeKey(value, into: &buffer)
                 return buffer.bytes.array
             }
         ).count
     }
 
-    /// Smallest first; of equal ones the one that came later is the smaller, so that reversed they are in their order.
+    /// Sorts values in ascending order.
+    ///
+    /// Equal values are ordered last first, so that reversing the result restores their arrival order.
     private static func sorted(_ values: [Value]) -> [Value] {
         values.enumerated().sorted { left, right in
             var walk = ValueWalk()
-            // These values can be compared.
+            // Comparing these values cannot fail.
             let order = (try? Value.compare(left.element, right.element, walk: &walk)) ?? 0
             return order != 0 ? order < 0 : left.offset > right.offset
         }
         .map(\.element)
     }
 
-    /// The nearest rank: the smallest value that so many of a hundred don't exceed.
+    /// Returns the nearest-rank quantile: the smallest value that at least `share` of the values do not exceed.
     private static func quantile(_ share: Double, of values: [Value]) -> String {
         if let wrong = values.first(where: { !$0.isNumber }) { return "not a \(wrong.tag.typeName)" }
         guard !values.isEmpty else { return Self.shown(.nil) }
         let ascending = values.enumerated().sorted { left, right in
             var walk = ValueWalk()
-            // Numbers can be compared.
+            // Comparing numbers cannot fail.
             let order = (try? Value.compare(left.element, right.element, walk: &walk)) ?? 0
             return order != 0 ? order < 0 : left.offset < right.offset
         }
@@ -78,7 +82,7 @@ extension TableWorld {
 
     static func shown(_ value: Value) -> String {
         var buffer = ByteBuffer()
-        // Not how programs see it: types are told apart, and text is escaped by its bytes.
+        // Unlike the text that programs see, this form distinguishes types and shows text as bytes.
         try? ValueCodec.encode(value, into: &buffer)
         if value.tag == .float, value.float.isNaN { return "NaN" }
         if value.tag == .integer { return "\(value.integer)" }

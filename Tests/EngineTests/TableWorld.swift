@@ -5,19 +5,19 @@ import Testing
 
 @testable import Engine
 
-/// Records of some keys, and what a number of aggregates over their values come to, computed from lists.
+/// Random keyed records and aggregates, with expected results computed from plain lists.
 final class TableWorld {
     struct TestRecord {
         let key: TestKey
         let time: Int64
-        /// Of each column.
+        /// The value of each column.
         let values: [Value]
     }
 
     let layout: WindowLayout
     private(set) var records: [TestRecord] = []
 
-    /// The records, dealt to some tables.
+    /// The records, distributed over several tables.
     private(set) var shares: [[TestRecord]] = []
     private let memory = KeyMemory()
     private var arena = Arena(limitBytes: 64 << 20)
@@ -118,16 +118,16 @@ final class TableWorld {
         }
     }
 
-    /// Calls `body` with a value as it waits among emitted pairs: a scalar, or a tag and the encoding.
+    /// Calls `body` with a value as it is buffered among emitted pairs: either a scalar, or a tag and an encoding.
     static func withEncoding(_ value: Value, _ body: (Value, Bytes?) -> Void) {
         guard !value.isScalar else { return body(value, nil) }
         var buffer = ByteBuffer()
-        // These values can be encoded.
+        // Encoding these values cannot fail.
         try? ValueCodec.encode(value, into: &buffer)
         body(Value(value.tag, bits: 0, count: buffer.count), buffer.bytes)
     }
 
-    /// Calls `body` with bytes that lie alone, so that reading beyond them is found where somebody looks for it.
+    /// Calls `body` with the bytes in their own allocation, so that a memory checker can detect reads beyond them.
     static func withBytes<Failure: Error>(
         _ bytes: [UInt8],
         _ body: (Bytes) throws(Failure) -> Void
@@ -145,7 +145,7 @@ final class TableWorld {
             case 0: bytes.removeLast(random.next(in: 0..<bytes.count))
             case 1: bytes += [UInt8](repeating: 0xFF, count: random.next(in: 1..<9))
             default:
-                // Lengths and flags lie at the front.
+                // Favour the start, where lengths and flags are stored.
                 let position = random.next(in: 0..<(random.chance(percent: 50) ? min(bytes.count, 30) : bytes.count))
                 bytes[position] =
                     [0, 1, 2, 0x7F, 0xFF, UInt8(truncatingIfNeeded: random.next())][random.next(in: 0..<6)]
@@ -154,7 +154,7 @@ final class TableWorld {
         }
     }
 
-    /// What every column of a key comes to.
+    /// Returns the result of every column of a key.
     func results(_ box: SliceBox, _ payload: UnsafeRawPointer) -> [String] {
         var arena = Arena(limitBytes: 1 << 22)
         let states = unsafe payload.assumingMemoryBound(to: UInt64.self)
@@ -179,7 +179,7 @@ final class TableWorld {
         var found: [[UInt8]] = []
         box.table.forEachRow { row in
             var arena = Arena(limitBytes: 1 << 10)
-            // A short key is 16 bytes in the arena.
+            // A short key needs 16 bytes of the arena, so this cannot fail.
             found.append(((try? row.bytes(in: &arena).array) ?? []) + [row.key.isText ? 1 : 0])
         }
         #expect(box.table.keyCount == byKey.count, "seed \(self.seed)")

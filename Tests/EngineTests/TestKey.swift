@@ -3,12 +3,14 @@ import WireFormat
 
 @testable import Engine
 
-/// A key as the tests' models know it, in the order that `sort` has.
+/// A key in the tests' models, ordered as by `sort`.
 indirect enum TestKey: Hashable, Comparable, CustomStringConvertible {
     case `nil`
     case boolean(Bool)
     case integer(Int64)
-    /// Never integral: those are integers.
+    /// A non-integral float.
+    ///
+    /// Integral floats are represented as integers.
     case float(Double)
     case text([UInt8])
     case list([TestKey])
@@ -75,13 +77,13 @@ indirect enum TestKey: Hashable, Comparable, CustomStringConvertible {
         if case .text(let bytes) = self { return bytes }
         var arena = Arena(limitBytes: 1 << 20)
         var buffer = ByteBuffer()
-        // These keys can be encoded.
+        // Encoding these keys cannot fail.
         try? ValueCodec.encodeKey(self.value(in: &arena), into: &buffer)
         return buffer.bytes.array
     }
 }
 
-/// Keys that stay where they are, with room to read behind them.
+/// Storage for keys at stable addresses, with readable padding after each.
 @safe
 final class KeyMemory {
     private var copies: [UnsafeMutableRawPointer]
@@ -94,7 +96,7 @@ final class KeyMemory {
         for index in 0..<(unsafe self.copies.count) { unsafe self.copies[index].deallocate() }
     }
 
-    /// The words of a key and, where it is long, its bytes.
+    /// Returns the words of a key and, if it is long, its bytes.
     func words(of key: TestKey) -> (words: KeyWords, long: UnsafeRawPointer?) {
         let bytes = key.bytes
         let copy = unsafe self.copy(bytes)
@@ -117,7 +119,7 @@ struct TestRow: Hashable {
 }
 
 extension RecordBatch {
-    /// A batch of rows in this order.
+    /// Returns a batch of the rows, in order.
     static func make(_ rows: [TestRow], form: RecordBatch.Form = .value) -> RecordBatch {
         let memory = KeyMemory()
         let batch = RecordBatch(form: form, capacity: 4_096)
@@ -137,7 +139,7 @@ extension RecordBatch {
 }
 
 extension TestKey {
-    /// A key of one of many types and lengths, out of not too many.
+    /// Returns a random key from a limited set that covers many types and lengths.
     static func random(_ random: inout SplitMix64) -> TestKey {
         switch random.next(in: 0..<12) {
         case 0: .nil
@@ -152,7 +154,8 @@ extension TestKey {
     }
 
     private static func text(_ count: Int, _ random: inout SplitMix64) -> [UInt8] {
-        // With a zero byte, which mustn't be taken for padding, and one beyond ASCII, which is no negative number.
+        // Include a zero byte, which must not be treated as padding, and non-ASCII bytes, which must not be treated as
+        // negative.
         let alphabet: [UInt8] = [0, 97, 98, 0xC3, 0xFF]
         return (0..<count).map { _ in alphabet[random.next(in: 0..<alphabet.count)] }
     }

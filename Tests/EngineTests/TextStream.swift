@@ -4,9 +4,13 @@ import Testing
 
 @testable import Engine
 
-/// Streams over lines of JSON as a user writes them: `ts` is their time, 100 ms may they be late, and what fails is left out.
+/// Streams over JSON lines, compiled from source.
+///
+/// `ts` is the event time, records may be 100 ms out of order, and failing records are skipped.
 enum TextStream {
-    /// A stream with a window of this form; without kernels the machine runs every function.
+    /// Compiles a stream with the given window form.
+    ///
+    /// Without kernels, the machine runs every function.
     static func compiled(_ window: String, kernelsEnabled: Bool = true) throws -> CompiledStream {
         let text = """
             (define-stream-processor events :source (distributed-files "in") :sink (distributed-path "out")

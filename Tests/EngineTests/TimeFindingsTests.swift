@@ -6,7 +6,7 @@ import Testing
     private static let noon: Int64 = 1_709_640_000_000
     private let place = RecordPlace(resource: "events/0", offset: 30)
 
-    @Test func `a record behind the horizon doesn't move time, and the first one is noted`() {
+    @Test func `a record beyond the horizon does not advance time, and the first one is recorded`() {
         var tracker = WatermarkTracker(outOfOrdernessBound: 0)
         tracker.horizon = Self.noon + 86_400_000
         let split = tracker.addSplit()
@@ -22,7 +22,7 @@ import Testing
         #expect(tracker.findings.futureCount == 2)
     }
 
-    @Test func `a split whose first record is from the future holds time back until another comes`() {
+    @Test func `a split whose first record is in the future holds time back until another arrives`() {
         var tracker = WatermarkTracker(outOfOrdernessBound: 0)
         tracker.horizon = Self.noon
 
@@ -33,7 +33,7 @@ import Testing
         #expect(tracker.advance(isComplete: false) == Self.noon - 6)
     }
 
-    @Test func `the record that moved time furthest is known`() {
+    @Test func `the record that advanced time the most is recorded`() {
         var tracker = WatermarkTracker(outOfOrdernessBound: 0)
         let split = tracker.addSplit()
         for (offset, time) in [100, 200, 5_000, 5_100, 5_050, 6_000].enumerated() {
@@ -53,7 +53,7 @@ import Testing
     ]
 
     @Test(arguments: Self.times)
-    func `a time in another unit is told from milliseconds`(time: Int64, unit: TimeUnit?) {
+    func `a time in another unit is distinguished from milliseconds`(time: Int64, unit: TimeUnit?) {
         #expect(TimeUnit(seemingOf: time) == unit)
         #expect(unit == nil || unit?.milliseconds(of: time) == Self.noon)
     }

@@ -2,7 +2,7 @@ import Testing
 
 @testable import Engine
 
-/// What is expected comes from Python's datetime.
+/// The expected values come from Python's datetime.
 @Suite struct TimeTextTests {
     @Test(arguments: [
         ("2024-02-29T12:30:00Z", Int64(1_709_209_800_000)),
@@ -58,7 +58,7 @@ import Testing
         ("2024:02:29 12:30:00", 1_709_209_800_000),
         ("2024-02-29 12:30:00.123456789 +0000 UTC m=+0.000012345", 1_709_209_800_123),
     ])
-    func `times of many programs are read`(text: String, milliseconds: Int64) {
+    func `the time formats of many programs are parsed`(text: String, milliseconds: Int64) {
         #expect(Self.read(text) == milliseconds)
     }
 
@@ -74,7 +74,7 @@ import Testing
         "2024-02-29 14:30 PM",
         "2024-02-29 9", "2024-02-29 12:30:00 m=+0.1", "2024-02-29 12:30:00Z m=+x",
     ])
-    func `what isn't a time, or several, is nil`(text: String) {
+    func `an invalid or ambiguous time is nil`(text: String) {
         #expect(Self.read(text) == nil)
     }
 
@@ -91,7 +91,7 @@ import Testing
         ("yyyy-MM-dd HH:mm VV", "2024-02-29 12:30 UTC", 1_709_209_800_000), ("yy", "69", -31_536_000_000),
         ("yyyy MMM d HH:mm:ss", "2024 Mar  1 00:00:00", 1_709_251_200_000),
     ])
-    func `a pattern reads what it describes`(pattern: String, text: String, milliseconds: Int64) {
+    func `a pattern parses the format that it describes`(pattern: String, text: String, milliseconds: Int64) {
         #expect(MachineRunner.show("(parse-time \"\(text)\" \"\(pattern)\")") == "\(milliseconds)")
     }
 
@@ -102,7 +102,7 @@ import Testing
         ("z VV", "UTC UTC"),
         ("'o''clock'", "oclock"), ("''yyyy", "'2024"),
     ])
-    func `a pattern writes what it describes`(pattern: String, text: String) {
+    func `a pattern produces the format that it describes`(pattern: String, text: String) {
         #expect(MachineRunner.show("(format-time 1709190309087 \"\(pattern)\")") == "\"\(text)\"")
     }
 
@@ -121,7 +121,7 @@ import Testing
         ("(format-time 0 \"HH\" \"Europe/Paris\")", "!invalid-argument"),
         ("(format-time 9223372036854775807 \"HH\" \"Europe/Berlin\")", "!invalid-argument"),
     ])
-    func `times are written and read by the clock of a zone`(text: String, result: String) {
+    func `times are formatted and parsed in a time zone`(text: String, result: String) {
         var limits = MachineLimits()
         limits.timeZones = TimeZoneText.all
 

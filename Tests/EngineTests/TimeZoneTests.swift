@@ -5,7 +5,7 @@ import Testing
 
 @testable import Engine
 
-/// What is expected comes from Python's zoneinfo.
+/// The expected values come from Python's zoneinfo.
 @Suite struct TimeZoneTests {
     @Test(arguments: [
         ("Europe/Berlin", Int64(1_711_852_200_000), Int64(1_711_848_600_000)),
@@ -19,7 +19,7 @@ import Testing
         ("Asia/Kolkata", 1_704_067_200_000, 1_704_047_400_000),
         ("Europe/Berlin", 4_118_083_200_000, 4_118_076_000_000),
     ])
-    func `a clock that is set back shows the first of two times, one that is set forward moves on`(
+    func `a repeated local time resolves to its first occurrence, and a skipped one moves forward`(
         zone: String,
         local: Int64,
         moment: Int64
@@ -29,7 +29,7 @@ import Testing
         #expect(clock.moment(ofLocal: local) == moment)
     }
 
-    @Test func `changes are found in the table and behind it`() throws {
+    @Test func `offsets are found in the transition table and after its end`() throws {
         let data = TimeZoneText.file(
             changes: [(-100, 1), (1_000, 0), (2_000, 2)],
             offsets: [3_600, -60, 7_200],
@@ -44,7 +44,7 @@ import Testing
         #expect(offsets == [3_600_000, -60_000, -60_000, 3_600_000, 7_200_000, 7_200_000])
     }
 
-    @Test func `bytes that are no zone are refused`() throws {
+    @Test func `invalid time zone data is refused`() throws {
         let data = TimeZoneText.file(changes: [(5, 1), (9, 0)], offsets: [0, 60], rule: "CET-1CEST,M3.5.0,M10.5.0/3")
         var random = SplitMix64(seed: 17)
 
@@ -56,7 +56,7 @@ import Testing
             for _ in 0...2 {
                 damaged[Int(random.next() % UInt64(data.count))] = UInt8(truncatingIfNeeded: random.next())
             }
-            // Whatever it means, it can be asked.
+            // Queries on a corrupt zone must not trap.
             guard let zone = try? TimeZoneRules(name: "", data: damaged) else { continue }
             _ = ZoneClock(zone).moment(ofLocal: Int64(bitPattern: random.next()) >> 12)
             let day = ClockWindow(length: .span(86_400_000), offset: 0, zone: "")
@@ -79,13 +79,13 @@ import Testing
         ("Asia/Kolkata", 1_704_067_200_000, 1_704_047_400_000, 1_704_133_800_000),
         ("America/Nuuk", 1_711_800_000_000, 1_711_764_000_000, 1_711_846_800_000),
     ])
-    func `days begin at midnight of the zone`(zone: String, time: Int64, start: Int64, end: Int64) throws {
+    func `days start at midnight in the zone`(zone: String, time: Int64, start: Int64, end: Int64) throws {
         let grid = ClockGrid(ClockWindow(length: Self.day, offset: 0, zone: zone), in: try TimeZoneText.zone(zone))
 
         for time in [time, start, end - 1] { #expect(grid.window(holding: time) == start..<end) }
     }
 
-    @Test func `weeks begin on Monday and months on their first day`() throws {
+    @Test func `weeks start on Monday and months on their first day`() throws {
         let zone = try TimeZoneText.zone("Europe/Berlin")
         let week = ClockWindow(length: .span(7 * 86_400_000), offset: 4 * 86_400_000, zone: "")
         let month = ClockGrid(ClockWindow(length: .months(1), offset: 0, zone: ""), in: zone)
@@ -98,7 +98,7 @@ import Testing
         #expect(month.window(holding: -5_400_000) == -2_682_000_000 ..< -3_600_000)
     }
 
-    @Test func `the last seven days are seven by the clock, of 167 hours where it is set forward`() throws {
+    @Test func `a window of seven calendar days has 167 hours if the clock is set forward`() throws {
         let week = ClockWindow(length: Self.day, offset: 0, zone: "Europe/Berlin", count: 7)
         let grid = try week.grid(TimeZoneText.all, at: SourceRange(start: 0, end: 0))
         let (monday, sunday, nextMonday): (Int64, Int64, Int64) = (
@@ -112,7 +112,7 @@ import Testing
         #expect(grid.windowEnd(after: nextMonday) == nextMonday + 86_400_000)
     }
 
-    @Test func `an hour that the clock shows twice is two`() throws {
+    @Test func `a repeated hour forms two windows`() throws {
         let hour = ClockWindow(length: .span(3_600_000), offset: 0, zone: "")
         let berlin = ClockGrid(hour, in: try TimeZoneText.zone("Europe/Berlin"))
         let later = ClockWindow(length: .span(3_600_000), offset: 900_000, zone: "")
@@ -127,7 +127,7 @@ import Testing
     }
 
     @Test(arguments: ["Europe/Berlin", "America/Havana", "Australia/Lord_Howe", "America/Nuuk"])
-    func `windows lie side by side`(name: String) throws {
+    func `consecutive windows are contiguous`(name: String) throws {
         let zone = try TimeZoneText.zone(name)
         let lengths: [ClockWindow.Length] = [
             .span(1_800_000), .span(3_600_000), .span(7_200_000), .span(5_400_000), .span(43_200_000), Self.day,

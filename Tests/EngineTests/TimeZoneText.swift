@@ -1,8 +1,8 @@
 @testable import Engine
 
-/// Zones of the tests, from their rules alone: they don't depend on what is installed.
+/// Time zones built from their rules alone, so that tests do not depend on the installed database.
 enum TimeZoneText {
-    /// As the footers of the tz database's release 2025b have them.
+    /// The rules from the file footers of release 2025b of the tz database.
     private static let rules = [
         "Europe/Berlin": "CET-1CEST,M3.5.0,M10.5.0/3", "America/New_York": "EST5EDT,M3.2.0,M11.1.0",
         "Australia/Lord_Howe": "<+1030>-10:30<+11>-11,M10.1.0,M4.1.0", "America/Havana": "CST5CDT,M3.2.0/0,M11.1.0/1",
@@ -16,7 +16,7 @@ enum TimeZoneText {
 
     static var all: TimeZones { TimeZones(data: self.rules.mapValues { self.file(rule: $0) }) }
 
-    /// A file with some changes, each from a second on, and a rule for what is behind them.
+    /// Returns a zone file with transitions at the given seconds, and a rule for times after them.
     static func file(
         changes: [(second: Int64, type: UInt8)] = [],
         offsets: [Int32] = [0],

@@ -4,9 +4,9 @@ import Testing
 
 @testable import Engine
 
-/// Blocks of every length around the widths that the scanner works in, with and without line numbers.
+/// Tests blocks with lengths around the scanner's internal widths, with and without line numbers.
 @Suite struct TokenScannerBlockTests {
-    /// How one block is cut.
+    /// The way in which a block is split.
     struct Cut: Sendable, CustomStringConvertible {
         let separators: ByteClass
         let name: String
@@ -18,7 +18,8 @@ import Testing
             ("space", ByteClass([32])), ("whitespace", .whitespace), ("comma or zero", ByteClass([44, 0])),
             ("beyond ASCII", ByteClass(UInt8(0x80)...0xFF)), ("none", ByteClass()),
         ].flatMap { (name: String, separators: ByteClass) in
-            // Where a carriage return separates, empty pieces are dropped: other shapes are the machine's.
+            // If a carriage return is a separator, the scanner only drops empty pieces. The machine handles the other
+            // policies.
             let policies: [TokenScanner.EmptyPieces] =
                 separators.contains(13) ? [.dropped] : [.dropped, .kept, .keptInside]
             return policies.map { Cut(separators: separators, name: name, policy: $0) }
@@ -28,7 +29,7 @@ import Testing
     private static let lengths = [0, 1, 2, 63, 64, 65, 127, 128, 129, 1_000, 4_095, 4_096, 4_097, 4_160, 8_192]
 
     @Test(arguments: Cut.all)
-    func `pieces are those of a splitter that looks at each byte, for every length of a block`(cut: Cut) {
+    func `pieces match a byte-by-byte splitter for every block length`(cut: Cut) {
         for (number, length) in Self.lengths.enumerated() {
             for density in [2, 10, 60] {
                 var random = SplitMix64(seed: UInt64(number * 100 + density))
@@ -48,7 +49,7 @@ import Testing
     }
 
     @Test(arguments: Cut.all)
-    func `a scanner forgets the block before`(cut: Cut) {
+    func `a scanner is unaffected by the previous block`(cut: Cut) {
         var random = SplitMix64(seed: 5)
         let texts = [700, 64, 0, 4_200, 3].map { Self.makeText($0, separatorPercent: 20, &random) }
         var scanner = TokenScanner(separators: cut.separators, emptyPieces: cut.policy)
@@ -59,7 +60,7 @@ import Testing
         }
     }
 
-    @Test func `a carriage return is a line's end before a newline alone`() {
+    @Test func `a carriage return ends a line only if a newline follows it`() {
         let cut = Cut(separators: ByteClass([32]), name: "space", policy: .kept)
 
         let found = Self.scan(Array("a\r\nb\r c\r\r\n\r\nd\r".utf8), cut, hasRows: true)
@@ -81,12 +82,12 @@ import Testing
     }
 
     private static func scan(_ text: [UInt8], with scanner: inout TokenScanner, hasRows: Bool) -> [Piece] {
-        // So small that most blocks take several batches.
+        // The capacity is small, so that most blocks take several batches.
         let capacity = 100
         var column = TextColumn(capacity: capacity)
         var rows = Array(repeating: UInt32(0), count: capacity)
         var pieces: [Piece] = []
-        // What lies behind a block looks like more of it.
+        // The bytes after the block look like more input.
         let padded = text + Array(repeating: 0x20, count: 64) + Array(repeating: 0x61, count: 64)
         unsafe padded.withUnsafeBufferPointer { bytes in
             unsafe rows.withUnsafeMutableBufferPointer { rows in
@@ -110,7 +111,7 @@ import Testing
         _ random: inout SplitMix64
     ) -> [UInt8] {
         let separators: [UInt8] = [32, 44, 9, 10, 10, 13, 0, 0xC3]
-        // Half of all blocks have no carriage return, for which there is a faster way.
+        // Half of the blocks have no carriage return, which selects a faster path.
         let hasReturns = random.chance(percent: 50)
         return (0..<length).map { _ in
             guard random.chance(percent: separatorPercent) else { return UInt8(random.next(in: 97..<123)) }

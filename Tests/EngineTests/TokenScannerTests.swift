@@ -4,9 +4,9 @@ import Testing
 @testable import Engine
 
 @Suite struct TokenScannerTests {
-    /// Pieces of random text are those of a plain splitter, whatever is done with empty ones.
+    /// Compares the pieces of random text with a simple splitter, for every policy on empty pieces.
     @Test(arguments: 0..<UInt64(300))
-    func `pieces and their lines are those of a splitter that looks at each byte`(seed: UInt64) {
+    func `pieces and their line numbers match a byte-by-byte splitter`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let separators = ByteClass(random.chance(percent: 50) ? [32] : [32, 9, 44])
         let policies: [TokenScanner.EmptyPieces] = [.dropped, .kept, .keptInside]
@@ -25,7 +25,7 @@ import Testing
         _ policy: TokenScanner.EmptyPieces
     ) -> [Piece] {
         var scanner = TokenScanner(separators: separators, emptyPieces: policy)
-        // So small that a block takes several batches.
+        // The capacity is small, so that a block takes several batches.
         var column = TextColumn(capacity: 70)
         var rows = Array(repeating: UInt32(0), count: 70)
         var pieces: [Piece] = []

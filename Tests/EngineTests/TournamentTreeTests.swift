@@ -6,7 +6,7 @@ import Testing
 
 @Suite struct TournamentTreeTests {
     @Test(arguments: Seeds.first(20))
-    func `the smallest time is that of a search through all, the first of equals`(seed: UInt64) {
+    func `the smallest time matches a linear search, and the first of equal times wins`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         var tree = TournamentTree()
         var model: [Int64] = []

@@ -2,7 +2,7 @@ import JobPlan
 
 @testable import Engine
 
-/// Windows with triggers as lists of events, for a stream that one subtask reads.
+/// A list-based reference model of windows with triggers, for a stream that one subtask reads.
 struct TriggerModel {
     private struct Pane {
         let key: String
@@ -25,7 +25,7 @@ struct TriggerModel {
         self.grid = shape.grid
     }
 
-    /// What is fired when these are read: key, end, pane, number and sum.
+    /// Reads events and returns the panes that fire.
     mutating func read(_ events: [StreamEvent]) -> [FiredPane] {
         var fired: [FiredPane] = []
         for event in events {
@@ -74,14 +74,14 @@ struct TriggerModel {
         return FiredPane(end: end, key: key, numbers: [pane, Int64(values.count), values.reduce(0, +)])
     }
 
-    /// What is fired when the clock comes to the next time at which windows are.
+    /// Returns the panes that fire at the next processing-time trigger.
     mutating func pass() -> [FiredPane] {
         guard self.shape.trigger.earlyMilliseconds != nil else { return [] }
         let due = self.panes.indices.filter { self.panes[$0].fresh > 0 && self.panes[$0].end - 1 > self.watermark }
         return due.map { self.fireEarly($0) }.sorted()
     }
 
-    /// What is fired when time comes to its end.
+    /// Returns the panes that fire at the end of event time.
     mutating func end() -> [FiredPane] { self.advance(to: .max) }
 
     private mutating func advance(to watermark: Int64) -> [FiredPane] {
@@ -108,7 +108,7 @@ struct TriggerModel {
     }
 }
 
-/// A firing of a key and window: its pane, and the number and the sum of its values.
+/// A firing of a key's window, with its pane number and the count and sum of its values.
 struct FiredPane: Hashable, Comparable {
     let end: Int64
     let key: String

@@ -7,7 +7,7 @@ import Testing
 
 @Suite struct TriggerTests {
     @Test(arguments: Seeds.first(60))
-    func `windows fire early and gather late records as a list of events says, through checkpoints`(
+    func `early and late firings match a model across checkpoints`(
         seed: UInt64
     ) throws {
         var random = SplitMix64(seed: seed)
@@ -39,7 +39,7 @@ import Testing
         #expect(run.takePanes() == model.end(), "seed \(seed)")
     }
 
-    @Test func `nothing fires before its interval is over, and nothing that hasn't changed`() throws {
+    @Test func `a window fires early only after its interval and only if it has changed`() throws {
         let run = try StreamRun(.panes(.tumbling(size: 100, offset: 0), early: 1_000), parallelism: 1)
         try run.read([.make("a", 1, at: 5)])
         try run.pass(clock: 10_000)
@@ -58,7 +58,7 @@ import Testing
         #expect(run.takePanes() == [])
     }
 
-    @Test func `a session fires early with what it has, and on time as pane 0`() throws {
+    @Test func `a session fires early with partial results, and on time as pane 0`() throws {
         let run = try StreamRun(.panes(.session(gap: 10), early: 1_000), parallelism: 1)
         try run.read([.make("a", 1, at: 0), .make("a", 2, at: 5)])
         try run.pass(clock: 1_000)
@@ -78,7 +78,7 @@ import Testing
         #expect(restored.takePanes() == [FiredPane(end: 18, key: "a", numbers: [0, 3, 7])])
     }
 
-    @Test func `sessions that meet go on counting from the one that was fired more often`() throws {
+    @Test func `merged sessions continue the pane numbers of the one that fired more often`() throws {
         let run = try StreamRun(.panes(.session(gap: 10), bound: 100, earlyCount: 2), parallelism: 1)
         try run.read([.make("a", 1, at: 0), .make("a", 1, at: 1), .make("a", 1, at: 2), .make("a", 1, at: 3)])
         try run.read([.make("a", 1, at: 15), .make("a", 1, at: 9)])
@@ -87,7 +87,7 @@ import Testing
         #expect(run.takePanes().map(\.numbers) == [[-1, 2, 2], [-2, 4, 4], [-3, 6, 6]])
     }
 
-    @Test func `a global window fires after every so many records of a key`() throws {
+    @Test func `a global window fires after every N records of a key`() throws {
         let run = try StreamRun(.panes(.global, earlyCount: 3), parallelism: 2)
         try run.read((1...7).map { .make("a", $0, at: $0) })
         try run.read([.make("b", 1, at: 1)])
@@ -100,7 +100,7 @@ import Testing
         #expect(run.takePanes().map(\.numbers).sorted { $0[1] < $1[1] } == [[0, 1, 1], [0, 7, 28]])
     }
 
-    @Test func `a window of so many records shows what it has so far`() throws {
+    @Test func `a count window fires early with partial results`() throws {
         let tumbling = try StreamRun(.panes(.count(count: 4, slide: 4), earlyCount: 2), parallelism: 1)
         try tumbling.read((1...7).map { .make("a", $0, at: $0) })
         try tumbling.deliverAll()
@@ -117,7 +117,7 @@ import Testing
         #expect(sparse.takePanes().map(\.numbers) == [[-1, 1, 2], [0, 2, 5], [-1, 1, 5]])
     }
 
-    @Test func `late records of a session are gathered until the watermark moves`() throws {
+    @Test func `late records of a session are buffered until the watermark advances`() throws {
         var shape = StreamShape.panes(.session(gap: 10))
         shape.allowedLateness = 100
         shape.trigger.firesOnEachLateRecord = false
@@ -140,7 +140,7 @@ import Testing
 }
 
 extension StreamShape {
-    /// One whose reduce tells pane, number and sum.
+    /// Returns a shape whose reduce emits the pane, count and sum.
     fileprivate static func panes(
         _ window: WindowSpecification,
         bound: Int64 = 0,

@@ -4,7 +4,7 @@ import Testing
 
 @Suite struct ValuesCodecTests {
     @Test(arguments: 0..<40 as Range<UInt64>)
-    func `what is encoded is decoded`(_ seed: UInt64) throws {
+    func `values round-trip`(_ seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var arena = Arena(limitBytes: 1 << 24)
 
@@ -45,7 +45,7 @@ import Testing
     }
 
     @Test(arguments: 0..<200 as Range<UInt64>)
-    func `garbage is refused or decoded, never a crash`(_ seed: UInt64) throws {
+    func `garbage is refused or decoded, and never causes a crash`(_ seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var arena = Arena(limitBytes: 1 << 24)
         var buffer = ByteBuffer()
@@ -58,7 +58,7 @@ import Testing
 
         var damaged = ByteBuffer()
         for byte in bytes { damaged.append(byte) }
-        // Whether it fails depends on the seed; what is decoded must be a value that can be written again.
+        // Whether decoding fails depends on the seed. Any decoded value must be encodable again.
         guard let value = try? ValueCodec.decode(damaged.bytes, in: &arena, text: .copied) else { return }
         var again = ByteBuffer()
         #expect(throws: Never.self) { try ValueCodec.encodeNamingFunctions(value, into: &again) }
@@ -76,7 +76,7 @@ import Testing
         ([0x09, 0xFF, 0xFF, 0xFF, 0xFF], .truncated(offset: 5)),
         ([UInt8](repeating: [0x09, 1, 0, 0, 0], count: 600), .tooDeep(offset: 2_565)),
     ])
-    func `bad bytes are told apart`(_ row: ([UInt8], ValueDecodingError)) {
+    func `each kind of invalid input has its own error`(_ row: ([UInt8], ValueDecodingError)) {
         var arena = Arena(limitBytes: 1 << 20)
         var buffer = ByteBuffer()
         for byte in row.0 { buffer.append(byte) }
@@ -85,7 +85,7 @@ import Testing
     }
 
     @Test(arguments: (ValueWalk.depthLimit - 1)...(ValueWalk.depthLimit + 3))
-    func `what is nested so deeply that it is just written is read as well`(depth: Int) throws {
+    func `the encoder and the decoder have the same depth limit`(depth: Int) throws {
         var arena = Arena(limitBytes: 1 << 20)
         var value = Value(Int64(7))
         for _ in 0..<depth {
@@ -101,7 +101,7 @@ import Testing
         #expect(isWritten == (depth <= ValueWalk.depthLimit + 1) && isRead == isWritten)
     }
 
-    @Test func `collections that promise more than there is aren't allocated for`() {
+    @Test func `no memory is allocated for collections that declare more elements than exist`() {
         var arena = Arena(limitBytes: 1 << 30)
         var buffer = ByteBuffer()
         let tail = 10_000
@@ -152,7 +152,7 @@ extension [UInt8] {
 }
 
 extension Value {
-    /// A value from a small universe, so that equal ones meet.
+    /// Returns a random value from a small set, so that equal values occur.
     static func random(from random: inout SplitMix64, in arena: inout Arena, depth: Int) -> Value {
         let numbers = [0.0, -0.0, 1, 1.5, -1, .nan, .infinity, 9_007_199_254_740_992, 1e300, 0x1p64, -0x1p63]
         let longs = [
@@ -176,7 +176,9 @@ extension Value {
         }
     }
 
-    /// Keys and members are distinct, as in all maps and sets.
+    /// Returns a random collection.
+    ///
+    /// Map keys and set members are distinct.
     private static func randomElements(
         _ tag: Value.Tag,
         from random: inout SplitMix64,

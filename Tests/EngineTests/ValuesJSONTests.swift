@@ -11,7 +11,7 @@ import Testing
         ("{\"a\":{\"b\":[]},\"a\":2,\"c\":true}", "{\"a\" 2 \"c\" true}"), ("-0", "0"), ("\"é\"", "\"é\""),
         ("9223372036854775807", "9223372036854775807"), ("-9223372036854775808", "-9223372036854775808"),
     ])
-    func `JSON is read`(_ row: (String, String)) throws {
+    func `valid JSON is parsed`(_ row: (String, String)) throws {
         var arena = Arena(limitBytes: 1 << 20)
         let text = arena.text(.string, row.0)
 
@@ -26,7 +26,7 @@ import Testing
         "\"\\u12g4\"", "\"abc", "[", "1 2", "nan", "-NaN", "Infinity1", "tru e", "'a'", "{\"a\" 1}", "-", "[1}",
         "1e400", "[-1.0e309]",
     ])
-    func `what isn't JSON is refused`(_ text: String) throws {
+    func `invalid JSON is refused`(_ text: String) throws {
         var arena = Arena(limitBytes: 1 << 20)
         let value = arena.text(.string, text)
 
@@ -47,7 +47,7 @@ import Testing
         #expect(throws: JSONError.tooDeep(offset: 129)) { try JSONReader.read(deep.text, in: &arena) }
     }
 
-    @Test func `of many equal keys the last counts at the first place`() throws {
+    @Test func `a duplicate key has its last value and its first position`() throws {
         var arena = Arena(limitBytes: 1 << 20)
         let entries = (0..<100).map { "\"k\($0 % 50)\":\($0)" }.joined(separator: ",")
         let text = arena.text(.string, "{\(entries)}")
@@ -58,7 +58,7 @@ import Testing
         #expect(value.shown.hasPrefix("{\"k0\" 50 \"k1\" 51 "))
     }
 
-    @Test func `whatever float is written as text or JSON reads back`() throws {
+    @Test func `every finite float round-trips through text and JSON`() throws {
         var arena = Arena(limitBytes: 1 << 24)
         for seed in UInt64(0)..<5_000 {
             var random = SplitMix64(seed: seed)
@@ -77,7 +77,7 @@ import Testing
         }
     }
 
-    @Test func `numbers that don't fit are repaired, bytes too`() throws {
+    @Test func `NaN and invalid UTF-8 are replaced in JSON output`() throws {
         var arena = Arena(limitBytes: 1 << 20)
         var bytes = ByteBuffer()
         for byte in [0x61, 0xFF, 0x01, 0x22] as [UInt8] { bytes.append(byte) }

@@ -4,7 +4,7 @@ import Testing
 @testable import Engine
 
 @Suite struct WatermarkTrackerTests {
-    @Test func `a watermark is the largest time, less the bound, less one`() {
+    @Test func `a watermark is the largest time minus the bound minus one`() {
         var tracker = WatermarkTracker(outOfOrdernessBound: 5)
         let split = tracker.addSplit()
 
@@ -27,7 +27,7 @@ import Testing
         #expect(tracker.slowest == slow)
     }
 
-    @Test func `a split of which nothing is known holds back everything`() {
+    @Test func `a split without event time holds back the watermark`() {
         var tracker = WatermarkTracker(outOfOrdernessBound: 0)
         let known = tracker.addSplit()
         _ = tracker.addSplit()
@@ -37,7 +37,7 @@ import Testing
         #expect(tracker.advance(isComplete: true) == WatermarkTracker.none)
     }
 
-    @Test func `a split goes on from the time that a checkpoint has of it`() {
+    @Test func `a split resumes from its checkpointed time`() {
         var tracker = WatermarkTracker(outOfOrdernessBound: 10)
 
         let split = tracker.addSplit(latest: 500)
@@ -46,7 +46,7 @@ import Testing
         #expect(tracker.advance(isComplete: false) == 489)
     }
 
-    @Test func `a split that comes late or is behind doesn't turn the watermark back`() {
+    @Test func `a new or lagging split does not move the watermark back`() {
         var tracker = WatermarkTracker(outOfOrdernessBound: 0)
         tracker.observe(100, in: tracker.addSplit())
         #expect(tracker.advance(isComplete: false) == 99)
@@ -75,7 +75,7 @@ import Testing
         #expect(tracker.slowest == silent)
     }
 
-    @Test func `where every split is idle the watermark goes to the greatest`() {
+    @Test func `if every split is idle, the watermark advances to the greatest time`() {
         var tracker = WatermarkTracker(outOfOrdernessBound: 0)
         let (idle, finished) = (tracker.addSplit(latest: 10), tracker.addSplit(latest: 20))
         _ = tracker.advance(isComplete: false)
@@ -87,7 +87,7 @@ import Testing
         #expect(tracker.advance(isComplete: true) == 19)
     }
 
-    @Test func `an empty split that is idle like all others doesn't keep windows open`() {
+    @Test func `an empty split does not keep windows open once all splits are idle`() {
         var tracker = WatermarkTracker(outOfOrdernessBound: 5)
         let (empty, full) = (tracker.addSplit(), tracker.addSplit())
         tracker.observe(300, in: full)
@@ -99,7 +99,7 @@ import Testing
         #expect(tracker.advance(isComplete: false) == 294)
     }
 
-    @Test func `in unknown order no time is over before everything is read`() {
+    @Test func `with unknown order, the watermark does not advance until all input is read`() {
         var tracker = WatermarkTracker(.unknown)
         let (first, second) = (tracker.addSplit(latest: 10), tracker.addSplit(latest: 20))
         tracker.observe(1_000, in: first)
@@ -114,7 +114,7 @@ import Testing
         #expect(tracker.advance(isComplete: true) == WatermarkTracker.end)
     }
 
-    @Test func `where order is assumed the watermark stays behind by more than records were out of order`() {
+    @Test func `with assumed order, the watermark lags by more than the observed disorder`() {
         var tracker = WatermarkTracker(.assumed)
         let split = tracker.addSplit()
         tracker.observe(1_000, in: split)
@@ -126,7 +126,7 @@ import Testing
         #expect(tracker.advance(isComplete: false) == 1_959)
     }
 
-    @Test func `the first late record is noted where order is assumed, and only there`() {
+    @Test func `the first late record is recorded only if order is assumed`() {
         let place = RecordPlace(resource: "a.jsonl", offset: 7)
         var assumed = WatermarkTracker(.assumed)
         var bounded = WatermarkTracker(.bounded(0))
@@ -152,7 +152,7 @@ import Testing
         #expect(tracker.slowest == open)
     }
 
-    @Test func `time ends when every split is at its end and no other will come`() {
+    @Test func `time ends when every split is finished and no more will be added`() {
         var tracker = WatermarkTracker(outOfOrdernessBound: 0)
         tracker.finish(tracker.addSplit(latest: 10))
 
@@ -161,7 +161,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(300))
-    func `the watermark never falls, and is the least of the active splits where that is more`(seed: UInt64) {
+    func `the watermark follows the slowest active split and never decreases`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let bound = Int64(random.next(in: 0..<20))
         var tracker = WatermarkTracker(outOfOrdernessBound: bound)
@@ -194,7 +194,7 @@ import Testing
     }
 }
 
-/// Splits as plain facts.
+/// A simple reference model of the splits.
 private struct SplitModel {
     let bound: Int64
     var splits: [(latest: Int64, isActive: Bool, isFinished: Bool)] = []
@@ -219,14 +219,14 @@ private struct SplitModel {
 }
 
 @Suite struct ChannelClockTests {
-    @Test func `nothing is known before every channel has spoken`() {
+    @Test func `there is no watermark until every channel has sent one`() {
         var clock = ChannelClock(channelCount: 2)
 
         #expect(clock.advance(0, to: 100) == WatermarkTracker.none)
         #expect(clock.advance(1, to: 40) == 40)
     }
 
-    @Test func `an idle channel is left out, and waking behind the others turns nothing back`() {
+    @Test func `an idle channel is ignored, and does not move the watermark back when it resumes`() {
         var clock = ChannelClock(channelCount: 2)
         _ = clock.advance(0, to: 10)
         _ = clock.advance(1, to: 100)
@@ -241,7 +241,7 @@ private struct SplitModel {
         #expect(clock.advance(0, to: 150) == 150)
     }
 
-    @Test func `a channel that is idle before it said anything holds nothing back`() {
+    @Test func `a channel that is idle before its first watermark holds nothing back`() {
         var clock = ChannelClock(channelCount: 2)
         _ = clock.advance(1, to: 30)
 
@@ -249,7 +249,7 @@ private struct SplitModel {
         #expect(clock.advance(0, to: WatermarkTracker.none) == 30)
     }
 
-    @Test func `where all are idle the watermark goes to the greatest`() {
+    @Test func `if all channels are idle, the watermark advances to the greatest`() {
         var clock = ChannelClock(channelCount: 2)
         _ = clock.advance(0, to: 10)
         _ = clock.advance(1, to: 20)
@@ -275,7 +275,7 @@ private struct SplitModel {
     }
 
     @Test(arguments: 0..<UInt64(200))
-    func `the watermark is the largest that the least active channel ever had`(seed: UInt64) {
+    func `the watermark is the highest value that the minimum of the active channels has reached`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let count = random.next(in: 1..<5)
         var clock = ChannelClock(channelCount: count)
@@ -289,7 +289,7 @@ private struct SplitModel {
                 found = clock.setIdle(channel)
                 channels[channel].isIdle = true
             } else {
-                // A channel may repeat itself, and an older word than its last changes nothing.
+                // A channel may repeat a watermark or send an older one, which changes nothing.
                 let watermark = Int64(random.next(in: 0..<1_000))
                 found = clock.advance(channel, to: watermark)
                 channels[channel] = (max(channels[channel].watermark, watermark), false)

@@ -3,13 +3,13 @@ import JobPlan
 
 @testable import Engine
 
-/// Windows as lists of events, for a stream that one subtask reads.
+/// A list-based reference model of windows, for a stream that one subtask reads.
 struct WindowModel {
     private let shape: StreamShape
     private let grid: SliceGrid
     private(set) var late: [StreamEvent] = []
 
-    /// How often a window of a key was fired behind its time.
+    /// The number of late firings, by window end and key.
     private(set) var latePanes: [Int64: [String: Int64]] = [:]
     private(set) var watermark = Int64.min
     private var accepted: [StreamEvent] = []
@@ -20,7 +20,7 @@ struct WindowModel {
         self.grid = shape.grid
     }
 
-    /// What is fired when these are read, sorted.
+    /// Reads events and returns the results that fire, sorted.
     mutating func read(_ events: [StreamEvent]) -> [FiredResult] {
         var results: [FiredResult] = []
         for event in events {
@@ -28,7 +28,7 @@ struct WindowModel {
             let ends = Self.ends(self.grid, holding: event.time)
             let open = ends.filter { !self.isPassed($0) }
             guard !open.isEmpty else {
-                // What lies between windows belongs to none, and is late for none.
+                // An event between windows belongs to no window, so it is not late.
                 if !ends.isEmpty { self.late.append(event) }
                 continue
             }
@@ -41,7 +41,7 @@ struct WindowModel {
         return (results + self.advance(to: self.latest - self.shape.bound - 1)).sorted()
     }
 
-    /// What is fired when time comes to its end.
+    /// Returns the results that fire at the end of event time.
     mutating func end() -> [FiredResult] { self.advance(to: .max) }
 
     private mutating func advance(to watermark: Int64) -> [FiredResult] {
@@ -71,7 +71,7 @@ struct WindowModel {
         return FiredResult(end: end, key: key, values: values, isGeneral: self.shape.isGeneral)
     }
 
-    /// Every window of a whole stream of which no record is late.
+    /// Returns the results of all windows of a complete stream without late records.
     static func results(_ shape: StreamShape, _ events: [StreamEvent]) -> [FiredResult] {
         var model = WindowModel(shape)
         model.accepted = events.filter { !Self.ends(shape.grid, holding: $0.time).isEmpty }
@@ -109,7 +109,7 @@ extension StreamEvent {
         "", "a", "b", "exactly 15 byte", "a key that is longer than fits", "a key that is longer than fats",
     ]
 
-    /// Events whose times go on, some of them behind the others by `disorder` at most.
+    /// Returns events with advancing times, which are out of order by at most `disorder`.
     static func random(
         _ count: Int,
         from time: inout Int64,

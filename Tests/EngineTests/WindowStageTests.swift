@@ -8,7 +8,7 @@ import Testing
 
 @Suite struct WindowStageTests {
     @Test(arguments: Seeds.first(30))
-    func `every window fires once with exactly its records, however subtasks take turns`(seed: UInt64) throws {
+    func `every window fires once with exactly its records, for any interleaving of subtasks`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let shape = StreamShape.random(&random)
         let readerCount = random.next(in: 1..<4)
@@ -35,7 +35,7 @@ import Testing
     }
 
     @Test(arguments: Seeds.first(40))
-    func `late records fire again while that is allowed, and are put aside then`(seed: UInt64) throws {
+    func `late records fire again within the allowed lateness, and go to the late output after it`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let shape = StreamShape.random(&random)
         let run = try StreamRun(shape, parallelism: random.next(in: 1..<4))
@@ -61,7 +61,7 @@ import Testing
     }
 
     @Test(arguments: Seeds.first(30))
-    func `time that is sent on from the middle of a block fires what it has passed, and nothing is lost`(
+    func `a watermark sent in the middle of a block fires the windows it passes and loses nothing`(
         seed: UInt64
     ) throws {
         var random = SplitMix64(seed: seed)
@@ -89,7 +89,7 @@ import Testing
     }
 
     @Test(arguments: Seeds.first(30))
-    func `going on from checkpoints at other parallelisms changes nothing`(seed: UInt64) throws {
+    func `resuming from checkpoints at other parallelisms does not change the results`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let shape = StreamShape.random(&random)
         var run = try StreamRun(shape, parallelism: 2)
@@ -119,9 +119,9 @@ import Testing
         #expect(lateCount + run.lateCount == model.late.count, "seed \(seed)")
     }
 
-    /// Idle channels let subtasks be at different times at the same barrier.
+    /// With idle channels, subtasks can have different watermarks at the same barrier.
     @Test(arguments: 1...3, [false, true])
-    func `subtasks that were at different times fire nothing twice and lose nothing`(
+    func `subtasks with different watermarks fire nothing twice and lose nothing`(
         parallelism: Int,
         isReversed: Bool
     ) throws {
@@ -135,7 +135,7 @@ import Testing
         var snapshot = try before.snapshot()
         if isReversed { snapshot.states.reverse() }
 
-        // And once more before time has gone on.
+        // Restore once more before time advances.
         let between = try StreamRun(shape, parallelism: 3, from: snapshot).snapshot()
         let after = try StreamRun(shape, parallelism: parallelism, from: between)
         for keeper in 0..<parallelism { try after.advance(keeper: keeper, to: 19) }
@@ -146,7 +146,7 @@ import Testing
         #expect((early + rest).sorted() == WindowModel.results(shape, events))
     }
 
-    @Test func `a late record fires the window again that another subtask had fired`() throws {
+    @Test func `a late record refires a window that another subtask had fired`() throws {
         let shape = StreamShape(window: .tumbling(size: 10, offset: 0), allowedLateness: 1_000, bound: 10_000)
         let keys = (0..<20).map { "key \($0)" }
         let before = try StreamRun(shape, parallelism: 2)
@@ -167,7 +167,7 @@ import Testing
         #expect((again + onTime).allSatisfy { $0.numbers == [2, 3, 1, 2] })
     }
 
-    @Test func `what a reader sends that was idle while its windows were over is counted and put aside`() throws {
+    @Test func `records from an idle reader whose windows have closed are counted as late`() throws {
         let shape = StreamShape(window: .tumbling(size: 10, offset: 0))
         let run = try StreamRun(shape, readerCount: 2, parallelism: 1)
         try run.read([StreamEvent(key: "a", value: 1, time: 100)])
@@ -186,7 +186,7 @@ import Testing
         #expect(run.takeResults().map(\.numbers) == [[2, 4, 1, 3]])
     }
 
-    @Test func `what a reader sends that was idle fires its windows again while that is allowed`() throws {
+    @Test func `records from an idle reader refire their windows within the allowed lateness`() throws {
         let shape = StreamShape(window: .tumbling(size: 10, offset: 0), allowedLateness: 100)
         let run = try StreamRun(shape, readerCount: 2, parallelism: 1)
         try run.read([StreamEvent(key: "a", value: 1, time: 55)])
@@ -205,7 +205,7 @@ import Testing
         #expect(run.lateCount == 0)
     }
 
-    @Test func `a subtask that had nothing on time fires a late record at once as well`() throws {
+    @Test func `a subtask that had no on-time records also fires a late record immediately`() throws {
         let shape = StreamShape(window: .tumbling(size: 10, offset: 0), allowedLateness: 100)
         let run = try StreamRun(shape, parallelism: 1)
         try run.advance(keeper: 0, to: 40)
@@ -221,7 +221,7 @@ import Testing
 
 @Suite struct DamagedSnapshotTests {
     @Test(arguments: Seeds.first(20))
-    func `a snapshot that is cut or lengthened is refused`(seed: UInt64) throws {
+    func `a truncated or extended snapshot is refused`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let (shape, snapshot) = try Self.makeSnapshot(&random)
 
@@ -238,7 +238,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(400))
-    func `a damaged snapshot is refused, or can be gone on from, and never traps`(seed: UInt64) throws {
+    func `a corrupt snapshot is refused or can be resumed, and never traps`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let (shape, snapshot) = try Self.makeSnapshot(&random)
         var state = snapshot.states[0]
@@ -256,7 +256,7 @@ import Testing
     }
 
     @Test(arguments: [(0, 8, Int64.max - 1), (0, 8, .min + 1), (0, 16, .max), (1, 8, .max), (1, 8, .min), (1, 8, 1)])
-    func `times that can't be are refused`(_ row: (chunk: Int, offset: Int, time: Int64)) throws {
+    func `impossible times are refused`(_ row: (chunk: Int, offset: Int, time: Int64)) throws {
         let shape = StreamShape(window: .tumbling(size: 10, offset: 0), bound: 5)
         let run = try StreamRun(shape, parallelism: 1)
         try run.read([StreamEvent(key: "a", value: 1, time: 30)])
@@ -285,21 +285,21 @@ extension DamagedSnapshotTests {
 }
 
 extension StreamEvent {
-    /// How it is put aside.
+    /// The line that this event produces in the late output.
     fileprivate var lateLine: String {
         #"{"time":\#(self.time),"key":"\#(self.key)","record":"{\"k\":\"\#(self.key)\",\"v\":\#(self.value)}"}"#
     }
 }
 
 extension StreamRun {
-    /// How often each window of a key was fired behind its time, of those that are kept.
+    /// The number of late firings of each retained window, by window end and key.
     fileprivate var latePanes: [Int64: [String: Int64]] {
         var panes: [Int64: [String: Int64]] = [:]
         for keeper in self.keepers {
             for (end, box) in keeper.stage.sliced.latePanes {
                 box.table.forEachRow { row in
                     var arena = Arena(limitBytes: 1 << 12)
-                    // A short key is 16 bytes in the arena.
+                    // A short key needs 16 bytes of the arena, so this cannot fail.
                     let key = (try? row.bytes(in: &arena).string) ?? "none"
                     panes[end, default: [:]][key] = unsafe row.payload.loadUnaligned(as: Int64.self)
                 }
