@@ -40,7 +40,7 @@ struct SimulatedProgram {
     static func sending(_ message: String, to type: String, _ key: Int64) throws -> DataTransaction {
         let place = try self.encoded("\(key)")
         guard let mailbox = ActorAddress(program: "test.fl", type: type, key: place).dataKey else {
-            throw Refusal(reason: "\(type) isn't the name of a type")
+            throw Refusal(reason: "\(type) is not a valid type name")
         }
         let item = MailboxMessage.message(try self.encoded("'\(message)"))
         return DataTransaction(operations: [.append(mailbox, item.encoded, milliseconds: 0)])
@@ -54,7 +54,7 @@ struct SimulatedProgram {
     /// Evaluates an expression and returns its encoded value.
     static func encoded(_ text: String) throws -> [UInt8] {
         guard let program = Frontend.check(SourceFile(name: "value.fl", text: text)).program else {
-            throw Refusal(reason: "\(text) is no expression")
+            throw Refusal(reason: "\(text) is not an expression")
         }
         var compiler = ProgramCompiler()
         guard case .expression(let function, _, _)? = try compiler.add(program).first else {
@@ -88,7 +88,7 @@ private struct DefinitionHost: MachineHost {
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
         guard builtin == .distributedActor || builtin == .invariant else {
-            throw EvaluationError(.host(message: "\(builtin.name) isn't here"), at: range)
+            throw EvaluationError(.host(message: "\(builtin.name) is not available in this test"), at: range)
         }
         let name = unsafe arguments[0].text.string
         let held = Int(unsafe arguments[2].integer)

@@ -109,7 +109,7 @@ import Testing
 
         try nodes.send("(tell)")
 
-        #expect(nodes.lines.last == "worker didn't take ping: its node was lost")
+        #expect(nodes.lines.last == "worker did not handle ping: its node was lost")
         #expect(nodes.deadLetterCount == 1)
     }
 
@@ -122,7 +122,7 @@ import Testing
         nodes.pass(1_000)
 
         #expect(before.isEmpty)
-        #expect(nodes.lines.map { $0.prefix(18) } == ["no answer has come", "false"])
+        #expect(nodes.lines.map { $0.prefix(18) } == ["no reply arrived w", "false"])
     }
 
     @Test func `a message for an actor that is never spawned fails after a second`() throws {
@@ -136,7 +136,7 @@ import Testing
         nodes.pass(1_000)
 
         #expect(before.isEmpty)
-        #expect(nodes.lines == ["worker didn't take ping: there is no such actor any more"])
+        #expect(nodes.lines == ["worker did not handle ping: the actor no longer exists"])
     }
 
     @Test func `an actor moves with its key, keeps its state and watches, and handles early messages`()
@@ -177,7 +177,7 @@ import Testing
         nodes.agree(up: [1, 2], owner: 2)
         nodes.pass(TransientActors.lingerMilliseconds)
 
-        #expect(nodes.lines == ["boss didn't take ask: it has moved to another node meanwhile", "false"])
+        #expect(nodes.lines == ["boss did not handle ask: the actor has moved to another node", "false"])
     }
 
     @Test func `a short round defers a long clause to the next round, which runs it once`() throws {

@@ -238,6 +238,6 @@ private struct World {
                 }
             }
         }
-        Issue.record("there is always something left to decide")
+        Issue.record("the decisions do not converge")
     }
 }

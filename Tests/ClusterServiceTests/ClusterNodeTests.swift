@@ -47,7 +47,7 @@ import Testing
             for number in 0..<300 { try await cluster.set("key \(number)", "\(number)", through: present) }
             try await cluster.start(away)
 
-            try await cluster.wait(for: "the node that was away has the log", through: present) {
+            try await cluster.wait(for: "the restarted node has caught up", through: present) {
                 let groups = await cluster.nodes[away].status.groups
                 return groups.first { $0.name == TestCluster.group }?.applied ?? 0 >= 301
             }

@@ -58,7 +58,7 @@ extension ServiceKind {
         to other: Int,
         _ cluster: TestCluster
     ) async throws {
-        try await cluster.wait(for: "node \(node + 1) says what it reads", through: other) {
+        try await cluster.wait(for: "node \(node + 1) reports its versions", through: other) {
             await cluster.nodes[other].directory.nodes[UInt32(node + 1)]?.labels.versions[service] == version
         }
     }
@@ -76,7 +76,7 @@ extension ServiceKind {
             #expect(await cluster.nodes[0].version(of: .counters) == 0)
 
             try await Self.restart(1, 2, of: cluster, with: [.raftKV, .counters])
-            try await cluster.wait(for: "all know counters", through: 1) {
+            try await cluster.wait(for: "all nodes support counters", through: 1) {
                 await cluster.nodes[1].version(of: .counters) == 1
             }
             try await cluster.nodes[1].makeGroup("visits", of: .counters)
@@ -96,7 +96,7 @@ extension ServiceKind {
 
             try await Self.restart(2, 0, of: cluster, with: [.tallies])
             for node in 0...2 {
-                try await cluster.wait(for: "all read it", through: node) {
+                try await cluster.wait(for: "all nodes support version 2", through: node) {
                     await cluster.nodes[node].version(of: .tallies) == 2
                 }
             }
@@ -108,7 +108,9 @@ extension ServiceKind {
             try await cluster.nodes[0].makeGroup("visits", of: .tallies)
             _ = try await cluster.nodes[0].call(.command([5]), group: "visits")
             try await Self.restart(2, of: cluster, with: [.earlierTallies])
-            try await cluster.wait(for: "it takes part", through: 2) { await cluster.nodes[2].tally("visits") == 5 }
+            try await cluster.wait(for: "the replica has joined", through: 2) {
+                await cluster.nodes[2].tally("visits") == 5
+            }
 
             try await cluster.wait(for: "its replica stops", through: 2) {
                 // The replica that stops may be the leader, in which case the outcome of the call is unknown.
@@ -122,7 +124,9 @@ extension ServiceKind {
 
             try await Self.restart(2, of: cluster, with: [.tallies])
 
-            try await cluster.wait(for: "it has caught up", through: 2) { await cluster.nodes[2].tally("visits") == 2 }
+            try await cluster.wait(for: "the replica has caught up", through: 2) {
+                await cluster.nodes[2].tally("visits") == 2
+            }
             #expect(await cluster.nodes[2].status.problem == nil)
         }
     }

@@ -44,7 +44,8 @@ import Testing
         }
     }
 
-    @Test func `a node that has lost its metadata does not found a new cluster, unless it never had any`() async throws {
+    @Test func `a node that has lost its metadata does not found a new cluster, unless it never had any`() async throws
+    {
         let directory = FileManager.default.temporaryDirectory.path + "/weir-lost-\(UUID().uuidString)"
         defer { try? FileManager.default.removeItem(atPath: directory) }  // A leftover temporary file is harmless.
         func start() async throws {
@@ -93,7 +94,7 @@ import Testing
             await cluster.nodes[2].whenRemoved { isAsked.raise() }
 
             try await cluster.nodes[0].remove(3)
-            try await cluster.wait(for: "node 3 may end", through: 0) { isAsked.isRaised }
+            try await cluster.wait(for: "node 3 may exit", through: 0) { isAsked.isRaised }
             await cluster.stop(2)
 
             try await cluster.wait(for: "it has left", through: 0) {
@@ -120,7 +121,7 @@ import Testing
 
             try await cluster.nodes[0].remove(3)
 
-            try await cluster.wait(for: "nobody knows node 3", through: 1) {
+            try await cluster.wait(for: "node 3 is no longer listed", through: 1) {
                 await cluster.nodes[1].status.nodes.map(\.id) == [1, 2]
             }
             await #expect(throws: ClusterError.self) { try await cluster.nodes[0].remove(3) }
@@ -140,7 +141,7 @@ import Testing
             try await cluster.start(2)
             await cluster.nodes[2].whenRemoved { isGone.raise() }
 
-            try await cluster.wait(for: "node 3 may end", through: 0) { isGone.isRaised }
+            try await cluster.wait(for: "node 3 may exit", through: 0) { isGone.isRaised }
             await cluster.stop(2)
             await #expect(throws: ClusterError.self) { try await cluster.start(2) }
         }

@@ -21,7 +21,7 @@ import Testing
 
             #expect((first, second) == (2, 5))
             for (index, service) in services.enumerated() {
-                try await cluster.wait(for: "the service hears of it", through: index) {
+                try await cluster.wait(for: "the service is notified", through: index) {
                     service.value(of: "visits") == 5 && service.memberCount == 3
                 }
             }
@@ -36,7 +36,7 @@ import Testing
             for (node, service) in zip(cluster.nodes, services) { await node.attach(service, as: .counters) }
             try await cluster.nodes[0].makeGroup("visits", of: .counters)
             _ = try await Self.add(7, to: "visits", through: cluster.nodes[0])
-            try await cluster.wait(for: "the service hears of it", through: 1) { services[1].value(of: "visits") == 7 }
+            try await cluster.wait(for: "the service is notified", through: 1) { services[1].value(of: "visits") == 7 }
             let other = await cluster.nodes[1].id
 
             let request = Array("visits".utf8)

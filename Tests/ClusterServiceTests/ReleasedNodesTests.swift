@@ -7,7 +7,7 @@ import Testing
 @testable import ClusterService
 
 /// Tests nodes of this version together with nodes of an earlier release, whose executable `WEIR_RELEASED` names.
-@Suite(.enabled(if: ReleasedNode.program != nil, "WEIR_RELEASED names no program of a release"))
+@Suite(.enabled(if: ReleasedNode.program != nil, "WEIR_RELEASED does not name a released executable"))
 struct ReleasedNodesTests {
     private static let group = "settings"
 
@@ -19,8 +19,10 @@ struct ReleasedNodesTests {
         var nodes: [ClusterNode] = []
         do {
             nodes.append(try await Self.start(in: "\(folder)/3", joining: first.address))
-            try await Self.wait(for: "all vote", nodes[0]) { await nodes[0].status.nodes.count(where: \.votes) == 3 }
-            try await Self.wait(for: "it says what it reads", nodes[0]) {
+            try await Self.wait(for: "all nodes are voters", nodes[0]) {
+                await nodes[0].status.nodes.count(where: \.votes) == 3
+            }
+            try await Self.wait(for: "the node reports its versions", nodes[0]) {
                 await nodes[0].directory.nodes[3]?.labels.versions["counters"] == 1
             }
             try await nodes[0].makeGroup(Self.group, of: .raftKV)
@@ -38,7 +40,9 @@ struct ReleasedNodesTests {
                 try await Self.set("b", "\(released.number)", through: nodes[0])
             }
 
-            try await Self.wait(for: "all know counters", nodes[0]) { await nodes[0].version(of: .counters) == 1 }
+            try await Self.wait(for: "all nodes support counters", nodes[0]) {
+                await nodes[0].version(of: .counters) == 1
+            }
             try await nodes[0].makeGroup("visits", of: .counters)
             #expect(try await nodes[1].call(.command([3]), group: "visits") == [3])
             #expect(try await Self.get("a", through: nodes[1]) == "1")
@@ -83,7 +87,7 @@ struct ReleasedNodesTests {
             if await isTrue() { return }
             await node.waitForChange(of: "", milliseconds: 50)
         }
-        throw ClusterError.refused("it never came that \(what)")
+        throw ClusterError.refused("timed out waiting until \(what)")
     }
 
     private static func set(_ key: String, _ value: String, through node: ClusterNode) async throws {
@@ -124,7 +128,7 @@ private final class ReleasedNode {
         let words = line.split(whereSeparator: \.isWhitespace)
         guard words.count == 6, words[0] == "ready", let number = Int(words[3]) else {
             self.process.terminate()
-            throw ClusterError.node("the node of the release isn't ready: \(line)")
+            throw ClusterError.node("the released node is not ready: \(line)")
         }
         self.number = number
         self.address = String(words[5])

@@ -56,7 +56,7 @@ final class TestCluster {
                 cluster.nodes.append(try await cluster.makeNode(node))
                 try await cluster.nodes[node].start(httpAddress: "127.0.0.1:0")
             }
-            try await cluster.wait(for: "everybody votes", through: 0) {
+            try await cluster.wait(for: "all nodes are voters", through: 0) {
                 await cluster.nodes[0].status.nodes.count(where: \.votes) == count
             }
             try await body(cluster)
@@ -162,7 +162,7 @@ final class TestCluster {
             if await isTrue() { return }
             await self.nodes[node].waitForChange(of: "", milliseconds: 50)
         }
-        throw ClusterError.refused("it never came that \(what)")
+        throw ClusterError.refused("timed out waiting until \(what)")
     }
 
     /// Sends invalid bytes to a node and returns whether it closed the connection.

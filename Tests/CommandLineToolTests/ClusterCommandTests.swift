@@ -59,7 +59,7 @@ import Testing
         let call = Invocation("cluster", "token", "--data", self.data)
 
         #expect(call.status == .failed)
-        #expect(call.notes.contains("make a cluster with 'weir cluster init'"))
+        #expect(call.notes.contains("create a cluster with 'weir cluster init'"))
     }
 
     @Test func `an invalid node name is refused, and nothing is created`() {

@@ -46,8 +46,12 @@ import Testing
         let call = Invocation("check", "--combiner", "-Dinput=in", "--seed", "7", path)
 
         #expect(call.status == .refused)
-        #expect(call.notes.hasPrefix("\(path):5:13: error[combiner-law]: the combiner of totals can't stand for"))
-        #expect(call.notes.contains("it makes "))
+        #expect(
+            call.notes.hasPrefix(
+                "\(path):5:13: error[combiner-law]: the combiner of totals can change the job's result"
+            )
+        )
+        #expect(call.notes.contains("it returns "))
         #expect(call.notes.contains("--seed 7 repeats this search"))
         #expect(!call.notes.contains(": ok"))
     }
@@ -75,9 +79,9 @@ import Testing
     }
 
     @Test(arguments: [
-        ("sum", "job totals: the combiner sum is known to be right"),
-        ("max", "job totals: the combiner max is known to be right"),
-        ("first", "job totals: the combiner first keeps one of the values, whichever comes first"),
+        ("sum", "job totals: the combiner sum is known to be correct"),
+        ("max", "job totals: the combiner max is known to be correct"),
+        ("first", "job totals: the combiner first keeps only the value that arrives first"),
         ("", "job totals has no combiner"),
     ])
     func `builtin combiners need no testing`(combiner: String, note: String) throws {
@@ -100,9 +104,9 @@ import Testing
         let json = Invocation("check", "--combiner", "--json", "-D", "input=in", path).results
 
         #expect(call.status == .done)
-        #expect(call.notes.contains("its combiner wasn't tried"))
+        #expect(call.notes.contains("its combiner was not tested"))
         #expect(call.notes.contains("\n  integer: get needs a map, got an integer\n"))
-        #expect(call.notes.contains("\nhelp: emit a value whose shape is written in :map"))
+        #expect(call.notes.contains("\nhelp: emit a value whose shape is visible in :map"))
         #expect(json.contains(#""verdict":"untried""#))
         #expect(json.contains(#"{"values":"string","failure":"get needs a map, got a string"}"#))
     }

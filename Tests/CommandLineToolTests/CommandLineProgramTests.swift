@@ -30,9 +30,9 @@ import Testing
         #expect(call.status == .refused)
         #expect(
             call.notes == """
-                error: can't run the command 'chek': there is no such command; did you mean 'check'? \
-                there are run, check, fmt, explain, sim, checkpoint, savepoint, why, history, node, nodes, eval, submit, \
-                jobs, job, cancel, results, logs, trace, rescale, actors, actor, services, data, cluster, config, \
+                error: unknown command 'chek'; did you mean 'check'? \
+                the commands are run, check, fmt, explain, sim, checkpoint, savepoint, why, history, node, nodes, eval, \
+                submit, jobs, job, cancel, results, logs, trace, rescale, actors, actor, services, data, cluster, config, \
                 completion, manual, help
 
                 """
@@ -55,23 +55,23 @@ import Testing
 
     @Test(arguments: [
         (["run"], "Missing expected argument '<job>'"),
-        (["run", "job.fl", "--parallelism", "0"], "the number of threads is from 1 to 256"),
-        (["run", "job.fl", "--parallelism", "257"], "the number of threads is from 1 to 256"),
-        (["run", "job.fl", "--parallelism", "two"], "the number of threads is from 1 to 256"),
+        (["run", "job.fl", "--parallelism", "0"], "the number of threads must be from 1 to 256"),
+        (["run", "job.fl", "--parallelism", "257"], "the number of threads must be from 1 to 256"),
+        (["run", "job.fl", "--parallelism", "two"], "the number of threads must be from 1 to 256"),
         (["run", "job.fl", "--memory", "much"], "a size is a number and a unit, as in 512MiB"),
         (["run", "job.fl", "--memory", "-5"], "The value '-5' is invalid for '--memory <size>': a size is"),
         (["run", "job.fl", "--record-memory", "-1"], "The value '-1' is invalid for '--record-memory <size>'"),
-        (["run", "job.fl", "--parallelism", "-2"], "the number of threads is from 1 to 256"),
+        (["run", "job.fl", "--parallelism", "-2"], "the number of threads must be from 1 to 256"),
         (["check", "job.fl", "--combiner", "--seed", "-1"], "The value '-1' is invalid for '--seed <n>'"),
         (["run", "job.fl", "-D", "a=1", "-D", "a=2"], "-D a=… is given twice, as '1' and as '2'; give it once"),
         (["check", "job.fl", "-Da=1", "-Da=1"], "-D a=… is given twice"),
-        (["run", "job.fl", "--memory", "1KiB"], "it is too little to work with; give at least 16 MiB"),
-        (["run", "job.fl", "--table-memory", "1B"], "give at least 64 B"),
-        (["run", "job.fl", "--step-limit", "0"], "the number of steps is from 1"),
-        (["run", "job.fl", "--record-memory", "1B"], "give at least 1 KiB"),
-        (["run", "job.fl", "-D", "name"], "a parameter is written name=value"),
-        (["run", "job.fl", "-D=value"], "a parameter is written name=value"),
-        (["explain", "job.fl", "--json", "--dot"], "--json and --dot exclude each other"),
+        (["run", "job.fl", "--memory", "1KiB"], "the size is too small; specify at least 16 MiB"),
+        (["run", "job.fl", "--table-memory", "1B"], "specify at least 64 B"),
+        (["run", "job.fl", "--step-limit", "0"], "the number of steps must be from 1"),
+        (["run", "job.fl", "--record-memory", "1B"], "specify at least 1 KiB"),
+        (["run", "job.fl", "-D", "name"], "a parameter must have the form name=value"),
+        (["run", "job.fl", "-D=value"], "a parameter must have the form name=value"),
+        (["explain", "job.fl", "--json", "--dot"], "--json and --dot cannot be used together"),
         (["check"], "Missing expected argument '<jobs> ...'"),
     ])
     func `an invalid command line is refused with an explanation`(arguments: [String], message: String) {
@@ -145,12 +145,12 @@ import Testing
     }
 
     @Test func `a failure to write output fails the command`() {
-        let streams = RecordedStreams(failure: OutputFailure(isBrokenPipe: false, message: "can't write: disk full"))
+        let streams = RecordedStreams(failure: OutputFailure(isBrokenPipe: false, message: "cannot write: disk full"))
 
         let status = CommandLineProgram.run(["--version"], console: Console(streams: streams, shape: FixedShape()))
 
         #expect(status == .failed)
-        #expect(streams.notes == "error: can't write: disk full\n")
+        #expect(streams.notes == "error: cannot write: disk full\n")
     }
 
     static func options(_ arguments: String...) throws -> RunOptions {

@@ -8,17 +8,17 @@ import Testing
     @Test func `an actor is shown with its queued messages and dead letters`() {
         let reply = """
             {"program":"shop.fl","type":"cart","key":"ann","state":{"pens":2},"version":1,"letters":3,"delayedLetters":0,\
-            "oldest":["add","pen",1],"deadLetters":[{"message":["pay"],"reason":"no clause of its receive takes it"}]}
+            "oldest":["add","pen",1],"deadLetters":[{"message":["pay"],"reason":"no receive clause matches the message"}]}
             """
 
         #expect(
             ActorReport.text(of: reply) == """
-                actor      cart ann
-                program    shop.fl
-                state      {"pens":2}
-                waiting    3
-                oldest     ["add","pen",1]
-                not taken  ["pay"]: no clause of its receive takes it
+                actor        cart ann
+                program      shop.fl
+                state        {"pens":2}
+                waiting      3
+                oldest       ["add","pen",1]
+                dead letter  ["pay"]: no receive clause matches the message
 
                 """
         )
@@ -35,7 +35,7 @@ import Testing
                 KEY    WAITING  STATE
                 "ann"  0        1
                 5      2        []
-                "bob"  3        not begun yet
+                "bob"  3        not started yet
 
                 """
         )
@@ -53,20 +53,21 @@ import Testing
 
         #expect(
             lines == [
-                "the longest mailbox is that of cart ann: 1,234 messages",
-                #"the oldest message waits for cart bob: ["add","pen",2]"#,
+                "cart ann has the longest mailbox: 1,234 messages",
+                #"the oldest message is queued for cart bob: ["add","pen",2]"#,
             ]
         )
         #expect(worst == "till")
         #expect(
-            ActorReport.failure(of: "till", in: letters) == "till didn't take 3 messages, most of them as: often"
+            ActorReport.failure(of: "till", in: letters)
+                == "till failed to process 3 messages; the most common reason is: often"
         )
     }
 
     @Test(arguments: [
         (#"{"types":[]}"#, []),
-        (#"{"types":[{"type":"a","deadLetters":0}]}"#, ["no message waits, and actors took all that came"]),
-        (#"{"types":[{"type":"a","deadLetters":1}]}"#, ["no message waits"]),
+        (#"{"types":[{"type":"a","deadLetters":0}]}"#, ["no messages are queued, and there are no dead letters"]),
+        (#"{"types":[{"type":"a","deadLetters":1}]}"#, ["no messages are queued"]),
     ])
     func `actors without queued messages are reported as such`(reply: String, lines: [String]) {
         #expect(ActorReport.verdicts(of: reply).lines == lines)
@@ -86,7 +87,7 @@ import Testing
         let call = Invocation("data", "restore", path, "--server", "127.0.0.1:1")
 
         #expect(call.status == .refused)
-        #expect(call.notes.contains("it isn't a complete file of weir data save"))
+        #expect(call.notes.contains("it is not a complete backup from weir data save"))
     }
 
     @Test func `only maps and queues can be exported`() {

@@ -32,7 +32,7 @@ import Testing
         #expect(call.status == .refused)
         #expect(call.notes.contains("\(wrong):1:2: error[unknown-name]"))
         #expect(call.notes.contains("\(wrong):2:2: error[unknown-name]"))
-        #expect(call.notes.contains("can't read the program '\(folder.path)/none.fl': No such file or directory"))
+        #expect(call.notes.contains("cannot read the program '\(folder.path)/none.fl': No such file or directory"))
         #expect(call.notes.hasSuffix("\(right): ok\n"))
     }
 
@@ -52,9 +52,9 @@ import Testing
         let given = Invocation("check", path, "-D", "kafka.brokers=localhost:9092", "-D", "kafka.group.id=copies")
 
         #expect(call.status == .done)
-        #expect(call.notes.contains("\(path):2:11: warning[missing-option]: kafka-topic doesn't know its brokers"))
+        #expect(call.notes.contains("\(path):2:11: warning[missing-option]: kafka-topic has no brokers specified"))
         #expect(call.notes.contains("-D kafka.brokers=host:port"))
-        #expect(call.notes.contains(":from 'committed, and names none"))
+        #expect(call.notes.contains(":from 'committed but specifies no consumer group"))
         #expect(!call.notes.contains("\(path):3:"))
         #expect(given.status == .done)
         #expect(given.notes == "\(path): ok\n")
@@ -77,7 +77,7 @@ import Testing
 
         #expect(call.status == .refused)
         #expect(call.notes.contains("error[missing-option]"))
-        #expect(call.notes.contains("gives its records no time, and the stream doesn't say where it is"))
+        #expect(call.notes.contains("does not provide event times, and the stream has no :time option"))
         #expect(Invocation("check", with).status == .done)
     }
 
@@ -142,8 +142,8 @@ import Testing
         #expect(call.status == .refused)
         #expect(
             call.notes
-                == "error: can't read the program '\(folder.path)': it is a directory; "
-                + "did you mean '\(folder.path)/job.fl'?\n"
+                == "error: cannot read the program '\(folder.path)': it is a directory; did you mean "
+                + "'\(folder.path)/job.fl'?\n"
         )
     }
 

@@ -45,9 +45,9 @@ import Testing
         #expect(call.status == .failed)
         #expect(
             call.results == """
-                not linearizable: 3 operations on 1 key; of key "x" no order explains these 3
+                not linearizable: 3 operations on 1 key; these 3 operations on key "x" cannot be ordered
                   lines 1 to 2: process 1 writes 1
-                  lines 3 to 4: process 2 sets "two" for 1
+                  lines 3 to 4: process 2 compares with 1 and sets "two"
                   lines 5 to 6: process 3 reads 1
 
                 """
@@ -69,7 +69,7 @@ import Testing
         let call = try self.judge(Self.write + Self.read("1").replacingOccurrences(of: "read", with: "Read"))
 
         #expect(call.results == "linearizable: 1 operation on 1 key\n")
-        #expect(call.notes.contains("2 lines left out"))
+        #expect(call.notes.contains("skipped 2 lines"))
     }
 
     @Test func `a response that does not match its invocation is refused`() throws {
@@ -77,7 +77,7 @@ import Testing
         let call = try self.judge(Self.write.replacingOccurrences(of: reply + "1", with: reply + "2"))
 
         #expect(call.status == .refused)
-        #expect(call.notes.contains("is answered a write of 2, and asked for one of 1 in line 1"))
+        #expect(call.notes.contains("has a response to a write of 2, but invoked it with 1 on line 1"))
     }
 
     @Test func `the JSON output contains the failing operations`() throws {
@@ -128,14 +128,17 @@ import Testing
         (#"{"type": "ok", "f": "read"}"#, #"line 1: expected a field "process""#),
         (#"{"process": 1, "f": "read"}"#, #"line 1: expected a field "type""#),
         (#"{"process": 1, "type": "ok"}"#, #"line 1: expected a field "f""#),
-        (#"{"process": 1, "type": "ok", "f": "read"}"#, "line 1: process 1 is answered without having asked"),
+        (
+            #"{"process": 1, "type": "ok", "f": "read"}"#,
+            "line 1: process 1 has a response without a preceding invocation"
+        ),
         (#"{"process": 1, "type": "invoke", "f": "cas", "value": 3}"#, "to be [expected, new]"),
         (
             """
             {"process": 1, "type": "invoke", "f": "read", "key": 1}
             {"process": 1, "type": "ok", "f": "read", "key": 2}
             """,
-            "line 2: process 1 is answered a read of key 2, and asked for a read of key 1 in line 1"
+            "line 2: process 1 has a response to a read of key 2, but invoked a read of key 1 on line 1"
         ),
     ])
     func `an invalid line is reported with its number`(text: String, problem: String) throws {

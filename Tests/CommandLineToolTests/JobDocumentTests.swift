@@ -18,7 +18,7 @@ import Testing
 
     private static let restarts = """
         , "progress": {"situation": "starts again soon", "streams": []}, "restarts": {"count": 6, "isFailing": true,
-        "reasons": [{"reason": "its program failed: can't decode the record at poison/0, offset 100\\nhelp: skip it",
+        "reasons": [{"reason": "its program failed: cannot decode the record at poison/0, offset 100\\nhelp: skip it",
         "node": 2, "count": 5, "firstAt": \(now - 20_000), "lastAt": \(now - 2_000), "isFailure": true},
         {"reason": "node 1 was lost", "node": 1, "count": 1, "firstAt": 0, "lastAt": \(now - 60_000), "isFailure": false}]}
         """
@@ -31,8 +31,8 @@ import Testing
                 .init(text: "job-7  clicks.fl  running  (starts again soon)"),
                 .init(text: "  6 restarts"),
                 .init(
-                    text: "    5 of them, most recently 2 s ago on node 2: "
-                        + "its program failed: can't decode the record at poison/0, offset 100",
+                    text: "    5 of them, most recently 2 s ago on node 2: its program failed: cannot decode the "
+                        + "record at poison/0, offset 100",
                     isProblem: true
                 ),
                 .init(text: "      help: skip it", isProblem: true),
@@ -46,7 +46,7 @@ import Testing
 
         let lines = JobSelection(last: 2).table(of: jobs, now: Self.now).lines
 
-        #expect(lines.first?.text == "1 older one is left out: --last 3 shows all")
+        #expect(lines.first?.text == "1 older job is not shown; use --last 3 to show all")
         #expect(lines.dropFirst(2).first?.text.hasPrefix("job-2  running") == true)
         #expect(lines.suffix(2).map(\.isProblem) == [true, true])
         #expect(lines.last?.text == "    help: skip it")

@@ -16,7 +16,7 @@ import WireFormat
                   input     books/*.txt: 1,234,567 records, 824 MB, 412 MB/s
                   output    results/word-count: 43 records, 512 B
                   time      2 s, 3.7 s of CPU
-                  memory    at most 96 MiB resident, 40 MiB of it anonymous
+                  memory    peak 96 MiB resident, 40 MiB of it anonymous
                 """
         )
     }
@@ -60,7 +60,7 @@ import WireFormat
 
         let text = JobReport(summary: summary, usage: .some).text
 
-        #expect(text.hasPrefix("word-count was stopped after 2 s; what it wrote stays, open windows are lost\n"))
+        #expect(text.hasPrefix("word-count was stopped after 2 s; its output is kept, but open windows are lost\n"))
         #expect(text.contains("output"))
     }
 

@@ -22,17 +22,17 @@ import Testing
     }
 
     @Test func `a program that fails reports the reason`() throws {
-        let run = try Run { _ in .failed("can't add text and a number") }
+        let run = try Run { _ in .failed("cannot add text and a number") }
 
         #expect(run.status == .failed)
-        #expect(run.notes == "error: can't add text and a number\n")
+        #expect(run.notes == "error: cannot add text and a number\n")
     }
 
     @Test func `a job whose output pipe is closed ends the run silently`() throws {
         let run = try Run { observer in
             observer.jobStarted("word-count") { .make() }
-            observer.jobEnded(.make(state: .failed, failure: "can't write", isReaderGone: true))
-            return .failed("job word-count failed: can't write")
+            observer.jobEnded(.make(state: .failed, failure: "cannot write", isReaderGone: true))
+            return .failed("job word-count failed: cannot write")
         }
 
         #expect(run.status == .brokenPipe)
@@ -133,7 +133,7 @@ private struct Run {
 
         #expect(cancelled.next() == 2)
         #expect(stop.signal == .terminate)
-        #expect(streams.notes == "cancelling; once more ends at once\n")
+        #expect(streams.notes == "cancelling; press Ctrl-C again to exit immediately\n")
     }
 
     @Test func `the second signal ends the process with that signal's exit code`() async {

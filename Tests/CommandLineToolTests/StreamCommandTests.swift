@@ -54,7 +54,7 @@ import Testing
             ]
         )
         #expect(call.results.contains("  reduce (lambda (user-id sum-of-counts) (when (> sum-of-counts 100) "))
-        #expect(call.results.contains("  + choose-slide: no slide is given: a window begins every 30 s"))
+        #expect(call.results.contains("  + choose-slide: no slide is specified, so a window starts every 30 s"))
     }
 
     @Test func `a stream's plan is available as valid JSON and as a graph`() throws {
@@ -88,6 +88,6 @@ import Testing
         let call = Invocation("explain", path)
 
         #expect(call.status == .refused)
-        #expect(call.notes.contains("\(path):3:11: error[option-value]: the size of tumbling-window needs a time"))
+        #expect(call.notes.contains("\(path):3:11: error[option-value]: the size of tumbling-window needs a duration"))
     }
 }

@@ -39,12 +39,12 @@ import WireFormat
         #expect(
             lines == [
                 "clickstream  running  12 s",
-                "  in          1.25 M records, 412 k a second, 41 MB/s",
-                "  out         120 k records, 1.2 k a second",
-                "  time        2023-11-14T22:13:20Z, 2 s behind the clock; clicks/3 is last",
+                "  in          1.25 M records, 412 k per second, 41 MB/s",
+                "  out         120 k records, 1.2 k per second",
+                "  time        2023-11-14T22:13:20Z, 2 s behind the clock; the slowest split is clicks/3",
                 "  splits      4, 12 k records to read",
                 "  windows     40 k keys, 5 MB",
-                "  held back   reading [##........] 12 %  windows [..........] 0 %",
+                "  blocked     reading [##........] 12 %  windows [..........] 0 %",
                 "  checkpoint  12, 3 s ago, 1.2 MB, took 40 ms",
             ]
         )
@@ -113,8 +113,8 @@ import WireFormat
         #expect(
             text == """
                 clicks: running
-                  1 of 4 splits are idle: they have nothing new, and don't hold event time back
-                  nothing has come for 12 s: the source has nothing new
+                  1 of 4 splits are idle: they have no new records, and do not hold event time back
+                  no records have arrived for 12 s: the source has no new data
                 """
         )
     }

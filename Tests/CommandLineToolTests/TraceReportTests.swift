@@ -62,7 +62,7 @@ import Testing
         let lines = try Self.report([whole] + spans).text(of: "job-7").split(separator: "\n")
 
         #expect(lines.count == 23 + 1)
-        #expect(lines.contains { $0.contains("… 80 more: --all shows them") })
+        #expect(lines.contains { $0.contains("… 80 more; use --all to show them") })
         #expect(lines.last?.contains("checkpoint 99") == true)
         #expect(try Self.report([whole] + spans, showsAll: true).text(of: "job-7").split(separator: "\n").count == 103)
     }

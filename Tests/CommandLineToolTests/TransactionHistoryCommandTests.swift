@@ -55,11 +55,12 @@ import WireFormat
             call.results == """
                 not strictly serializable: 3 transactions on 1 key
 
-                single anti-dependency (G-single-realtime): each of these comes before the next, and the last before the first
+                single anti-dependency (G-single-realtime): these transactions form a cycle: each precedes the next, \
+                and the last precedes the first
                   lines 1 to 2: process 1 appends 5 to "x"
-                    comes before the next, which was asked for after its answer
+                    precedes the next, which was invoked after the earlier one had returned
                   lines 3 to 4: process 2 reads "x" as []
-                    comes before the first, which appended 5 in "x", where it wasn't yet read
+                    precedes the first, which appended 5 in "x", which the earlier one did not see
 
                 """
         )
@@ -72,8 +73,8 @@ import WireFormat
             call.results == """
                 not strictly serializable: 2 transactions on 1 key
 
-                aborted read (G1a): 5 in "x" was read, and its transaction was refused
-                  lines 1 to 2: process 1 appends 5 to "x", and is refused
+                aborted read (G1a): 5 in "x" was read, but its transaction was aborted
+                  lines 1 to 2: process 1 appends 5 to "x", and is aborted
                   lines 3 to 4: process 2 reads "x" as [5]
 
                 """
@@ -106,7 +107,7 @@ import WireFormat
             call.results == """
                 not linearizable: 4 operations on 1 queue
 
-                overtaken value: it was enqueued before another one, and dequeued after it
+                overtaken value: the value was enqueued before another value but dequeued after it
                   lines 1 to 2: process 1 enqueues 5
                   lines 3 to 4: process 1 enqueues 6
                   lines 5 to 6: process 2 dequeues 6
@@ -123,23 +124,23 @@ import WireFormat
         let call = try self.judge(Self.append("5") + write + Self.lines(4, "enqueue", "1", "ok", "1"))
 
         #expect(call.results == "strictly serializable: 1 transaction on 1 key\n")
-        #expect(call.notes.contains(#"4 lines left out, whose "f" isn't "txn""#))
+        #expect(call.notes.contains(#"skipped 4 lines whose "f" is not "txn""#))
         #expect(try self.judge(write + Self.append("5")).results == "linearizable: 1 operation on 1 key\n")
     }
 
     @Test(arguments: [
-        (append("5") + append("5"), #"line 3: 5 is appended to "x" again, after line 1"#),
+        (append("5") + append("5"), #"line 3: 5 was already appended to "x" on line 1"#),
         (lines(1, "txn", "5", "ok", "5"), #"line 1: expected the value of a "txn" to be a list of"#),
         (lines(1, "txn", #"[["append", "x"]]"#, "ok", "5"), #"line 1: expected the value of a "txn" to be a list of"#),
         (lines(1, "txn", #"[["pop", "x", 1]]"#, "ok", "5"), #"line 1: expected the value of a "txn" to be a list of"#),
-        (lines(1, "txn", #"[["r", "x", null]]"#, "ok", "[]"), "line 2: the answer differs from what was asked for"),
+        (lines(1, "txn", #"[["r", "x", null]]"#, "ok", "[]"), "line 2: the response does not match the invocation"),
         (String(append("5").dropFirst(64)), "line 1"),
         (
             lines(1, "enqueue", "5", "ok", "5") + lines(1, "enqueue", "5", "ok", "5"),
-            "line 3: 5 is enqueued again, after line 1"
+            "line 3: 5 was already enqueued on line 1"
         ),
-        (lines(1, "enqueue", "5", "ok", "6"), "line 2: the answer differs from what was asked for in line 1"),
-        (lines(1, "enqueue", "null", "ok", "6"), "line 1: expected a value to enqueue"),
+        (lines(1, "enqueue", "5", "ok", "6"), "line 2: the response does not match the invocation on line 1"),
+        (lines(1, "enqueue", "null", "ok", "6"), "line 1: expected a non-null value to enqueue"),
     ])
     func `an invalid line is reported with its number`(text: String, problem: String) throws {
         let call = try self.judge(text)

@@ -104,7 +104,7 @@ import Testing
     @Test func `a window beyond the limit is refused before it is allocated`() {
         let bytes = Samples.largeWindow
 
-        #expect(Samples.failure(bytes, .xz).map { "\($0)" }?.contains("256 are allowed") == true)
+        #expect(Samples.failure(bytes, .xz).map { "\($0)" }?.contains("the limit is 256 MiB") == true)
     }
 
     @Test(arguments: CompressionFormat.allCases)

@@ -35,7 +35,7 @@ import Testing
     @Test func `a name without a close match gets the list of connectors`() {
         let error = #expect(throws: ConnectorError.self) { try self.catalog.makeSink(Self.call("mainframe")) }
 
-        #expect(error?.message.hasSuffix("There are \(Self.names.joined(separator: ", "))") == true)
+        #expect(error?.message.hasSuffix("The connectors are \(Self.names.joined(separator: ", "))") == true)
     }
 
     @Test func `a sink cannot be read and a source cannot be written`() {
@@ -49,7 +49,7 @@ import Testing
     @Test(arguments: [
         (call("distributed-files", [.string("x")], ["recursiv": .boolean(true)]), "did you mean :recursive?"),
         (call("distributed-files", [.string("x")], ["recursive": .integer(1)]), "must be true or false"),
-        (call("distributed-files", [.integer(1)]), "isn't a string"),
+        (call("distributed-files", [.integer(1)]), "is not a string"),
         (call("distributed-files"), "needs a path or a pattern"),
         (call("generate", options: ["kind": .string("noise")]), "must be one of 'events, 'words"),
         (call("generate", options: ["records": .integer(-1)]), "must be an integer from 0"),
@@ -65,7 +65,7 @@ import Testing
         (call("distributed-path", [.string("x")], ["overwite": .boolean(true)]), "did you mean :overwrite?"),
         (
             call("distributed-path", [.string("x"), .string("y")]),
-            "takes one argument, the path of a directory, and got 2"
+            "takes one argument, the path of a directory, but got 2"
         ),
         (call("distributed-path", [.string("x")], ["compression": .string("lzma")]), "one of 'none, 'zstd"),
         (call("stdout", options: ["zzz": .nil]), "its options are :escape-formulas :format :header"),

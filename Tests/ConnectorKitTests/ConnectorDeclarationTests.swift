@@ -7,7 +7,7 @@ import Testing
         "queue",
         as: [.streamSource],
         arguments: ArgumentsDeclaration("the name of a queue", count: 1...2) { text, _ in
-            text.hasPrefix("q") ? nil : "can't have \(text): queues begin with q"
+            text.hasPrefix("q") ? nil : "cannot have \(text): queues begin with q"
         },
         options: [
             OptionDeclaration("depth", .integer(1...9)), OptionDeclaration("mode", .word(["fast", "safe"])),
@@ -44,9 +44,9 @@ import Testing
         ("mode", .string("fats"), "must be one of 'fast, 'safe, not \"fats\"", .optionValue),
         ("at", .integer(6), "must be one of 'start, or a position, not 6", .optionValue),
         ("at", .boolean(true), "must be one of 'start, or a position, not true", .optionType),
-        ("hosts", .list([]), "must be a host, or a list of such, not a list", .optionValue),
-        ("hosts", .map([:]), "must be a host, or a list of such, not a map", .optionType),
-        ("extra", .map(["bad": .nil]), "can't be used: bad is refused", .optionValue),
+        ("hosts", .list([]), "must be a host, or a list of them, not a list", .optionValue),
+        ("hosts", .map([:]), "must be a host, or a list of them, not a map", .optionType),
+        ("extra", .map(["bad": .nil]), "is invalid: bad is refused", .optionValue),
         ("mark", .string("ab"), "a string of one ASCII character", .optionValue),
         ("mark", .string("\""), "a string of one ASCII character", .optionValue),
         ("shape", .call("tsv"), "must be one of 'text, 'csv or (csv :header true), not (tsv …)", .optionType),
@@ -86,7 +86,7 @@ import Testing
         let problems = Self.problems([.string("q")], Self.hosts.merging(["sorted": nil]) { $1 })
 
         let sentence = problems.first?.sentence(about: "queue")
-        #expect(sentence == "queue can't have :sorted: queues have an order; leave it out")
+        #expect(sentence == "queue does not accept :sorted: queues have an order; leave it out")
     }
 
     @Test func `a missing required option is reported`() {
@@ -95,11 +95,11 @@ import Testing
     }
 
     @Test(arguments: [
-        ([SettingValue?](), "queue needs the name of a queue, and got none"),
+        ([SettingValue?](), "queue needs the name of a queue, but got none"),
         ([.string("q1"), .string("q2"), .string("q3")], "queue takes at most 2 arguments"),
         ([.list([.string("q1"), .string("q2"), .string("q3")]), nil], "queue takes at most 2 arguments"),
-        ([.integer(7)], "queue needs the name of a queue, and 7 isn't a string"),
-        ([.string("")], "not an empty string"), ([.string("x")], "queue can't have x: queues begin with q"),
+        ([.integer(7)], "queue needs the name of a queue, but 7 is not a string"),
+        ([.string("")], "not an empty string"), ([.string("x")], "queue cannot have x: queues begin with q"),
     ])
     func `invalid arguments are reported`(arguments: [SettingValue?], text: String) {
         let problems = Self.problems(arguments, Self.hosts)

@@ -15,9 +15,9 @@ import Testing
 
     @Test(arguments: [
         ("s3://bucket/out", "aws s3 cp"), ("hdfs://name/out", "hdfs dfs"), ("gs://bucket/a", "gcloud storage"),
-        ("HTTPS://host/a.csv", "curl"), ("abfss://a@b/c", "azcopy"), ("sftp://host/a", "copy it here"),
+        ("HTTPS://host/a.csv", "curl"), ("abfss://a@b/c", "azcopy"), ("sftp://host/a", "copy it to this machine"),
         (#"C:\data\in.txt"#, "'/mnt/c/data/in.txt'"), ("d:/data", "'/mnt/d/data'"),
-        (#"\\server\share"#, "share of Windows"),
+        (#"\\server\share"#, "Windows share"),
         ("file://data/in", "three slashes"), ("~ada/in", "'./~ada/in'"), ("$HOME/out", "-D"), ("${OUT}", "-D"),
     ])
     func `a remote or unresolvable path is refused with advice`(text: String, advice: String) throws {
@@ -29,10 +29,10 @@ import Testing
 
     @Test(arguments: ["in.txt\0more", "/data/out\0", "~/\0", "file:///a\0"])
     func `a path that contains a NUL character is refused`(text: String) {
-        #expect(LocalPath.problem(with: text, home: "/homes/ada")?.contains("zero character") == true)
+        #expect(LocalPath.problem(with: text, home: "/homes/ada")?.contains("NUL character") == true)
     }
 
     @Test func `a path in the home directory is refused if HOME is not set`() {
-        #expect(LocalPath.problem(with: "~/results", home: nil)?.contains("HOME isn't set") == true)
+        #expect(LocalPath.problem(with: "~/results", home: nil)?.contains("HOME is not set") == true)
     }
 }

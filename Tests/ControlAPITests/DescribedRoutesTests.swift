@@ -54,7 +54,7 @@ import Testing
                     guard let method = Self.method(name) else { continue }
                     let status = try client.send(method, place, body: Array("{}".utf8)).status
                     if operation.responses["\(status)"] == nil {
-                        problems.append("\(operation.operationId) answered \(status)")
+                        problems.append("\(operation.operationId) returned \(status)")
                     }
                     count += 1
                 }

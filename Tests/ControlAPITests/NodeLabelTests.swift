@@ -32,7 +32,7 @@ import Testing
         }
 
         #expect(waiting.state == "submitted")
-        #expect(waiting.progress?.situation == "waits for a node with gpu=yes")
+        #expect(waiting.progress?.situation == "is waiting for a node with gpu=yes")
         #expect(cancelled.state == "cancelled")
     }
 

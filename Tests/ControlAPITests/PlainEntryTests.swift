@@ -17,11 +17,11 @@ import Testing
     }
 
     @Test(arguments: [
-        ("map:users", #"{"value":5}"#, #"an entry of map:users looks like {"key": "ann", "value": 5}"#),
-        ("queue:orders", #"{"key":"a","value":5}"#, #"an entry of queue:orders looks like {"value": 5}"#),
-        ("map:users", #"{"key":"a","valeu":5}"#, #"an entry has no "valeu""#),
-        ("map:users", "[1]", #"an entry of map:users looks like {"key": "ann", "value": 5}"#),
-        ("map:users", "{", "can't read the line as JSON: byte 1 of the JSON text: expected a key in double quotes"),
+        ("map:users", #"{"value":5}"#, #"an entry of map:users must look like {"key": "ann", "value": 5}"#),
+        ("queue:orders", #"{"key":"a","value":5}"#, #"an entry of queue:orders must look like {"value": 5}"#),
+        ("map:users", #"{"key":"a","valeu":5}"#, #"unknown field "valeu" in an entry"#),
+        ("map:users", "[1]", #"an entry of map:users must look like {"key": "ann", "value": 5}"#),
+        ("map:users", "{", "cannot read the line as JSON: byte 1 of the JSON text: expected a key in double quotes"),
     ])
     func `an invalid entry is refused with an explanation`(space: String, line: String, reason: String) {
         let error = #expect(throws: PlainEntryError.self) {

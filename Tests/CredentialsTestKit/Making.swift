@@ -19,7 +19,7 @@ package struct FixedClock: WallClock {
 extension NodeName {
     /// Returns a node name from a string that is known to be valid.
     package static func make(_ text: String = "alpha") -> NodeName {
-        guard let name = NodeName(text) else { preconditionFailure("'\(text)' is no name of a node") }
+        guard let name = NodeName(text) else { preconditionFailure("'\(text)' is not a valid node name") }
         return name
     }
 }

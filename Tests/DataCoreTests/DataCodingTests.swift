@@ -16,7 +16,7 @@ import Testing
     )
 
     private static var commands: [DataCommand] {
-        guard let birth = IdempotencyKey(bytes: [1, 2]) else { preconditionFailure("two bytes are a name") }
+        guard let birth = IdempotencyKey(bytes: [1, 2]) else { preconditionFailure("two bytes are a valid key") }
         return [
             .transact(Self.transaction), .openSession(birth: birth, milliseconds: 5),
             .renewSession(SessionID(rawValue: 1)), .closeSession(SessionID(rawValue: 2)),

@@ -5,7 +5,7 @@ import Testing
 
 /// Tests the validation of a transaction's queue reads.
 @Suite struct QueueReadTests {
-    private let queue = DataKey(queue: "q") ?? { preconditionFailure("a short name") }()
+    private let queue = DataKey(queue: "q") ?? { preconditionFailure("a short name is a valid key") }()
 
     private func store(with count: Int) -> DataStore {
         var store = DataStore()

@@ -67,7 +67,7 @@ extension DataKey: ExpressibleByStringLiteral {
     public init(stringLiteral text: String) {
         let parts = text.split(separator: "/", maxSplits: 1)
         guard parts.count == 2, let key = DataKey(String(parts[0]), parts[1].utf8) else {
-            preconditionFailure("\(text) names no row")
+            preconditionFailure("\(text) is not a valid row key")
         }
         self = key
     }

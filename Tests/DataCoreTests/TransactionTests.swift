@@ -60,7 +60,7 @@ import Testing
 
         #expect(try log.commit(.send(text, to: "actors/x")) == .full)
         #expect(try log.commit(.send(text, to: "others/x")) != .full)
-        #expect(try log.commit(.send("", to: "more/x")) == .full, "all spaces together have a limit as well")
+        #expect(try log.commit(.send("", to: "more/x")) == .full, "the total of all spaces is also limited")
         let take = DataTransaction.Operation.take("actors/x", number: first.number, attempt: 0)
         #expect(try log.commit(take, .send(text, to: "actors/x")) != .full)
     }

@@ -92,7 +92,7 @@ package final class InMemorySink: Sink {
 
     package func prepare() throws(ConnectorError) {
         self.note(.prepared)
-        if self.fault == .preparing { throw .injected("can't write to 'kept'", domain: .user) }
+        if self.fault == .preparing { throw .injected("cannot write to 'kept'", domain: .user) }
     }
 
     package func makeWriter(
@@ -104,14 +104,14 @@ package final class InMemorySink: Sink {
             state.opened += 1
             return state.opened
         }
-        if self.fault == .opening(call: call) { throw .injected("can't open partition \(partition)") }
+        if self.fault == .opening(call: call) { throw .injected("cannot open partition \(partition)") }
         self.note(.opened(partition: partition))
         return InMemoryWriter(sink: self, partition: partition, attempt: attempt)
     }
 
     package func commit(_ parts: [SinkPart]) throws(ConnectorError) {
         self.note(.committed(parts.map(\.partition)))
-        if self.fault == .committing { throw .injected("can't commit 'kept'") }
+        if self.fault == .committing { throw .injected("cannot commit 'kept'") }
         self.state.withLock { state in
             state.visible = parts.sorted { $0.partition < $1.partition }.map { state.staged[$0.token] ?? [] }
         }
@@ -136,7 +136,7 @@ package final class InMemorySink: Sink {
             return (state.written, state.watcher)
         }
         watcher?(.wrote(partition: partition))
-        if self.fault == .writing(call: call) { throw .injected("can't write to 'kept'") }
+        if self.fault == .writing(call: call) { throw .injected("cannot write to 'kept'") }
     }
 
     fileprivate func finish(_ part: SinkPart, _ content: [UInt8]) throws(ConnectorError) {
@@ -144,7 +144,7 @@ package final class InMemorySink: Sink {
             state.finished += 1
             return state.finished
         }
-        if self.fault == .finishing(call: call) { throw .injected("can't finish partition \(part.partition)") }
+        if self.fault == .finishing(call: call) { throw .injected("cannot finish partition \(part.partition)") }
         self.state.withLock { $0.staged[part.token] = content }
         self.note(.finished(partition: part.partition))
     }

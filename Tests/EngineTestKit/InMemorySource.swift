@@ -72,7 +72,7 @@ package final class InMemorySource: Source {
 
     package func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
         self.state.withLock { $0.enumerations += 1 }
-        if self.fault == .enumerating { throw .injected("can't list 'memory'") }
+        if self.fault == .enumerating { throw .injected("cannot list 'memory'") }
         return self.splits
     }
 
@@ -83,7 +83,7 @@ package final class InMemorySource: Source {
         }
         if self.fault == .opening(call: call) {
             self.state.withLock { $0.opened -= 1 }
-            throw .injected("can't open '\(split.resource)'")
+            throw .injected("cannot open '\(split.resource)'")
         }
         return InMemoryReader(
             source: self,
@@ -100,7 +100,7 @@ package final class InMemorySource: Source {
             return calls.polls
         }
         self.onPoll.fire()
-        if self.fault == .polling(call: call) { throw .injected("can't read 'memory'") }
+        if self.fault == .polling(call: call) { throw .injected("cannot read 'memory'") }
     }
 
     fileprivate func noteClose() {

@@ -44,7 +44,7 @@ package final class InMemorySpillStore: SpillStore {
 
 extension SpillError {
     /// The error for an injected fault.
-    package static let injected = SpillError(.noSpace, "can't spill: the test wants it so; change the test")
+    package static let injected = SpillError(.noSpace, "cannot spill: the test wants it so; change the test")
 }
 
 /// A token that a writer passes to its run, and that counts as live until both are released.
@@ -70,7 +70,7 @@ private final class InMemoryRunWriter: SpillRunWriter {
     }
 
     func append(_ block: UnsafeRawBufferPointer) throws(SpillError) {
-        precondition((1...SpillLimits.blockBytes).contains(block.count), "a spill block has from 1 byte to 1 MiB")
+        precondition((1...SpillLimits.blockBytes).contains(block.count), "a spill block has between 1 byte and 1 MiB")
         try self.space.store.made.count(\.appends) { .appending(call: $0) }
         self.blocks.append(unsafe Array(block))
     }

@@ -27,7 +27,7 @@ package struct JobProgram {
                 var values: [String: Constant] = [:]
                 for option in job.options { values[option.name] = try Self.constant(option.value, globals) }
                 found = try JobDefinition(form: job, values: values, range: form.range)
-            default: throw Refusal(reason: "only definitions are understood")
+            default: throw Refusal(reason: "only definitions are supported")
             }
         }
         guard let found else { throw Refusal(reason: "there is no job") }
@@ -80,7 +80,7 @@ package struct JobProgram {
         case .global(let name):
             guard let value = globals[name] else { throw Refusal(reason: "\(name) isn't defined before the job") }
             return value
-        default: throw Refusal(reason: "an option is no literal")
+        default: throw Refusal(reason: "an option is not a literal")
         }
     }
 }

@@ -29,8 +29,8 @@ package func checkSpillStore(_ store: any SpillStore, seed: UInt64) throws {
                     let isFound = try reader.next(into: block)
                     if isFound != (expected != nil) || !SpillStoreContent.isEqual(block, expected ?? []) {
                         throw SpillStoreViolation(
-                            description: "seed \(seed), round \(round): run \(run) gives \(block.count) bytes as block "
-                                + "\(position) instead of \(expected?.count ?? 0), or others"
+                            description: "seed \(seed), round \(round): block \(position) of run \(run) differs: found "
+                                + "\(block.count) bytes, expected \(expected?.count ?? 0)"
                         )
                     }
                 }

@@ -229,7 +229,7 @@ struct ActorWorldHost: MachineHost {
         case .println:
             self.world.add(unsafe arguments.map { $0.shown }.joined(separator: " "))
             return .nil
-        default: throw EvaluationError(.host(message: "\(builtin.name) isn't here"), at: range)
+        default: throw EvaluationError(.host(message: "\(builtin.name) is not available in this test"), at: range)
         }
     }
 }

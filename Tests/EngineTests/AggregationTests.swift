@@ -207,7 +207,7 @@ import WireFormat
         let form = aggregation.form
         aggregation.forEachRow { row in
             guard let key = try? row.value(in: &arena) else {
-                Issue.record("a key can't be decoded")
+                Issue.record("a key cannot be decoded")
                 return
             }
             found[key.text.string] = aggregation.state(of: row, form: form)

@@ -97,10 +97,10 @@ import Testing
 
         #expect(skipped.first == .map(["day": "1", "branch": "North", "cents": "12"]))
         guard case .rejected(let error, _, _)? = unskipped.last else {
-            Issue.record("the title is taken for names")
+            Issue.record("the title is read as the header")
             return
         }
-        #expect("\(error)".contains("if the names are in line 4 write :skip 3"))
+        #expect("\(error)".contains("if the column names are on line 4, set :skip 3"))
     }
 
     @Test(arguments: [
@@ -137,7 +137,7 @@ import Testing
         #expect(found[0] == .map(["n": "7", "price": "1.5", "zip": "01234", "ok": "true"]))
         #expect(found[1] == .map(["n": "", "price": "2.0", "zip": "9", "ok": "false"]))
         let error = #expect(throws: CSVError.self) { try CSVProbe(dialect: dialect).readFile(start + "x,1,1,true\n") }
-        #expect(error?.description.hasPrefix("'x' in the column 'n' is no integer") == true)
+        #expect(error?.description.hasPrefix("'x' in the column 'n' is not a valid integer") == true)
     }
 
     @Test func `columns get the types that the program specifies`() throws {

@@ -76,7 +76,7 @@ enum CombinerMaking {
             do {
                 try buffer.append(key: key, value: value)
             } catch {
-                preconditionFailure("test values can travel")
+                preconditionFailure("test values can be encoded")
             }
         }
         return buffer
@@ -103,7 +103,7 @@ enum CombinerMaking {
         var arena = Arena(limitBytes: 64 << 20)
         guard let key = try? row.value(in: &arena),
             let value = try? ValueCodec.decode(payload, in: &arena, text: .borrowed), let constant = Constant(value)
-        else { preconditionFailure("what was shipped can be decoded") }
+        else { preconditionFailure("shipped pairs can be decoded") }
         return (key.text.string, constant)
     }
 

@@ -209,7 +209,7 @@ import WireFormat
 
         do throws(EngineError) {
             _ = try CombinerMaking.shipped([("b", .integer(1)), ("b", .integer(2))], by: step)
-            Issue.record("a function can't travel")
+            Issue.record("a function cannot be encoded")
         } catch .evaluation(let error, _) {
             #expect(error.code.name == "type-mismatch")
             #expect(error.range.start == "(define f ".utf8.count)

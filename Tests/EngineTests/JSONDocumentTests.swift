@@ -71,7 +71,7 @@ import Testing
 
         let error = #expect(throws: ConnectorError.self) { try Self.lines(of: source) }
 
-        #expect(error?.message.contains("whose last ] is missing") == true)
+        #expect(error?.message.contains("without a closing ]") == true)
     }
 
     @Test func `the length of a value is limited, but that of a single-line array is not`() throws {
@@ -85,7 +85,7 @@ import Testing
         }
 
         #expect(found.count == 1_000)
-        #expect(error?.message.contains("a value is longer than 131072 bytes at byte") == true)
+        #expect(error?.message.contains("is longer than 131072 bytes; check for a missing bracket") == true)
     }
 
     @Test(arguments: [
@@ -122,7 +122,7 @@ import Testing
             let reader = try source.makeReader(for: split, framing: framing)
             defer { reader.close() }
             while try reader.poll(into: block) == .block {
-                #expect(position == nil || position == block.position, "blocks follow each other")
+                #expect(position == nil || position == block.position, "blocks are contiguous")
                 position = block.position + Int64(block.count)
                 let bytes = unsafe UnsafeRawBufferPointer(start: block.base, count: block.count)
                 lines += unsafe bytes.split(separator: UInt8(ascii: "\n")).map { line in

@@ -96,7 +96,7 @@ import Testing
         #expect(run.rejectedCount == 3)
         let example = try #require(run.rejectedExamples.first)
         #expect("\(example.place)".contains("a"))
-        #expect(example.reason.contains("may take 16777216: make the interval shorter"))
+        #expect(example.reason.contains("the limit is 16777216: shorten the interval"))
         try run.read([Self.right(at: 7)])
         #expect(run.takeOutputs()["a"]?.count == 15)
     }

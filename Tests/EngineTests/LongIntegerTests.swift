@@ -56,7 +56,7 @@ import Testing
         other.merge(try AggregateState(decoding: bytes.bytes, in: &arena))
 
         guard case .long(let sum) = other.sum(), case .value(let largest) = other.maximumValue() else {
-            Issue.record("numbers have a sum and a largest one")
+            Issue.record("numbers have a sum and a maximum")
             return
         }
 
@@ -79,7 +79,7 @@ import Testing
             for index in 0..<values.count { other.add(Value(simple: values[index]) ?? .nil) }
 
             guard case .long(let sum) = other.sum() else {
-                Issue.record("a sum of integers beyond 64 bits is one")
+                Issue.record("a sum beyond 64 bits is a long integer")
                 continue
             }
             let expected = texts.compactMap { Int128($0) }.reduce(2 * Int128(Int64.max), +)

@@ -44,7 +44,7 @@ struct MachineTestHost: MachineHost {
             self.printed.append(words.joined(separator: " "))
             return .nil
         case .now: return Value(Int64(1_700_000_000_000))
-        default: throw EvaluationError(.host(message: "\(builtin.name) isn't here"), at: range)
+        default: throw EvaluationError(.host(message: "\(builtin.name) is not available in this test"), at: range)
         }
     }
 }

@@ -210,7 +210,7 @@ import Testing
         let store = InMemorySpillStore()
         let run = StageRun(try program.compiled(options), store: store)
         let metrics = try run.run(over: InMemorySource(texts, blockBytes: random.next(in: 64..<4_096)))
-        #expect(store.calls.alive == 0, "every run is given back")
+        #expect(store.calls.alive == 0, "every run is released")
         return (run.sink, metrics)
     }
 

@@ -37,7 +37,7 @@ import Testing
         #expect(mostBytes <= 200_000)
         #expect(spilledBytes > 200_000)
         #expect(spill.calls.runs > 0)
-        #expect(spill.calls.alive == 0, "what no window needs is given back")
+        #expect(spill.calls.alive == 0, "runs that no window needs are released")
     }
 
     @Test func `a checkpoint of windows on disk restores within the limit, at any parallelism`() throws {

@@ -83,7 +83,8 @@ struct StreamShape {
         switch self.window {
         case .tumbling(let size, let offset): SliceGrid(size: size, slide: size, offset: offset)
         case .sliding(let size, let slide): SliceGrid(size: size, slide: slide)
-        case .clock, .session, .count, .global: preconditionFailure("the tests' windows are made of slices")
+        case .clock, .session, .count, .global:
+            preconditionFailure("only tumbling and sliding windows have a slice grid")
         }
     }
 
@@ -432,7 +433,7 @@ final class StreamRun {
                 var written: [[UInt8]] = []
                 try piece.content?.encode { written.append($0) }
                 if piece.content == nil { written = self.shelf[subtask][piece.id] ?? [] }
-                #expect(!written.isEmpty, "piece \(piece.name) is somewhere")
+                #expect(!written.isEmpty, "piece \(piece.name) is stored")
                 if isStored { self.shelf[subtask][piece.id] = written }
                 chunks += written.map { (piece.name, $0) }
             }
