@@ -65,7 +65,8 @@ import Testing
             case 2..<4: self.step(end, .tick)
             case _ where self.frames.isEmpty: break
             case 4: self.frames.remove(at: self.random.next(in: 0..<self.frames.count))
-            case 5: self.carry(self.random.next(in: 0..<self.frames.count), hasCapacity: self.random.chance(percent: 50))
+            case 5:
+                self.carry(self.random.next(in: 0..<self.frames.count), hasCapacity: self.random.chance(percent: 50))
             default: self.carry(0)
             }
         }

@@ -13,7 +13,11 @@ import Testing
 
     /// Returns a store with the failure notice for a request, written by turn 1 of incarnation 7 of node 2.
     private static func makeStore() throws -> DataStore {
-        let notice = FailureNotice(maker: FailureNotice.Maker(node: 2, incarnation: 7, turn: 1), heir: self.request.replyKey, content: [9])
+        let notice = FailureNotice(
+            maker: FailureNotice.Maker(node: 2, incarnation: 7, turn: 1),
+            heir: self.request.replyKey,
+            content: [9]
+        )
         let key = try #require(FailureNotice.key(of: self.request, in: "shop.fl"))
         var store = DataStore()
         _ = store.perform(.transact(DataTransaction(operations: [.set(key, notice.encoded, milliseconds: nil)])), at: 1)

@@ -70,7 +70,9 @@ import Testing
         #expect(try ActorRecord(record.encoded) == record)
 
         let last = try #require(ActorAddress(program: "p", type: "a", textKey: "k").dataKey)
-        for message in [MailboxMessage.restart, .restartOthers(["a", "b"], after: nil), .restartOthers([], after: last)] {
+        for message in [
+            MailboxMessage.restart, .restartOthers(["a", "b"], after: nil), .restartOthers([], after: last),
+        ] {
             #expect(try MailboxMessage(message.encoded) == message)
         }
     }

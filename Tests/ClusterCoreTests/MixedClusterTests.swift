@@ -37,7 +37,10 @@ import Testing
     }
 
     @Test(arguments: [(ClusterDirectory.Node.Status.down, 0), (.leaving, 0), (.left, 1)])
-    func `a member limits the common version until it has left`(status: ClusterDirectory.Node.Status, version: Int) throws {
+    func `a member limits the common version until it has left`(
+        status: ClusterDirectory.Node.Status,
+        version: Int
+    ) throws {
         var directory = try Self.directory(["shops.1", nil])
 
         _ = directory.perform(.judge(ReplicaID(node: 2), status), at: 3)

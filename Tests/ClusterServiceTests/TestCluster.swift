@@ -50,7 +50,7 @@ final class TestCluster {
             isSecured: isSecured,
             services: services
         )
-        defer { try? FileManager.default.removeItem(atPath: cluster.directory) }  // A leftover temporary file is harmless.
+        defer { try? FileManager.default.removeItem(atPath: cluster.directory) }  // A leftover is harmless.
         do {
             for node in 0..<count {
                 cluster.nodes.append(try await cluster.makeNode(node))

@@ -28,8 +28,7 @@ import Testing
         #expect(throws: ControlAccessError.self) { try Self.access(text) }
     }
 
-    @Test func `the Bearer scheme is case-insensitive, and other credentials get 401`() async throws
-    {
+    @Test func `the Bearer scheme is case-insensitive, and other credentials get 401`() async throws {
         let statuses = try await askingNode(try Self.access(Self.token)) { client in
             try ["bearer \(Self.token)", "BEARER  \(Self.token)", "Basic \(Self.token)", "Bearer other"].map {
                 try client.send(.get, "/v1/nodes", headers: [("Authorization", $0)]).status

@@ -84,7 +84,8 @@ import Testing
             ("/v1/maps/m/a?ttl=1s", [:], .PUT), ("/v1/maps/m/a", ["If-None-Match": "*"], .PUT),
         ] as [(String, HTTPHeaders, HTTPMethod)]
     )
-    func `a request that is not plain goes to the router`(uri: String, headers: HTTPHeaders, method: HTTPMethod) throws {
+    func `a request that is not plain goes to the router`(uri: String, headers: HTTPHeaders, method: HTTPMethod) throws
+    {
         let groups = Groups()
         let channel = EmbeddedChannel(handler: PlainKeyRequests(groups.service))
 

@@ -26,8 +26,7 @@ import Testing
         (#""7""#, Preconditions.Verdict.unchanged), (#"W/"7""#, .unchanged), (#""1","7""#, .unchanged),
         ("*", .unchanged), (#""6""#, .holds),
     ])
-    func `the If-None-Match header uses weak comparison`(text: String, verdict: Preconditions.Verdict) throws
-    {
+    func `the If-None-Match header uses weak comparison`(text: String, verdict: Preconditions.Verdict) throws {
         #expect(try Self.preconditions(noneMatch: text).verdict(for: 7) == verdict)
         #expect(try Self.preconditions(noneMatch: text).verdict(for: nil) == .holds)
     }

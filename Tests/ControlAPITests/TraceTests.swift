@@ -33,7 +33,11 @@ import Testing
         ("http://collector/base/", "collector:80", "/base/v1/traces"),
         ("https://collector", "collector:443", "/v1/traces"),
     ])
-    func `the collector's address is read from the OpenTelemetry variables`(text: String, server: String, path: String) throws {
+    func `the collector's address is read from the OpenTelemetry variables`(
+        text: String,
+        server: String,
+        path: String
+    ) throws {
         let address = try CollectorAddress { name in
             ["OTEL_EXPORTER_OTLP_ENDPOINT": text, "OTEL_EXPORTER_OTLP_HEADERS": "api-key=a%20b, tenant=7"][name]
         }

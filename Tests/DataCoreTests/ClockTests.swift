@@ -41,7 +41,12 @@ private struct ClockedCluster {
         for _ in 0..<steps {
             self.now += 100
             for node in self.errors.indices where !self.down.contains(node) {
-                self.time.record(clock: self.clock(of: node), of: UInt32(node), askedAt: self.now, respondedAt: self.now)
+                self.time.record(
+                    clock: self.clock(of: node),
+                    of: UInt32(node),
+                    askedAt: self.now,
+                    respondedAt: self.now
+                )
             }
             let voters = TickPolicy.Voters(
                 self.errors.indices.map { UInt32($0) },

@@ -10,7 +10,9 @@ import Testing
     ]
 
     @Test(arguments: 0..<UInt64(300))
-    func `extremes do not depend on the order in which equal numbers are added or states are merged`(seed: UInt64) throws {
+    func `extremes do not depend on the order in which equal numbers are added or states are merged`(
+        seed: UInt64
+    ) throws {
         var random = SplitMix64(seed: seed)
         let values = (0..<random.next(in: 1..<7)).map { _ in Self.numbers[random.next(in: 0..<Self.numbers.count)] }
         let expected = Self.extremes(of: Self.aggregated(values[...]))

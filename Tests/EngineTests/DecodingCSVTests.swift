@@ -70,8 +70,7 @@ import Testing
         ("1,pipe 12\",5\n", ["1", "pipe 12\"", "5"]), ("a \"b\" c,d", ["a \"b\" c", "d"]),
         ("a, \"b, c\" ,d\n", ["a", "b, c", "d"]), ("a,  b ,\n", ["a", "  b ", ""]),
     ])
-    func `a quote starts a quoted field only if nothing but blanks precedes it`(text: String, fields: [String]) throws
-    {
+    func `a quote starts a quoted field only if nothing but blanks precedes it`(text: String, fields: [String]) throws {
         for cut in 1...text.utf8.count {
             #expect(try CSVProbe().read(text, cut: cut) == [.list(fields)], "cut every \(cut) bytes")
         }

@@ -7,7 +7,9 @@ import WireFormat
     private static let large = PairBuffer.largeTextBytes + 1
 
     @Test(arguments: [(5, large), (40, large), (large, 5), (large, large)])
-    func `a pair with long text is stored directly as a row and reads back unchanged`(_ lengths: (key: Int, value: Int)) throws {
+    func `a pair with long text is stored directly as a row and reads back unchanged`(
+        _ lengths: (key: Int, value: Int)
+    ) throws {
         var arena = Arena(limitBytes: 4 << 20)
         let key = arena.text(.string, String(repeating: "k", count: lengths.key))
         let value = arena.text(.string, String(repeating: "v", count: lengths.value))

@@ -40,8 +40,11 @@ import Testing
         (#""k""#, "[[1 2] {:a 1}]", "k,\"[1,2]\",\"{\"\"a\"\":1}\"\r\n"),
         (#""k""#, "[]", "k\r\n"),
     ])
-    func `csv output is a record with the key and the value, or each element of a list`(key: String, value: String, line: String) throws
-    {
+    func `csv output is a record with the key and the value, or each element of a list`(
+        key: String,
+        value: String,
+        line: String
+    ) throws {
         #expect(try Self.format(key, value, as: Self.csv) == line)
     }
 

@@ -35,7 +35,8 @@ import Testing
     }
 
     @Test(arguments: Seeds.first(40))
-    func `late records fire again within the allowed lateness, and go to the late output after it`(seed: UInt64) throws {
+    func `late records fire again within the allowed lateness, and go to the late output after it`(seed: UInt64) throws
+    {
         var random = SplitMix64(seed: seed)
         let shape = StreamShape.random(&random)
         let run = try StreamRun(shape, parallelism: random.next(in: 1..<4))
