@@ -21,7 +21,7 @@ import Testing
         let token = try JoinToken(String(call.results.dropLast()))
         let authority = try #require(try CredentialsStore(dataDirectory: self.data).loadAuthority())
         #expect(token.authority == authority.certificate.fingerprint)
-        #expect(call.notes.contains("the cluster of node 1 'alpha', until 2"))
+        #expect(call.notes.contains("the cluster of node 1 'alpha' until 2"))
         #expect(call.notes.contains("weir node --data \(self.data)"))
         #expect(!call.notes.contains(token.text))
     }

@@ -46,10 +46,10 @@ import Testing
         #expect(
             report.text(of: "job-7") == """
                 trace 4bf9 of job-7, 96 ms
-                START  TOOK                               SPAN           PROCESS  
-                0 ms   24 ms  |======                  |  POST /v1/jobs  node 1   
-                24 ms  runs   |      >>>>>>>>>>>>>>>>>>|    run job-7    node 1   
-                48 ms  48 ms  |            ============|      map 0      node 1   failed: why, worker 3
+                START  TOOK                                 SPAN           PROCESS  
+                0 ms   24 ms    |======                  |  POST /v1/jobs  node 1   
+                24 ms  running  |      >>>>>>>>>>>>>>>>>>|    run job-7    node 1   
+                48 ms  48 ms    |            ============|      map 0      node 1   failed: why, worker 3
 
                 """
         )

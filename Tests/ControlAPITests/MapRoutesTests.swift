@@ -121,15 +121,17 @@ import Testing
     }
 
     @Test(arguments: [
-        ("/v1/maps/m/%zz", "1", 400), ("/v1/maps/m/a", "{", 400), ("/v1/maps/m/a?ttl=soon", "1", 400),
-        ("/v1/maps/m/a?ttl=0", "1", 400), ("/v1/maps/m/a?key=yaml", "1", 400), ("/v1/maps/m/%7B?key=json", "1", 400),
-        ("/v1/maps/\(String(repeating: "m", count: 200))/a", "1", 400), ("/v1/maps/m/a", "", 400),
-        ("/v1/maps/m/a", "\"\(String(repeating: "x", count: 1 << 20))\"", 413),
+        ("/v1/maps/m/%zz", "1", 400, "cannot "), ("/v1/maps/m/a", "{", 400, "cannot "),
+        ("/v1/maps/m/a?ttl=soon", "1", 400, "cannot "), ("/v1/maps/m/a?ttl=0", "1", 400, "cannot "),
+        ("/v1/maps/m/a?key=yaml", "1", 400, "unknown key format"), ("/v1/maps/m/%7B?key=json", "1", 400, "cannot "),
+        ("/v1/maps/\(String(repeating: "m", count: 200))/a", "1", 400, "invalid name or key"),
+        ("/v1/maps/m/a", "", 400, "cannot "),
+        ("/v1/maps/m/a", "\"\(String(repeating: "x", count: 1 << 20))\"", 413, "cannot "),
     ])
-    func `a request that cannot be stored is refused`(path: String, body: String, status: Int) async throws {
+    func `an invalid write is refused`(path: String, body: String, status: Int, detail: String) async throws {
         let reply = try await askingNode { try $0.send(.put, path, body: Array(body.utf8)) }
 
         #expect(reply.status == status)
-        #expect(Self.text(reply).contains(#""detail":"can't "#))
+        #expect(Self.text(reply).contains(#""detail":"\#(detail)"#))
     }
 }

@@ -78,7 +78,7 @@ package struct JobProgram {
                 )
             )
         case .global(let name):
-            guard let value = globals[name] else { throw Refusal(reason: "\(name) isn't defined before the job") }
+            guard let value = globals[name] else { throw Refusal(reason: "\(name) is not defined before the job") }
             return value
         default: throw Refusal(reason: "an option is not a literal")
         }

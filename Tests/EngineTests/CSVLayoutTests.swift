@@ -105,7 +105,7 @@ import Testing
 
     @Test(arguments: [
         ("user,Cents\nann,5\n", "did you mean 'user'?"), ("user,USR\nann,5\n", "did you mean 'USR'?"),
-        ("user:usr\nann:5\n", "write :separator \":\""),
+        ("user:usr\nann:5\n", "set :separator \":\""),
     ])
     func `a missing column causes an error with a suggestion`(text: String, advice: String) {
         do throws(CSVError) {

@@ -37,7 +37,7 @@ import Testing
 
         #expect(found.first == .map(["price": "12.5", "ratio": "1.5", "weight": "1.234"]))
         let error = #expect(throws: CSVError.self) { try Self.read(text, .named(["weight": .float])) }
-        #expect(error.map { "\($0)".contains("write :decimal \".\" or :decimal \",\"") } == true)
+        #expect(error.map { "\($0)".contains("set :decimal \".\" or :decimal \",\"") } == true)
     }
 
     @Test func `a quoted list of numbers does not affect the format of other columns`() throws {
