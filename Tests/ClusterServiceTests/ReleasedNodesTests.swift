@@ -6,21 +6,23 @@ import Testing
 
 @testable import ClusterService
 
-/// Nodes of this version beside those of an earlier release, whose program the variable `WEIR_RELEASED` names.
-@Suite(.enabled(if: ReleasedNode.program != nil, "WEIR_RELEASED names no program of a release"))
+/// Tests nodes of this version together with nodes of an earlier release, whose executable `WEIR_RELEASED` names.
+@Suite(.enabled(if: ReleasedNode.program != nil, "WEIR_RELEASED does not name a released executable"))
 struct ReleasedNodesTests {
     private static let group = "settings"
 
-    @Test func `a service waits until the last node of a release is upgraded, and maps don't`() async throws {
+    @Test func `a new service waits until the last old node is upgraded, but maps work throughout`() async throws {
         let folder = FileManager.default.temporaryDirectory.path + "/weir-released-\(UUID().uuidString)"
-        defer { try? FileManager.default.removeItem(atPath: folder) }  // it lies with temporary files
+        defer { try? FileManager.default.removeItem(atPath: folder) }  // A leftover temporary file is harmless.
         let first = try ReleasedNode(in: "\(folder)/1", joining: nil)
         let second = try ReleasedNode(in: "\(folder)/2", joining: first.address)
         var nodes: [ClusterNode] = []
         do {
             nodes.append(try await Self.start(in: "\(folder)/3", joining: first.address))
-            try await Self.wait(for: "all vote", nodes[0]) { await nodes[0].status.nodes.count(where: \.votes) == 3 }
-            try await Self.wait(for: "it says what it reads", nodes[0]) {
+            try await Self.wait(for: "all nodes are voters", nodes[0]) {
+                await nodes[0].status.nodes.count(where: \.votes) == 3
+            }
+            try await Self.wait(for: "the node reports its versions", nodes[0]) {
                 await nodes[0].directory.nodes[3]?.labels.versions["counters"] == 1
             }
             try await nodes[0].makeGroup(Self.group, of: .raftKV)
@@ -38,7 +40,9 @@ struct ReleasedNodesTests {
                 try await Self.set("b", "\(released.number)", through: nodes[0])
             }
 
-            try await Self.wait(for: "all know counters", nodes[0]) { await nodes[0].version(of: .counters) == 1 }
+            try await Self.wait(for: "all nodes support counters", nodes[0]) {
+                await nodes[0].version(of: .counters) == 1
+            }
             try await nodes[0].makeGroup("visits", of: .counters)
             #expect(try await nodes[1].call(.command([3]), group: "visits") == [3])
             #expect(try await Self.get("a", through: nodes[1]) == "1")
@@ -83,7 +87,7 @@ struct ReleasedNodesTests {
             if await isTrue() { return }
             await node.waitForChange(of: "", milliseconds: 50)
         }
-        throw ClusterError.refused("it never came that \(what)")
+        throw ClusterError.refused("timed out waiting until \(what)")
     }
 
     private static func set(_ key: String, _ value: String, through node: ClusterNode) async throws {
@@ -98,18 +102,18 @@ struct ReleasedNodesTests {
     }
 }
 
-/// A process `weir node` of a release.
+/// A `weir node` process of an earlier release.
 private final class ReleasedNode {
     static var program: String? { ProcessInfo.processInfo.environment["WEIR_RELEASED"] }
 
     let directory: String
     let number: Int
 
-    /// Where other nodes reach it.
+    /// The address at which other nodes reach this one.
     let address: String
     private let process = Process()
 
-    /// Returns when it is ready.
+    /// Starts the process and waits until the node is ready.
     init(in directory: String, joining seed: String?) throws {
         self.directory = directory
         let output = Pipe()
@@ -119,12 +123,12 @@ private final class ReleasedNode {
         self.process.standardOutput = output
         self.process.standardError = FileHandle.nullDevice
         try self.process.run()
-        // Such as: ready http://127.0.0.1:8401 node 1 at 127.0.0.1:7401
+        // For example: ready http://127.0.0.1:8401 node 1 at 127.0.0.1:7401
         let line = String(decoding: output.fileHandleForReading.availableData, as: UTF8.self)
         let words = line.split(whereSeparator: \.isWhitespace)
         guard words.count == 6, words[0] == "ready", let number = Int(words[3]) else {
             self.process.terminate()
-            throw ClusterError.node("the node of the release isn't ready: \(line)")
+            throw ClusterError.node("the released node is not ready: \(line)")
         }
         self.number = number
         self.address = String(words[5])

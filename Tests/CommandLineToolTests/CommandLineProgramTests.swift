@@ -24,29 +24,29 @@ import Testing
         #expect(streams.notes.isEmpty)
     }
 
-    @Test func `an unknown command names the nearest one`() {
+    @Test func `an unknown command gets a suggestion`() {
         let call = Invocation("chek", "job.fl")
 
         #expect(call.status == .refused)
         #expect(
             call.notes == """
-                error: can't run the command 'chek': there is no such command; did you mean 'check'? \
-                there are run, check, fmt, explain, sim, checkpoint, savepoint, why, history, node, nodes, eval, submit, \
-                jobs, job, cancel, results, logs, trace, rescale, actors, actor, services, data, cluster, config, \
+                error: unknown command 'chek'; did you mean 'check'? \
+                the commands are run, check, fmt, explain, sim, checkpoint, savepoint, why, history, node, nodes, eval, \
+                submit, jobs, job, cancel, results, logs, trace, rescale, actors, actor, services, data, cluster, config, \
                 completion, manual, help
 
                 """
         )
     }
 
-    @Test func `a program without a command is explained`() {
+    @Test func `a program given without a command gets a suggestion to use run`() {
         let call = Invocation("job.fl")
 
         #expect(call.status == .refused)
         #expect(call.notes.contains("try 'weir run job.fl'"))
     }
 
-    @Test func `an unknown option names the nearest one`() {
+    @Test func `an unknown option gets a suggestion`() {
         let call = Invocation("run", "job.fl", "--paralelism", "2")
 
         #expect(call.status == .refused)
@@ -55,26 +55,26 @@ import Testing
 
     @Test(arguments: [
         (["run"], "Missing expected argument '<job>'"),
-        (["run", "job.fl", "--parallelism", "0"], "the number of threads is from 1 to 256"),
-        (["run", "job.fl", "--parallelism", "257"], "the number of threads is from 1 to 256"),
-        (["run", "job.fl", "--parallelism", "two"], "the number of threads is from 1 to 256"),
+        (["run", "job.fl", "--parallelism", "0"], "the number of threads must be from 1 to 256"),
+        (["run", "job.fl", "--parallelism", "257"], "the number of threads must be from 1 to 256"),
+        (["run", "job.fl", "--parallelism", "two"], "the number of threads must be from 1 to 256"),
         (["run", "job.fl", "--memory", "much"], "a size is a number and a unit, as in 512MiB"),
         (["run", "job.fl", "--memory", "-5"], "The value '-5' is invalid for '--memory <size>': a size is"),
         (["run", "job.fl", "--record-memory", "-1"], "The value '-1' is invalid for '--record-memory <size>'"),
-        (["run", "job.fl", "--parallelism", "-2"], "the number of threads is from 1 to 256"),
+        (["run", "job.fl", "--parallelism", "-2"], "the number of threads must be from 1 to 256"),
         (["check", "job.fl", "--combiner", "--seed", "-1"], "The value '-1' is invalid for '--seed <n>'"),
         (["run", "job.fl", "-D", "a=1", "-D", "a=2"], "-D a=… is given twice, as '1' and as '2'; give it once"),
         (["check", "job.fl", "-Da=1", "-Da=1"], "-D a=… is given twice"),
-        (["run", "job.fl", "--memory", "1KiB"], "it is too little to work with; give at least 16 MiB"),
-        (["run", "job.fl", "--table-memory", "1B"], "give at least 64 B"),
-        (["run", "job.fl", "--step-limit", "0"], "the number of steps is from 1"),
-        (["run", "job.fl", "--record-memory", "1B"], "give at least 1 KiB"),
-        (["run", "job.fl", "-D", "name"], "a parameter is written name=value"),
-        (["run", "job.fl", "-D=value"], "a parameter is written name=value"),
-        (["explain", "job.fl", "--json", "--dot"], "--json and --dot exclude each other"),
+        (["run", "job.fl", "--memory", "1KiB"], "the size is too small; specify at least 16 MiB"),
+        (["run", "job.fl", "--table-memory", "1B"], "specify at least 64 B"),
+        (["run", "job.fl", "--step-limit", "0"], "the number of steps must be from 1"),
+        (["run", "job.fl", "--record-memory", "1B"], "specify at least 1 KiB"),
+        (["run", "job.fl", "-D", "name"], "a parameter must have the form name=value"),
+        (["run", "job.fl", "-D=value"], "a parameter must have the form name=value"),
+        (["explain", "job.fl", "--json", "--dot"], "--json and --dot cannot be used together"),
         (["check"], "Missing expected argument '<jobs> ...'"),
     ])
-    func `a wrong command line says what is right`(arguments: [String], message: String) {
+    func `an invalid command line is refused with an explanation`(arguments: [String], message: String) {
         let streams = RecordedStreams()
 
         let status = CommandLineProgram.run(arguments, console: Console(streams: streams, shape: FixedShape()))
@@ -85,7 +85,7 @@ import Testing
         #expect(streams.results.isEmpty)
     }
 
-    @Test func `options of a run are what the command line says`() throws {
+    @Test func `run options are taken from the command line`() throws {
         let options = try Self.options(
             "run",
             "job.fl",
@@ -118,7 +118,7 @@ import Testing
         #expect(options.recordMemoryBytes == 64 << 20)
     }
 
-    @Test func `what isn't said is left to the engine`() throws {
+    @Test func `unspecified options are left to the engine`() throws {
         let options = try Self.options("run", "job.fl")
 
         #expect(options.parameters.isEmpty)
@@ -129,13 +129,13 @@ import Testing
         #expect(options.kernelsEnabled)
     }
 
-    @Test func `exit codes are those that are documented`() {
+    @Test func `exit codes match the documentation`() {
         let statuses: [CommandStatus] = [.done, .failed, .refused, .stopped(code: 130), .brokenPipe]
 
         #expect(statuses.map(\.code) == [0, 1, 2, 130, 141])
     }
 
-    @Test func `a reader that went away ends the command quietly`() {
+    @Test func `a broken pipe ends the command silently`() {
         let streams = RecordedStreams(failure: OutputFailure(isBrokenPipe: true, message: "gone"))
 
         let status = CommandLineProgram.run(["--version"], console: Console(streams: streams, shape: FixedShape()))
@@ -144,13 +144,13 @@ import Testing
         #expect(streams.notes.isEmpty)
     }
 
-    @Test func `output that can't be written is a failure`() {
-        let streams = RecordedStreams(failure: OutputFailure(isBrokenPipe: false, message: "can't write: disk full"))
+    @Test func `a failure to write output fails the command`() {
+        let streams = RecordedStreams(failure: OutputFailure(isBrokenPipe: false, message: "cannot write: disk full"))
 
         let status = CommandLineProgram.run(["--version"], console: Console(streams: streams, shape: FixedShape()))
 
         #expect(status == .failed)
-        #expect(streams.notes == "error: can't write: disk full\n")
+        #expect(streams.notes == "error: cannot write: disk full\n")
     }
 
     static func options(_ arguments: String...) throws -> RunOptions {

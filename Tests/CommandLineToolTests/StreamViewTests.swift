@@ -33,24 +33,24 @@ import WireFormat
         return StreamView(snapshot, metrics, bytesPerSecond: 41_000_000)
     }
 
-    @Test func `a stream shows what goes in and out, its time, its pressure and its checkpoint`() {
+    @Test func `a stream shows its input, output, event time, backpressure and checkpoint`() {
         let lines = Self.view().lines.map(\.text)
 
         #expect(
             lines == [
                 "clickstream  running  12 s",
-                "  in          1.25 M records, 412 k a second, 41 MB/s",
-                "  out         120 k records, 1.2 k a second",
-                "  time        2023-11-14T22:13:20Z, 2 s behind the clock; clicks/3 is last",
+                "  in          1.25 M records, 412 k per second, 41 MB/s",
+                "  out         120 k records, 1.2 k per second",
+                "  time        2023-11-14T22:13:20Z, 2 s behind the clock; the slowest split is clicks/3",
                 "  splits      4, 12 k records to read",
                 "  windows     40 k keys, 5 MB",
-                "  held back   reading [##........] 12 %  windows [..........] 0 %",
+                "  blocked     reading [##........] 12 %  windows [..........] 0 %",
                 "  checkpoint  12, 3 s ago, 1.2 MB, took 40 ms",
             ]
         )
     }
 
-    @Test func `what is wrong comes last, as a warning`() {
+    @Test func `problems are shown last, as warnings`() {
         let lines = Self.view { metrics in
             metrics.status.lateRecords = 3
             metrics.status.rejectedRecords = 1
@@ -70,14 +70,14 @@ import WireFormat
         #expect(lines.allSatisfy { $0.count <= max(1, columnCount - 1) })
     }
 
-    @Test func `colour is used only where it is wanted`() {
+    @Test func `colour is used only if it is enabled`() {
         let view = Self.view { $0.status.warning = "slow" }
 
         #expect(view.lines(columnCount: 80, usesColor: true).last == "\u{1B}[33m  slow\u{1B}[0m")
         #expect(view.lines(columnCount: 80, usesColor: false).allSatisfy { !$0.contains("\u{1B}") })
     }
 
-    @Test func `a stream that knows no time and has no state directory says so or leaves it out`() {
+    @Test func `a stream shows a missing watermark, and omits checkpoints if it takes none`() {
         let lines = Self.view { metrics in
             metrics.status.watermark = nil
             metrics.status.slowestSplit = nil
@@ -88,7 +88,7 @@ import WireFormat
         #expect(!lines.contains { $0.contains("checkpoint") })
     }
 
-    @Test func `the figures of programs have the same members always`() {
+    @Test func `the JSON status always has the same members`() {
         let full = StreamStatusReport(StreamStatus()).json.text
 
         #expect(full.hasPrefix(#"{"job":"","state":"","warning":null,"checkpointProblem":null,"slowestSplit":null,"#))
@@ -99,7 +99,7 @@ import WireFormat
 }
 
 @Suite struct VerdictTextTests {
-    @Test func `a diagnosis names the stream and says each verdict on a line`() {
+    @Test func `a diagnosis names the stream and shows each verdict on its own line`() {
         var status = StreamStatus()
         status.job = "clicks"
         status.state = "running"
@@ -113,13 +113,13 @@ import WireFormat
         #expect(
             text == """
                 clicks: running
-                  1 of 4 splits are idle: they have nothing new, and don't hold event time back
-                  nothing has come for 12 s: the source has nothing new
+                  1 of 4 splits are idle: they have no new records, and do not hold event time back
+                  no records have arrived for 12 s: the source has no new data
                 """
         )
     }
 
-    @Test func `each operator has a line that shows who holds whom back`() {
+    @Test func `each operator has a line that shows its load and backpressure`() {
         var status = StreamStatus()
         status.job = "clicks"
         status.state = "running"
@@ -147,7 +147,7 @@ import WireFormat
         )
     }
 
-    @Test func `the subtask that got most is named with its share`() {
+    @Test func `the subtask with the most records is shown with its share`() {
         var known = OperatorStatus(
             name: "window",
             records: 400,
@@ -170,7 +170,7 @@ import WireFormat
         )
     }
 
-    @Test func `every verdict has a text that ends without a full stop`() {
+    @Test func `every verdict has a distinct message without a final full stop`() {
         let verdicts: [StreamDiagnosis.Verdict] = [
             .notRunning(age: 60_000), .ended(state: "failed"), .stopping, .sourceUnavailable(reason: "b"),
             .checkpointsFailing(reason: "disk full"), .checkpointOverdue(age: 1), .checkpointOverdue(age: nil),

@@ -29,7 +29,7 @@ import Testing
             )
     }
 
-    @Test func `each span stands below the one that it is a part of`() throws {
+    @Test func `each span appears below its parent`() throws {
         let report = try Self.report([
             Self.span(1, in: 99, "POST /v1/jobs", 1_000, 25_000),
             Self.span(2, in: 1, "run job-7", 25_000, nil),
@@ -46,23 +46,23 @@ import Testing
         #expect(
             report.text(of: "job-7") == """
                 trace 4bf9 of job-7, 96 ms
-                START  TOOK                               SPAN           PROCESS  
-                0 ms   24 ms  |======                  |  POST /v1/jobs  node 1   
-                24 ms  runs   |      >>>>>>>>>>>>>>>>>>|    run job-7    node 1   
-                48 ms  48 ms  |            ============|      map 0      node 1   failed: why, worker 3
+                START  TOOK                                 SPAN           PROCESS  
+                0 ms   24 ms    |======                  |  POST /v1/jobs  node 1   
+                24 ms  running  |      >>>>>>>>>>>>>>>>>>|    run job-7    node 1   
+                48 ms  48 ms    |            ============|      map 0      node 1   failed: why, worker 3
 
                 """
         )
     }
 
-    @Test func `of many parts the first and the newest are shown, unless all are wanted`() throws {
+    @Test func `only the first and newest of many child spans are shown, unless all are requested`() throws {
         let spans = (0..<100).map { Self.span($0 + 2, in: 1, "checkpoint \($0)", 1_000, 2_000) }
         let whole = Self.span(1, in: nil, "stream clicks", 0, nil)
 
         let lines = try Self.report([whole] + spans).text(of: "job-7").split(separator: "\n")
 
         #expect(lines.count == 23 + 1)
-        #expect(lines.contains { $0.contains("… 80 more: --all shows them") })
+        #expect(lines.contains { $0.contains("… 80 more; use --all to show them") })
         #expect(lines.last?.contains("checkpoint 99") == true)
         #expect(try Self.report([whole] + spans, showsAll: true).text(of: "job-7").split(separator: "\n").count == 103)
     }

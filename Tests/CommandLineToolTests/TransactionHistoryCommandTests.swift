@@ -6,9 +6,9 @@ import WireFormat
 
 @testable import CommandLineTool
 
-/// `weir history`, on transactions over lists and on queues.
+/// Tests `weir history` on list transactions and on queues.
 @Suite struct TransactionHistoryCommandTests {
-    /// Two lines: a question, and its answer.
+    /// Returns two lines: an invocation and its response.
     private static func lines(
         _ process: Int,
         _ function: String,
@@ -37,7 +37,7 @@ import WireFormat
         return Invocation(["history", path] + options)
     }
 
-    @Test func `transactions that one copy could have done are strictly serializable`() throws {
+    @Test func `transactions that are consistent with a single copy are strictly serializable`() throws {
         let call = try self.judge(
             Self.read("null") + Self.append("5") + Self.append(#""five""#) + Self.read(#"[5, "five"]"#)
         )
@@ -47,7 +47,7 @@ import WireFormat
         #expect(call.notes.isEmpty)
     }
 
-    @Test func `a cycle is told as a story, by the lines of the file`() throws {
+    @Test func `a cycle is explained step by step, with line numbers`() throws {
         let call = try self.judge(Self.append("5") + Self.read("[]") + Self.read("[5]"))
 
         #expect(call.status == .failed)
@@ -55,32 +55,33 @@ import WireFormat
             call.results == """
                 not strictly serializable: 3 transactions on 1 key
 
-                single anti-dependency (G-single-realtime): each of these comes before the next, and the last before the first
+                single anti-dependency (G-single-realtime): these transactions form a cycle: each precedes the next, \
+                and the last precedes the first
                   lines 1 to 2: process 1 appends 5 to "x"
-                    comes before the next, which was asked for after its answer
+                    precedes the next, which was invoked after the earlier one had returned
                   lines 3 to 4: process 2 reads "x" as []
-                    comes before the first, which appended 5 in "x", where it wasn't yet read
+                    precedes the first, which appended 5 in "x", which the earlier one did not see
 
                 """
         )
     }
 
-    @Test func `a refused transaction that was seen is shown with who saw it`() throws {
+    @Test func `an aborted transaction whose write was read is shown with its reader`() throws {
         let call = try self.judge(Self.append("5", "fail") + Self.read("[5]"))
 
         #expect(
             call.results == """
                 not strictly serializable: 2 transactions on 1 key
 
-                aborted read (G1a): 5 in "x" was read, and its transaction was refused
-                  lines 1 to 2: process 1 appends 5 to "x", and is refused
+                aborted read (G1a): 5 in "x" was read, but its transaction was aborted
+                  lines 1 to 2: process 1 appends 5 to "x", and is aborted
                   lines 3 to 4: process 2 reads "x" as [5]
 
                 """
         )
     }
 
-    @Test func `an anomaly is an object a program can read`() throws {
+    @Test func `the JSON output describes an anomaly`() throws {
         let call = try self.judge(Self.append("5") + Self.append("6") + Self.read("[6]"), "--json")
 
         #expect(call.status == .failed)
@@ -93,7 +94,7 @@ import WireFormat
         #expect(transactions.map { $0["returned"] as? Int } == [2, 6])
     }
 
-    @Test func `a queue is judged with its order, or without`() throws {
+    @Test func `a queue is checked with or without ordering`() throws {
         func queue(_ process: Int, _ function: String, _ value: Int) -> String {
             Self.lines(process, function, function == "enqueue" ? "\(value)" : "null", "ok", "\(value)")
         }
@@ -106,7 +107,7 @@ import WireFormat
             call.results == """
                 not linearizable: 4 operations on 1 queue
 
-                overtaken value: it was enqueued before another one, and dequeued after it
+                overtaken value: the value was enqueued before another value but dequeued after it
                   lines 1 to 2: process 1 enqueues 5
                   lines 3 to 4: process 1 enqueues 6
                   lines 5 to 6: process 2 dequeues 6
@@ -117,38 +118,38 @@ import WireFormat
         #expect(try self.judge(text, "--unordered").results == "linearizable: 4 operations on 1 queue\n")
     }
 
-    @Test func `the first function that is known decides what is judged, and others are left out`() throws {
+    @Test func `the first known function selects the data model, and other lines are skipped`() throws {
         let write = Self.lines(4, "write", "1", "ok", "1")
 
         let call = try self.judge(Self.append("5") + write + Self.lines(4, "enqueue", "1", "ok", "1"))
 
         #expect(call.results == "strictly serializable: 1 transaction on 1 key\n")
-        #expect(call.notes.contains(#"4 lines left out, whose "f" isn't "txn""#))
+        #expect(call.notes.contains(#"skipped 4 lines whose "f" is not "txn""#))
         #expect(try self.judge(write + Self.append("5")).results == "linearizable: 1 operation on 1 key\n")
     }
 
     @Test(arguments: [
-        (append("5") + append("5"), #"line 3: 5 is appended to "x" again, after line 1"#),
+        (append("5") + append("5"), #"line 3: 5 was already appended to "x" on line 1"#),
         (lines(1, "txn", "5", "ok", "5"), #"line 1: expected the value of a "txn" to be a list of"#),
         (lines(1, "txn", #"[["append", "x"]]"#, "ok", "5"), #"line 1: expected the value of a "txn" to be a list of"#),
         (lines(1, "txn", #"[["pop", "x", 1]]"#, "ok", "5"), #"line 1: expected the value of a "txn" to be a list of"#),
-        (lines(1, "txn", #"[["r", "x", null]]"#, "ok", "[]"), "line 2: the answer differs from what was asked for"),
+        (lines(1, "txn", #"[["r", "x", null]]"#, "ok", "[]"), "line 2: the response does not match the invocation"),
         (String(append("5").dropFirst(64)), "line 1"),
         (
             lines(1, "enqueue", "5", "ok", "5") + lines(1, "enqueue", "5", "ok", "5"),
-            "line 3: 5 is enqueued again, after line 1"
+            "line 3: 5 was already enqueued on line 1"
         ),
-        (lines(1, "enqueue", "5", "ok", "6"), "line 2: the answer differs from what was asked for in line 1"),
-        (lines(1, "enqueue", "null", "ok", "6"), "line 1: expected a value to enqueue"),
+        (lines(1, "enqueue", "5", "ok", "6"), "line 2: the response does not match the invocation on line 1"),
+        (lines(1, "enqueue", "null", "ok", "6"), "line 1: expected a non-null value to enqueue"),
     ])
-    func `a line that can't be understood is named`(text: String, problem: String) throws {
+    func `an invalid line is reported with its number`(text: String, problem: String) throws {
         let call = try self.judge(text)
 
         #expect(call.status == .refused)
         #expect(call.notes.contains(problem), "\(call.notes)")
     }
 
-    /// Pieces of lines that fit together now and then.
+    /// Fragments that occasionally combine into valid lines.
     private static let pieces = [
         #"{"process": 1, "type": "#, #"{"process": "p", "type": "#, #""invoke", "f": "#, #""ok", "f": "#,
         #""fail", "f": "#,
@@ -159,7 +160,7 @@ import WireFormat
         "null", "1", "-9223372036854775808", "1e400", #""\ud800""#, "}\n", "}\n", "\n", "\u{0}",
     ]
 
-    /// Whole lines, and pieces of others, in any order.
+    /// Returns a random mix of whole lines and fragments.
     private static func text(_ random: inout SplitMix64) -> String {
         let lines = (Self.append("1") + Self.append("2", by: 2, "fail") + Self.read("[1]") + Self.read("[2, 1]", by: 4))
             .split(separator: "\n").map { "\($0)\n" }
@@ -171,7 +172,7 @@ import WireFormat
         .joined()
     }
 
-    @Test func `any text is judged, or refused by its line`() {
+    @Test func `any text is either checked or refused with a line number`() {
         var judgedCount = 0
         for seed in 0..<UInt64(20_000) {
             var random = SplitMix64(seed: seed)

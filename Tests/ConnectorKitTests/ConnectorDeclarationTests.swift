@@ -7,7 +7,7 @@ import Testing
         "queue",
         as: [.streamSource],
         arguments: ArgumentsDeclaration("the name of a queue", count: 1...2) { text, _ in
-            text.hasPrefix("q") ? nil : "can't have \(text): queues begin with q"
+            text.hasPrefix("q") ? nil : "cannot have \(text): queues begin with q"
         },
         options: [
             OptionDeclaration("depth", .integer(1...9)), OptionDeclaration("mode", .word(["fast", "safe"])),
@@ -25,7 +25,7 @@ import Testing
 
     private static let hosts: [String: SettingValue?] = ["hosts": .string("a")]
 
-    @Test func `a call that says what was declared has no problems`() {
+    @Test func `a call that matches the declaration has no problems`() {
         let problems = Self.problems(
             [.string("q1"), .list([.string("q2")])],
             [
@@ -44,16 +44,16 @@ import Testing
         ("mode", .string("fats"), "must be one of 'fast, 'safe, not \"fats\"", .optionValue),
         ("at", .integer(6), "must be one of 'start, or a position, not 6", .optionValue),
         ("at", .boolean(true), "must be one of 'start, or a position, not true", .optionType),
-        ("hosts", .list([]), "must be a host, or a list of such, not a list", .optionValue),
-        ("hosts", .map([:]), "must be a host, or a list of such, not a map", .optionType),
-        ("extra", .map(["bad": .nil]), "can't be used: bad is refused", .optionValue),
+        ("hosts", .list([]), "must be a host, or a list of them, not a list", .optionValue),
+        ("hosts", .map([:]), "must be a host, or a list of them, not a map", .optionType),
+        ("extra", .map(["bad": .nil]), "is invalid: bad is refused", .optionValue),
         ("mark", .string("ab"), "a string of one ASCII character", .optionValue),
         ("mark", .string("\""), "a string of one ASCII character", .optionValue),
         ("shape", .call("tsv"), "must be one of 'text, 'csv or (csv :header true), not (tsv …)", .optionType),
         ("durable", .other("a function"), "must be true or false, not a function", .optionType),
         ("owner", .string(""), "must be a name, not an empty string", .optionValue),
     ])
-    func `a wrong value is told with what would be right`(
+    func `an invalid value is reported with the expected values`(
         option: String,
         value: SettingValue,
         text: String,
@@ -66,13 +66,13 @@ import Testing
         #expect(problems.first?.predicate.contains(text) == true, "\(problems)")
     }
 
-    @Test func `a word that is nearly right gets the right one`() {
+    @Test func `a misspelt word gets a suggestion`() {
         let problems = Self.problems([.string("q")], Self.hosts.merging(["mode": .string("fats")]) { $1 })
 
         #expect(problems.first?.help == "did you mean 'fast?")
     }
 
-    @Test func `an unknown option lists those that can be written`() {
+    @Test func `an unknown option gets the list of valid options`() {
         let problems = Self.problems([.string("q")], Self.hosts.merging(["dept": nil]) { $1 })
 
         #expect(problems.map(\.kind) == [.unknownOption])
@@ -82,33 +82,33 @@ import Testing
         )
     }
 
-    @Test func `an option that isn't taken here says why, whatever its value`() {
+    @Test func `a refused option is reported with the reason, regardless of its value`() {
         let problems = Self.problems([.string("q")], Self.hosts.merging(["sorted": nil]) { $1 })
 
         let sentence = problems.first?.sentence(about: "queue")
-        #expect(sentence == "queue can't have :sorted: queues have an order; leave it out")
+        #expect(sentence == "queue does not accept :sorted: queues have an order; leave it out")
     }
 
-    @Test func `an option that is needed is missed`() {
+    @Test func `a missing required option is reported`() {
         #expect(Self.problems([.string("q")], [:]).map(\.kind) == [.missingOption])
         #expect(Self.problems([.string("q")], ["hosts": nil]) == [])
     }
 
     @Test(arguments: [
-        ([SettingValue?](), "queue needs the name of a queue, and got none"),
+        ([SettingValue?](), "queue needs the name of a queue, but got none"),
         ([.string("q1"), .string("q2"), .string("q3")], "queue takes at most 2 arguments"),
         ([.list([.string("q1"), .string("q2"), .string("q3")]), nil], "queue takes at most 2 arguments"),
-        ([.integer(7)], "queue needs the name of a queue, and 7 isn't a string"),
-        ([.string("")], "not an empty string"), ([.string("x")], "queue can't have x: queues begin with q"),
+        ([.integer(7)], "queue needs the name of a queue, but 7 is not a string"),
+        ([.string("")], "not an empty string"), ([.string("x")], "queue cannot have x: queues begin with q"),
     ])
-    func `wrong arguments are told`(arguments: [SettingValue?], text: String) {
+    func `invalid arguments are reported`(arguments: [SettingValue?], text: String) {
         let problems = Self.problems(arguments, Self.hosts)
 
         #expect(problems.count == 1)
         #expect(problems.first?.sentence(about: "queue").contains(text) == true, "\(problems)")
     }
 
-    @Test func `what isn't known yet isn't wrong`() {
+    @Test func `values that are not known yet cause no problems`() {
         #expect(Self.problems([nil], ["hosts": nil, "depth": nil]) == [])
         #expect(Self.problems([nil, nil, nil], Self.hosts) == [])
     }

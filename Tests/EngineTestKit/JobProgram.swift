@@ -2,9 +2,9 @@ package import Engine
 package import FluentSyntax
 package import JobPlan
 
-/// A program of one job and literal definitions, planned and compiled without a machine for its top level.
+/// A program of one job and literal definitions, planned and compiled without evaluating its top level.
 package struct JobProgram {
-    /// What a program can't be, for this reason.
+    /// An error that explains why a program is not supported.
     package struct Refusal: Error {
         package let reason: String
     }
@@ -27,14 +27,14 @@ package struct JobProgram {
                 var values: [String: Constant] = [:]
                 for option in job.options { values[option.name] = try Self.constant(option.value, globals) }
                 found = try JobDefinition(form: job, values: values, range: form.range)
-            default: throw Refusal(reason: "only definitions are understood")
+            default: throw Refusal(reason: "only definitions are supported")
             }
         }
         guard let found else { throw Refusal(reason: "there is no job") }
         self.definition = found
     }
 
-    /// A job over `lines`, as most tests need it.
+    /// Returns a job with one input and one output, which suits most tests.
     package static func make(
         map: String,
         reduce: String? = nil,
@@ -78,9 +78,9 @@ package struct JobProgram {
                 )
             )
         case .global(let name):
-            guard let value = globals[name] else { throw Refusal(reason: "\(name) isn't defined before the job") }
+            guard let value = globals[name] else { throw Refusal(reason: "\(name) is not defined before the job") }
             return value
-        default: throw Refusal(reason: "an option is no literal")
+        default: throw Refusal(reason: "an option is not a literal")
         }
     }
 }
