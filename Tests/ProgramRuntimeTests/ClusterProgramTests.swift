@@ -8,9 +8,11 @@ import Testing
 
 @testable import ProgramRuntime
 
-/// Programs that act on a cluster, which is simulated here: `RemoteClusterTests` and `scripts/eval-cluster` have real ones.
+/// Tests of programs that use a simulated cluster.
+///
+/// `RemoteClusterTests` and `scripts/eval-cluster` use real clusters.
 @Suite struct ClusterProgramTests {
-    @Test func `a program sees who is there, who leads, and which node it asks`() throws {
+    @Test func `a program sees the cluster's nodes, its leader, and the node that it is connected to`() throws {
         let cluster = MemoryCluster()
 
         let run = try cluster.run(
@@ -23,7 +25,7 @@ import Testing
         #expect(run.lines == ["[1 2]", "2 2 a:1"])
     }
 
-    @Test func `what is proposed is read, removed, and changed where it is as expected`() throws {
+    @Test func `a proposed value can be read, deleted, and changed by compare-and-swap`() throws {
         let cluster = MemoryCluster()
 
         let run = try cluster.run(
@@ -44,7 +46,7 @@ import Testing
         #expect(cluster.times["settings"] == GroupTimes(electionTimeout: 300, heartbeatInterval: 100))
     }
 
-    @Test func `a value is as expected if it is equal, however it was written`() throws {
+    @Test func `compare-and-swap compares values by equality, not by how they were written`() throws {
         let cluster = MemoryCluster()
 
         let run = try cluster.run(
@@ -59,7 +61,7 @@ import Testing
         #expect(run.lines == ["true true true true", "false 1"])
     }
 
-    @Test func `a state that can't be restored stops the program before it saves another`() throws {
+    @Test func `a state that cannot be restored stops the program before it persists a new state`() throws {
         var options = RunOptions()
         options.access = MemoryCluster()
         let program = """
@@ -78,7 +80,7 @@ import Testing
         #expect(recorder.lines.isEmpty)
     }
 
-    @Test func `what a function changes that saves the state doesn't call it again`() throws {
+    @Test func `changes made by the persist function do not trigger it again`() throws {
         let cluster = MemoryCluster()
 
         let run = try cluster.run(
@@ -95,7 +97,7 @@ import Testing
         #expect(run.lines == ["1", "2"])
     }
 
-    @Test func `a new Raft node begins with what was restored, and an old one doesn't`() throws {
+    @Test func `a new Raft node starts with the restored state, and an existing one does not`() throws {
         let cluster = MemoryCluster()
         let program = """
             (define-raft-node settings :restore (lambda () (println "restoring") {:limit 5 :name "a"}))
@@ -107,7 +109,7 @@ import Testing
         #expect(try cluster.run(program).lines == ["6 a"])
     }
 
-    @Test func `the state goes to whoever persists it, once a form, though garbage was collected since`() throws {
+    @Test func `the persist function gets the state once per form, even after a garbage collection`() throws {
         let cluster = MemoryCluster()
 
         let run = try cluster.run(
@@ -124,7 +126,7 @@ import Testing
         #expect(run.lines.first?.contains("2") == true)
     }
 
-    @Test func `a program hears of nodes that come and go until it is stopped`() throws {
+    @Test func `a program is notified of nodes that join and leave until it is stopped`() throws {
         let cluster = MemoryCluster()
 
         let run = try cluster.run(
@@ -139,7 +141,7 @@ import Testing
         #expect(run.isCancelled)
     }
 
-    @Test func `a job of the program runs on the cluster, with the options it was defined with`() throws {
+    @Test func `a submitted job runs on the cluster with the options that it was defined with`() throws {
         let cluster = MemoryCluster()
 
         let run = try cluster.run(
@@ -169,7 +171,7 @@ import Testing
         #expect(definition.output.arguments == [.string(Array("out-2".utf8))])
     }
 
-    @Test func `a program that runs on a cluster passes cluster:join`() throws {
+    @Test func `cluster:join succeeds in a program that already runs on a cluster`() throws {
         let run = try MemoryCluster().run(#"(cluster:join "shop" :seeds ["a:1"]) (println (cluster:node-count))"#)
 
         #expect(run.lines == ["2"])

@@ -9,7 +9,7 @@ import Testing
 
 @testable import ProgramRuntime
 
-/// Programs with exact data in this process.
+/// Tests of programs that use an in-process transactional store.
 @Suite struct DataProgramTests {
     private func run(_ text: String, options: RunOptions = RunOptions()) throws -> [String] {
         let observer = Recorder()
@@ -29,7 +29,7 @@ import Testing
 
     // MARK: Maps
 
-    @Test func `entries are there until they are removed`() throws {
+    @Test func `entries exist until they are removed`() throws {
         let lines = try self.run(
             Self.map + """
                 (put! config "version" "1.0")
@@ -42,7 +42,7 @@ import Testing
         #expect(lines == ["1.0 nil 5 true", "nil false"])
     }
 
-    @Test func `values of all types come back as they were, under keys that are equal`() throws {
+    @Test func `values of all types round-trip, and equal keys refer to the same entry`() throws {
         let lines = try self.run(
             Self.map + """
                 (put! config :a {:list [1 2.5 nil true] "text" (set ['x])})
@@ -56,7 +56,7 @@ import Testing
         #expect(lines == ["\(value) \(value)", "one [\"1\" \"a\"]"])
     }
 
-    @Test func `a value is exchanged where it is as expected, and absent ones are nil`() throws {
+    @Test func `cas! replaces a value only if it is the expected one, and treats a missing entry as nil`() throws {
         let lines = try self.run(
             Self.map + """
                 (println (cas! config "version" "1.0" "1.1"))
@@ -68,7 +68,7 @@ import Testing
         #expect(lines == ["false", "true", "true 1.1"])
     }
 
-    @Test func `an update gives the function the old value first, and answers the new one`() throws {
+    @Test func `update! passes the old value as the first argument and returns the new value`() throws {
         let lines = try self.run(
             Self.map + """
                 (put! config :balance 500)
@@ -81,7 +81,7 @@ import Testing
         #expect(lines == ["400", "[\"ann\"]", "400 [\"ann\"]"])
     }
 
-    @Test func `entries with a time to live end by themselves`() throws {
+    @Test func `entries with a time to live expire automatically`() throws {
         let lines = try self.run(
             Self.map + """
                 (put! config "session" 1 :ttl "20 ms")
@@ -98,7 +98,7 @@ import Testing
         "(update! config :a (lambda (n) (and n (inc n))))", "(cas! config :a 1 2)",
         "(distributed-transaction (lambda () (put! config :a 1 :ttl 200) (update! config :a inc)))",
     ])
-    func `an entry that is changed in place keeps its time, and one that is put anew doesn't`(change: String) throws {
+    func `an entry keeps its expiry time when it is updated, but not when it is replaced by put!`(change: String) throws {
         let lines = try self.run(
             Self.map + """
                 (for (key [:b :a]) (put! config key 1 :ttl 200))
@@ -114,7 +114,7 @@ import Testing
         #expect(lines == ["nil 3"])
     }
 
-    @Test func `whoever reads the log finds text keys as they are written`() throws {
+    @Test func `string keys are stored in the log as they were written`() throws {
         let log = try LocalDataLog()
         defer { log.close() }
         var options = RunOptions()
@@ -136,13 +136,13 @@ import Testing
         ("(put! config :a 1 :ttl 0)", "needs a span of time from 1 ms"),
         ("(distributed-map (join (range 100)))", "has from 1 to 100 bytes"),
     ])
-    func `what can't be done says what to do`(text: String, reason: String) throws {
+    func `an invalid call fails with advice`(text: String, reason: String) throws {
         let failure = try self.failure(of: Self.map + text)
 
         #expect(failure.contains(reason), "\(failure)")
     }
 
-    @Test func `a program that can't reach the data of its cluster gets none of its own`() throws {
+    @Test func `a program that cannot reach its cluster's store does not fall back to a local one`() throws {
         var options = RunOptions()
         options.actors = .nowhere("submit two programs")
 
@@ -153,7 +153,7 @@ import Testing
 
     // MARK: Transactions
 
-    /// The specification's transfer, as it is written there.
+    /// The transfer example, copied verbatim from the specification.
     private static let transfer = """
         (distributed-transaction
           :coordinator (cluster:leader)
@@ -180,7 +180,7 @@ import Testing
         #expect(lines == ["400 120"])
     }
 
-    @Test func `a transaction that fails changes nothing, and answers its value otherwise`() throws {
+    @Test func `a transaction returns its value, or changes nothing if it fails`() throws {
         let lines = try self.run(
             Self.accounts + """
                 (define (transfer amount)
@@ -197,7 +197,7 @@ import Testing
         #expect(lines == ["400 too much", "400 120"])
     }
 
-    @Test func `what fails inside of a transaction, and is caught there, is taken back alone`() throws {
+    @Test func `a nested transaction whose error is caught is rolled back without the outer one`() throws {
         let lines = try self.run(
             Self.accounts + """
                 (distributed-transaction
@@ -214,7 +214,7 @@ import Testing
         #expect(lines == ["1 20 20"])
     }
 
-    @Test func `programs that move money between the same accounts at once lose none`() throws {
+    @Test func `concurrent programs that transfer money between the same accounts lose none`() throws {
         let log = try LocalDataLog()
         defer { log.close() }
         var options = RunOptions()
@@ -253,7 +253,8 @@ import Testing
         #expect(lines == ["500 20"])
     }
 
-    /// Has others change the entry `n` before each call of a program, so many times.
+    /// Returns options that make a concurrent writer change the entry `n` before each of a program's first `count`
+    /// calls.
     private func options(with log: LocalDataLog, changing count: Int64) throws -> RunOptions {
         let key = try #require(DataKey(map: "app-config", [6] + Array("n".utf8)))
         let changed = Mutex<Int64>(0)
@@ -272,7 +273,7 @@ import Testing
         return options
     }
 
-    @Test func `a transaction whose entries always change ends when its time is over`() throws {
+    @Test func `a transaction that always conflicts fails at its timeout`() throws {
         let log = try LocalDataLog()
         defer { log.close() }
 
@@ -284,7 +285,7 @@ import Testing
         #expect(failure.contains("each time others had changed what it reads"), "\(failure)")
     }
 
-    @Test func `an error that came of what isn't so any more doesn't count`() throws {
+    @Test func `an error caused by a stale read is discarded and the transaction is retried`() throws {
         let log = try LocalDataLog()
         defer { log.close() }
 
@@ -304,7 +305,7 @@ import Testing
 
     // MARK: Prefixes and watches
 
-    @Test func `entries whose keys begin alike are listed in their order`() throws {
+    @Test func `entries with a common key prefix are listed in key order`() throws {
         let lines = try self.run(
             Self.map + """
                 (for (key ["user:b" "use" :user:a 7]) (put! config key 1))
@@ -315,7 +316,7 @@ import Testing
         #expect(lines == [#"[["user:a" 1] ["user:b" 1]] 4"#])
     }
 
-    @Test func `a watcher hears of each later change of its map, also of those that actors make last`() throws {
+    @Test func `a watcher is notified of every later change to its map, including the last ones by actors`() throws {
         let lines = try self.run(
             Self.map + """
                 (define-distributed-actor late :placement 'singleton (receive ((go) (put! config :z [:done]))))
@@ -329,7 +330,7 @@ import Testing
         #expect(lines == ["a 1", "a 2", "a nil", "z [:done]"])
     }
 
-    @Test func `a watcher that is too far behind gets the newest values`() throws {
+    @Test func `a watcher that lags too far behind gets the newest values`() throws {
         let lines = try self.run(
             Self.map + """
                 (define large (range 50000))

@@ -26,7 +26,8 @@ import Testing
         return observer.lines
     }
 
-    /// Evaluates an expression at the top level, or in a clause of an actor with these options.
+    /// Evaluates an expression at the top level if `place` is nil, or else in a clause of an actor with the options
+    /// `place`.
     private func value(of expression: String, in place: String?) throws -> String? {
         guard let place else { return try self.run("(println \(expression))").first }
         return try self.run(
@@ -85,7 +86,7 @@ import Testing
             ("(get tags 1)", "add!, remove!"),
         ]
     )
-    func `a wrong call says what to do`(place: String?, call: (text: String, hint: String)) throws {
+    func `an invalid call fails with advice`(place: String?, call: (text: String, hint: String)) throws {
         let message = try self.value(of: "(why (lambda () \(call.text)))", in: place)
 
         #expect(message?.contains(call.hint) == true, "\(message ?? "")")
@@ -142,7 +143,7 @@ import Testing
         #expect(runs == [["[1]"], ["[1 2]"]])
     }
 
-    @Test func `the functions of a job read and write in the order of their text`() throws {
+    @Test func `the functions of a job read and write in program order`() throws {
         let lines = try self.run(
             """
             (put! cache "step" 2)
@@ -162,7 +163,7 @@ import Testing
         #expect(lines == ["200 [[0 100]]"])
     }
 
-    @Test func `members stays a name for functions and messages of programs`() throws {
+    @Test func `members can still be used as the name of a function or message`() throws {
         let lines = try self.run(
             """
             (define-distributed-actor echo :placement 'singleton (receive (message (println message))))

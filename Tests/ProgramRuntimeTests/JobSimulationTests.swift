@@ -51,7 +51,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(40))
-    func `whatever is lost on the way, words are counted right`(seed: UInt64) throws {
+    func `word counts are correct despite injected failures`(seed: UInt64) throws {
         let directory = try Directory(Self.files)
         let simulation = try Self.simulation(
             of: """
@@ -70,7 +70,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(20))
-    func `records that can't be read are written once, too`(seed: UInt64) throws {
+    func `rejected records are also written exactly once`(seed: UInt64) throws {
         let directory = try Directory(Self.files)
         let simulation = try Self.simulation(
             of: """
@@ -87,7 +87,7 @@ import Testing
         #expect(trial.difference.isEmpty, "\(trial.difference)")
     }
 
-    @Test func `a result that depends on the order of records is found`() throws {
+    @Test func `a result that depends on the order of records is detected`() throws {
         let directory = try Directory(Self.files)
         let simulation = try Self.simulation(
             of: """
@@ -112,7 +112,7 @@ import Testing
         #expect(first.lostWorkers > 0)
     }
 
-    @Test func `lines differ by what only one result has, and by rounding`() {
+    @Test func `a result difference lists missing and surplus lines, and recognises rounding`() {
         let difference = ResultDifference(["a 1", "b 2", "b 2", "c 3"], ["a 1", "b 2", "d 4"])
         let rounding = ResultDifference(["mean\t0.30000000000000004"], ["mean\t0.3"])
 

@@ -11,7 +11,7 @@ import Testing
 @testable import ClusterService
 @testable import ProgramRuntime
 
-/// A cluster of two nodes that has only its state machines.
+/// A two-node cluster that consists only of its state machines.
 final class MemoryCluster: ClusterAccess {
     private struct State {
         var groups: [String: KeyValueStore] = [:]
@@ -19,7 +19,9 @@ final class MemoryCluster: ClusterAccess {
         var submitted: [JobSubmission] = []
         var index: UInt64 = 0
 
-        /// Who is up at each look; the last goes on.
+        /// The nodes that are up at each poll.
+        ///
+        /// The last element repeats.
         var looks: [[UInt32]] = [[1, 2]]
         var onLastPoll: (@Sendable () -> Void)?
     }
@@ -37,7 +39,9 @@ final class MemoryCluster: ClusterAccess {
         let isCancelled: Bool
     }
 
-    /// Runs a program against this cluster; one that is given looks is stopped after the last.
+    /// Runs a program against this cluster.
+    ///
+    /// If `looks` has several elements, the program is cancelled after the last poll.
     func run(_ text: String, looks: [[UInt32]] = [[1, 2]], submits: Bool = false) throws -> Run {
         self.state.withLock { $0.looks = looks }
         var options = RunOptions()
@@ -128,7 +132,7 @@ final class Recorder: RunObserver {
     private let printed = Mutex<[String]>([])
     private let logged = Mutex<[String]>([])
 
-    /// What the program and its actors have logged.
+    /// The messages that the program and its actors have logged.
     var notes: [String] { self.logged.withLock { $0 } }
 
     var lines: [String] { self.printed.withLock { $0 } }
@@ -136,7 +140,7 @@ final class Recorder: RunObserver {
     func jobStarted(_ name: String, snapshot: @escaping @Sendable () -> JobSnapshot) {}
     func jobEnded(_ summary: JobSummary) {}
 
-    /// Is called for each line.
+    /// A callback that runs for each printed line.
     let onLine = Mutex<(@Sendable () -> Void)?>(nil)
 
     func printLine(_ line: [UInt8]) {

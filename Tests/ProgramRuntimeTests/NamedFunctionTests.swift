@@ -5,7 +5,7 @@ import Testing
 
 @testable import ProgramRuntime
 
-/// Functions in messages and states, and the globals that actors know.
+/// Tests of functions in messages and states, and of the globals that actors can use.
 @Suite struct NamedFunctionTests {
     private func run(_ text: String, options: RunOptions = RunOptions()) throws -> [String] {
         let observer = Recorder()
@@ -32,7 +32,7 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `functions that no clause names go through messages, states, timers and answers`(isDurable: Bool) throws {
+    func `functions that no clause names can be passed in messages, states, timers and replies`(isDurable: Bool) throws {
         let lines = try self.run(
             Self.caller(isDurable: isDurable) + """
                 (define add-five (make-adder 5))
@@ -51,7 +51,7 @@ import Testing
         #expect(lines == ["[6 7]", "16", "49 true false", "[2] true"])
     }
 
-    @Test func `a function in a state is that of the version which calls it`() throws {
+    @Test func `a function in a state resolves to its definition in the calling version of the program`() throws {
         let log = try LocalDataLog()
         defer { log.close() }
         var options = RunOptions()
@@ -75,7 +75,7 @@ import Testing
         ("(await (? (actor caller) (apply-to heavy 1)))", "at most 256 KiB"),
         ("(put! (distributed-map \"m\") 1 (first [reason]))", "a value that can be stored"),
     ])
-    func `a function that can't travel says why, and others go on`(form: String, reason: String) throws {
+    func `sending an unserialisable function fails with a reason, and other functions still work`(form: String, reason: String) throws {
         let lines = try self.run(
             Self.caller(isDurable: false) + """
                 (define many (range 100000))
@@ -89,7 +89,7 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `actors get a global that is defined after they have begun, and keep their states`(isDurable: Bool) throws {
+    func `actors see a global that is defined after they started, and keep their states`(isDurable: Bool) throws {
         let lines = try self.run(
             """
             (define-distributed-actor gauge :placement 'singleton :durable \(isDurable) :state 0
@@ -106,7 +106,7 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `of two answers the first counts`(isDurable: Bool) throws {
+    func `only the first of two replies takes effect`(isDurable: Bool) throws {
         let lines = try self.run(
             """
             (define-distributed-actor twice :placement 'singleton :durable \(isDurable)

@@ -5,7 +5,7 @@ import Testing
 
 @testable import ProgramRuntime
 
-/// Programs with actors on simulated hosts.
+/// Tests of programs with actors on simulated hosts.
 @Suite struct ProgramSimulationTests {
     private static func search(_ text: String, runs: UInt64 = 100) throws -> ProgramSimulation.Finding? {
         try self.simulation(text).search(0..<runs).finding
@@ -27,7 +27,7 @@ import Testing
 
         """
 
-    @Test func `a program that asks first and acts then is caught, with a story that ends there`() throws {
+    @Test func `a check-then-act race is detected, and the trace ends at the violation`() throws {
         let finding = try Self.search(
             Self.office + """
                 (define-distributed-actor guest
@@ -46,7 +46,7 @@ import Testing
         #expect(finding?.story.first?.text == "the program sends (come) to guest \"Ada\"")
     }
 
-    @Test func `a race of actors that aren't durable is found, with what they waited for`() throws {
+    @Test func `a race between transient actors is detected, and the trace shows the awaited replies`() throws {
         let finding = try Self.search(
             Self.office.replacing(":state 1", with: ":state 1 :durable false") + """
                 (define-distributed-actor guest
@@ -63,7 +63,7 @@ import Testing
     }
 
     @Test(arguments: [("(put! m :n (inc (get m :n 0)))", true), ("(update! m :n (lambda (n) (inc (or n 0))))", false)])
-    func `others act between two calls on exact data of a clause, and not inside of one`(
+    func `other actors can interleave between two store calls of a clause, but not within one call`(
         form: String,
         isRace: Bool
     ) throws {
@@ -81,7 +81,7 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `a lost node takes what actors have in memory, and whoever waits for them hears of it`(isDurable: Bool) throws
+    func `losing a node loses the state of its transient actors, and waiting callers are notified`(isDurable: Bool) throws
     {
         let simulation = try Self.simulation(
             """
@@ -101,7 +101,7 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `messages that fail are counted, though no invariant breaks`(isDurable: Bool) throws {
+    func `failed messages are counted even if no invariant is violated`(isDurable: Bool) throws {
         let search = try Self.simulation(
             """
             (define-distributed-actor a :placement 'singleton :durable \(isDurable) (receive ((go) (throw "no"))))
@@ -113,7 +113,7 @@ import Testing
         #expect(search.refusal == "a didn't take go: uncaught throw: no")
     }
 
-    @Test func `actors that aren't durable wait, write and set timers under every schedule`() throws {
+    @Test func `transient actors wait, write and set timers under every schedule`() throws {
         let finding = try Self.search(
             Self.office + """
                 (define total (distributed-map "total"))
@@ -132,7 +132,7 @@ import Testing
         #expect(finding?.failure == nil, "\(finding?.story ?? [])")
     }
 
-    @Test func `actors that wait for each other fail the program that asks them`() throws {
+    @Test func `a deadlock between actors fails the program that waits for them`() throws {
         let finding = try Self.search(
             """
             (define-distributed-actor link :placement 'keyed :durable false
@@ -145,7 +145,7 @@ import Testing
         #expect(reason.contains("in a circle: link 1 → link 0 → link 1"))
     }
 
-    @Test func `a program that is right under all schedules has nothing to tell`() throws {
+    @Test func `a program that is correct under all schedules has no finding`() throws {
         let finding = try Self.search(
             Self.office + """
                 (define total (distributed-map "total"))
@@ -158,7 +158,7 @@ import Testing
         #expect(finding == nil, "\(String(describing: finding))")
     }
 
-    @Test func `a program that waits for ever is told from one that is slow`() throws {
+    @Test func `a program that waits forever is distinguished from a slow one`() throws {
         let finding = try Self.search(
             """
             (define-distributed-actor mute
@@ -173,7 +173,7 @@ import Testing
         #expect(finding?.seed == nil)
     }
 
-    @Test func `what reaches outside isn't simulated`() throws {
+    @Test func `calls with external side effects are not simulated`() throws {
         let finding = try Self.search(Self.office + "(! (actor office) (sell)) (write-to-disk 1 \"/tmp/never\")")
 
         guard case .program(let reason) = finding?.failure else {
@@ -183,7 +183,7 @@ import Testing
         #expect(reason.contains("write-to-disk isn't simulated"))
     }
 
-    // MARK: Exact data
+    // MARK: The transactional store
 
     private static let bank = """
         (define accounts (distributed-map "accounts"))
@@ -200,7 +200,7 @@ import Testing
 
         """
 
-    @Test func `transfers of actors and of the top level keep the sum`() throws {
+    @Test func `transfers by actors and by the top level preserve the total`() throws {
         let finding = try Self.search(
             Self.bank + """
                 (for (n [1 2 3]) (! (actor clerk n) (pay :ann :bob n)))
@@ -212,7 +212,7 @@ import Testing
         #expect(finding == nil, "\(String(describing: finding))")
     }
 
-    @Test func `a balance that is read in one step and written in another is caught`() throws {
+    @Test func `reading a balance in one step and writing it in another is detected as a race`() throws {
         let finding = try Self.search(
             Self.bank + """
                 (! (actor clerk 1) (pay :ann :bob 10))
@@ -231,7 +231,7 @@ import Testing
         )
     }
 
-    @Test func `whoever waits for an item with a limit goes on when that is over, without real time`() throws {
+    @Test func `a wait for a queue item times out in simulated time`() throws {
         let finding = try Self.search(
             """
             (define tasks (distributed-queue "tasks"))
@@ -246,9 +246,9 @@ import Testing
         #expect(finding == nil, "\(String(describing: finding))")
     }
 
-    // MARK: Programs without an end
+    // MARK: Non-terminating programs
 
-    @Test func `a message that is worked on for ever is told`() throws {
+    @Test func `a message handler that never finishes is reported`() throws {
         let finding = try Self.search(
             """
             (define (spin n) (spin (inc n)))
@@ -260,7 +260,7 @@ import Testing
         #expect(finding?.failure == .endless(actor: "top", steps: 10_000_000))
     }
 
-    @Test func `a program that goes on for ever is ended, which is no failure`() throws {
+    @Test func `a program that runs forever is cut off, which is not a failure`() throws {
         let text = """
             (define-distributed-actor clock :placement 'singleton (receive ((tick) (! (self) (tick)))))
             (! (actor clock) (tick))

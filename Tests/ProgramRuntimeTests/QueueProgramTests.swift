@@ -7,7 +7,7 @@ import Testing
 
 @testable import ProgramRuntime
 
-/// Programs with queues, locks, and actors that use exact data.
+/// Tests of programs with queues, locks, and actors that use the transactional store.
 @Suite struct QueueProgramTests {
     private func run(_ text: String, options: RunOptions = RunOptions()) throws -> [String] {
         let observer = Recorder()
@@ -32,7 +32,7 @@ import Testing
 
     // MARK: Queues
 
-    @Test func `what was enqueued first is dequeued first`() throws {
+    @Test func `items are dequeued in the order in which they were enqueued`() throws {
         let lines = try self.run(
             Self.data + """
                 (enqueue! tasks {:job "process" :data [1 2]})
@@ -44,7 +44,7 @@ import Testing
         #expect(lines == ["{:job \"process\" :data [1 2]} nil nil nil"])
     }
 
-    @Test func `whoever waits gets an item as soon as it is there`() throws {
+    @Test func `a waiting consumer gets an item as soon as it is enqueued`() throws {
         let lines = try self.run(
             Self.data + """
                 (define-distributed-actor producer :placement 'singleton
@@ -57,7 +57,7 @@ import Testing
         #expect(lines == ["late"])
     }
 
-    @Test func `an item that nobody has done is given out again, and goes to the failures at last`() throws {
+    @Test func `an unacknowledged item is redelivered, and finally moves to the failure queue`() throws {
         let lines = try self.run(
             Self.data + """
                 (enqueue! tasks "a")
@@ -74,7 +74,7 @@ import Testing
         #expect(lines == ["a 1 a 2", "false", "nil a"])
     }
 
-    @Test func `an item is done together with what came of it, or not at all`() throws {
+    @Test func `an item is acknowledged atomically with its result`() throws {
         let lines = try self.run(
             Self.data + """
                 (enqueue! tasks 5)
@@ -93,7 +93,7 @@ import Testing
         #expect(lines == ["10 false", "host 10", "[6 7 nil]"])
     }
 
-    @Test func `programs that take items in transactions at once take each once, in order`() throws {
+    @Test func `concurrent programs that dequeue in transactions get each item once, in order`() throws {
         let log = try LocalDataLog()
         defer { log.close() }
         var options = RunOptions()
@@ -126,7 +126,7 @@ import Testing
 
     // MARK: Locks
 
-    @Test func `a lock answers what its body does, and is free behind it, also where that fails`() throws {
+    @Test func `with-lock returns the value of its body and releases the lock, even if the body fails`() throws {
         let lines = try self.run(
             Self.data + """
                 (define lock (distributed-lock "l" :lease 60000 :timeout 50))
@@ -138,7 +138,7 @@ import Testing
         #expect(lines == ["1", "no 2"])
     }
 
-    @Test func `one program at a time has a lock`() throws {
+    @Test func `only one program holds a lock at a time`() throws {
         let log = try LocalDataLog()
         defer { log.close() }
         var options = RunOptions()
@@ -158,7 +158,7 @@ import Testing
         #expect(try self.run(Self.data + "(println (get config :n))", options: options) == ["150"])
     }
 
-    @Test func `a holder that does nothing for too long can't write any more`() throws {
+    @Test func `a holder whose lease has expired can no longer write`() throws {
         let failure = try self.failure(
             of: Self.data + """
                 (with-lock (distributed-lock "l" :lease 10)
@@ -171,7 +171,7 @@ import Testing
         #expect(failure.contains("the lock l was lost: for 10 ms its holder had changed nothing"), "\(failure)")
     }
 
-    @Test func `a lock doesn't wait for itself`() throws {
+    @Test func `acquiring a lock that the program already holds fails instead of deadlocking`() throws {
         let failure = try self.failure(
             of: "(define l (distributed-lock \"l\")) (with-lock l (with-lock l 1))"
         )
@@ -203,7 +203,7 @@ import Testing
 
             """
 
-    @Test func `a step changes exact data with its state, or neither`() throws {
+    @Test func `an actor's step changes the store and its own state atomically`() throws {
         let lines = try self.run(
             Self.bank + """
                 (define b (actor bank "b"))
@@ -216,7 +216,7 @@ import Testing
         #expect(lines == ["30", "refused", "30 70 1"])
     }
 
-    @Test func `steps of many actors that change the same entry lose nothing`() throws {
+    @Test func `many actors that change the same entry lose no updates`() throws {
         let lines = try self.run(
             Self.bank + """
                 (for (n (range 50) key (range 8)) (! (actor bank key) (move :ann :bob (if (= (mod n 2) 0) 1 -1))))
@@ -228,7 +228,7 @@ import Testing
         #expect(lines == ["400 100 0"])
     }
 
-    @Test func `an actor names data by itself, and takes items from queues`() throws {
+    @Test func `an actor can open a map by name and dequeue items`() throws {
         let lines = try self.run(
             Self.data + """
                 (define-distributed-actor worker :placement 'singleton :state []

@@ -7,9 +7,9 @@ import Testing
 
 @testable import ProgramRuntime
 
-/// Jobs that another node runs again, after the first one was lost.
+/// Tests of jobs that are replayed on another node after the first node was lost.
 @Suite struct ReplayedProgramTests {
-    /// A log as a node sees it that dies with one of its transactions, before it hears the answer.
+    /// The log as seen by a node that crashes during a given transaction, before it receives the response.
     private final class DyingLog: DataLog {
         private let log: LocalDataLog
         private let left: Atomic<Int>
@@ -72,7 +72,7 @@ import Testing
         """
 
     @Test(arguments: 1...16)
-    func `each call counts once and has the same answer, whichever transaction the first run died with`(
+    func `each call takes effect once and returns the same result, wherever the first run crashed`(
         last: Int
     ) throws {
         let log = try LocalDataLog()
@@ -87,7 +87,7 @@ import Testing
         #expect(third.lines == expected, "\(third.outcome)")
     }
 
-    @Test func `a run that takes another way fails before it changes anything, even if it catches that`() throws {
+    @Test func `a replay that diverges fails before it changes anything, even if it catches the error`() throws {
         let text = #"(for (n [1 2]) (try (put! (distributed-map "m") (str (param "key") n) n) (catch _ nil)))"#
         let log = try LocalDataLog()
         defer { log.close() }

@@ -3,7 +3,7 @@ import Testing
 
 @testable import ProgramRuntime
 
-/// Programs whose actors have supervisors.
+/// Tests of programs with supervised actors.
 @Suite struct SupervisedProgramTests {
     private func run(_ text: String) throws -> [String] {
         let observer = Recorder()
@@ -13,7 +13,7 @@ import Testing
         return observer.lines
     }
 
-    /// Three types that count, and fail when they are told to.
+    /// Three actor types that keep a count and fail on request.
     private static let workers =
         ["a", "b", "c"].map { name in
             """
@@ -43,7 +43,7 @@ import Testing
 
         """
 
-    @Test func `one-for-one gives the actor that failed its first state, and no other`() throws {
+    @Test func `one-for-one resets only the failed actor to its initial state`() throws {
         let lines = try self.run(
             "(define-supervisor s :strategy 'one-for-one :children [a b c])" + Self.workers + """
                 (! (actor a 1) (fail))
@@ -65,7 +65,7 @@ import Testing
         #expect(lines == ["[0 0 0 0]"])
     }
 
-    @Test func `rest-for-one restarts those behind the actor that failed`() throws {
+    @Test func `rest-for-one restarts the failed actor and the children listed after it`() throws {
         let lines = try self.run(
             "(define-supervisor s :strategy 'rest-for-one :children [a b c])" + Self.workers + """
                 (! (actor b 1) (fail))
@@ -76,7 +76,7 @@ import Testing
         #expect(lines == ["[0 0] 5 5"])
     }
 
-    @Test func `an actor without a supervisor goes on with its state`() throws {
+    @Test func `an actor without a supervisor keeps its state after a failure`() throws {
         let lines = try self.run(
             "(define-supervisor s :children [b])" + Self.workers + "(! (actor a 1) (fail)) (println (ask (actor a 1)))"
         )
@@ -102,7 +102,7 @@ import Testing
         #expect(lines.last?.hasPrefix("a failed: + needs a number") == true)
     }
 
-    @Test func `more restarts than allowed end the actor`() throws {
+    @Test func `an actor is stopped if it exceeds the restart limit`() throws {
         let lines = try self.run(
             "(define-supervisor s :children [a] :max-restarts 2 :within \"1 h\")" + Self.workers + Self.watcher + """
                 (for (_i (range 3)) (! (actor a 1) (fail)))
@@ -112,7 +112,7 @@ import Testing
         #expect(lines == ["a failed: uncaught throw: no"])
     }
 
-    @Test func `failures of many actors at once are counted once each`() throws {
+    @Test func `concurrent failures of many actors are counted once each`() throws {
         let lines = try self.run(
             "(define-supervisor s :children [a] :max-restarts 79 :within \"1 h\")" + Self.workers + Self.watcher + """
                 (for (key (range 8)) (! (actor a key) (add 1)) (! (actor watcher) (look-at (actor a key))))
@@ -124,7 +124,7 @@ import Testing
         #expect(lines == ["a failed: uncaught throw: no"])
     }
 
-    @Test func `the supervisor above decides where one gives up, and restarts all that it has`() throws {
+    @Test func `an exhausted supervisor escalates to its parent, which restarts all of its children`() throws {
         let lines = try self.run(
             """
             (define-supervisor inner :children [a b] :max-restarts 0)
@@ -139,7 +139,7 @@ import Testing
         #expect(lines == ["outer a", "[0 0 0] 5"])
     }
 
-    @Test func `a supervisor whose function fails leaves it to the one above`() throws {
+    @Test func `a supervisor whose function fails escalates to its parent`() throws {
         let lines = try self.run(
             """
             (define-supervisor inner :children [a] (on-failure (lambda (_actor error) (get error :no-such-field))))
@@ -151,7 +151,7 @@ import Testing
         #expect(lines == ["outer no", "a failed: uncaught throw: no"])
     }
 
-    @Test func `an actor begins again with what it was spawned with`() throws {
+    @Test func `an actor restarts with the state that it was spawned with`() throws {
         let lines = try self.run(
             """
             (define-supervisor s)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import ProgramRuntime
 
-/// Programs whose actors aren't durable, in this process.
+/// Tests of programs with transient actors in this process.
 @Suite struct TransientProgramTests {
     private func run(_ text: String) throws -> Recorder {
         let observer = Recorder()
@@ -25,7 +25,7 @@ import Testing
 
         """
 
-    @Test func `messages of each sender come once and in order, from memory and from the log`() throws {
+    @Test func `messages from each sender arrive once and in order, from memory and from the log`() throws {
         let run = try self.run(
             """
             (define-distributed-actor judge :placement 'keyed :durable false :state {}
@@ -49,7 +49,7 @@ import Testing
         #expect(run.lines == ["all"])
     }
 
-    @Test func `a clause waits for answers in any order, inside of loops and handlers`() throws {
+    @Test func `a clause awaits replies in any order, inside loops and handlers`() throws {
         let run = try self.run(
             Self.squarer + """
                 (define-distributed-actor adder :state 0
@@ -70,7 +70,7 @@ import Testing
         #expect(run.notes.count == 1)
     }
 
-    @Test func `an answer that no clause waits for comes as a message`() throws {
+    @Test func `a reply that no clause awaits arrives as a message`() throws {
         let run = try self.run(
             Self.squarer + """
                 (define-distributed-actor asker
@@ -85,7 +85,7 @@ import Testing
         #expect(run.lines == ["9", "2 4", "squarer: uncaught throw: no"])
     }
 
-    @Test func `a clause waits for a durable actor, which asks one in memory`() throws {
+    @Test func `a clause awaits a durable actor that sends a request to a transient one`() throws {
         let run = try self.run(
             Self.squarer + """
                 (define-distributed-actor keeper :placement 'singleton
@@ -101,7 +101,7 @@ import Testing
     }
 
     @Test(arguments: [1, 2, 5])
-    func `actors that wait for each other get an error that names the circle`(size: Int) throws {
+    func `actors that wait for each other get an error that names the cycle`(size: Int) throws {
         let run = try self.run(
             """
             (define-distributed-actor link :placement 'keyed :durable false
@@ -137,7 +137,7 @@ import Testing
         #expect(run.lines.sorted() == ["1", "before"])
     }
 
-    @Test func `each change of exact data counts once, however many actors compete`() throws {
+    @Test func `each store write takes effect once, however many actors compete`() throws {
         let run = try self.run(
             """
             (define bank (distributed-map "bank"))
@@ -161,7 +161,7 @@ import Testing
         #expect(run.lines == ["840 160 1", "1520 nil"])
     }
 
-    @Test func `an actor that has stopped is gone for askers, watchers and discover-actors`() throws {
+    @Test func `a stopped actor no longer exists for callers, watchers and discover-actors`() throws {
         let run = try self.run(
             Self.squarer + """
                 (define-distributed-actor guard
@@ -180,7 +180,7 @@ import Testing
         #expect(run.lines == ["3", "stopped", "gone", "squarer: there is no such actor any more", "2"])
     }
 
-    @Test func `a supervisor restarts actors in memory and in the log together`() throws {
+    @Test func `a supervisor restarts transient and durable actors together`() throws {
         let run = try self.run(
             """
             (define-supervisor boss :strategy 'one-for-all :max-restarts 2 :children [quick slow])
@@ -205,7 +205,7 @@ import Testing
         #expect(run.lines == round + round + ["quick: there is no such actor any more"])
     }
 
-    @Test func `timers come in the order of their times, and the program ends behind the last`() throws {
+    @Test func `timers fire in deadline order, and the program ends after the last one`() throws {
         let run = try self.run(
             """
             (define-distributed-actor clock
@@ -219,7 +219,7 @@ import Testing
         #expect(run.lines == ["10 true", "20 true", "30 true"])
     }
 
-    @Test func `an endless loop, a large state and an unknown message fail, and the actor goes on`() throws {
+    @Test func `an infinite loop, an oversized state and an unknown message fail, and the actor continues`() throws {
         let run = try self.run(
             Self.squarer + """
                 (define-distributed-actor glutton (receive ((swell _reply-to) (become (range 250000)))))
@@ -234,7 +234,7 @@ import Testing
         #expect(run.lines.count == 4 && zip(run.lines, parts).allSatisfy { $0.contains($1) }, "\(run.lines)")
     }
 
-    @Test func `a question that no clause answers fails when nobody has anything to do`() throws {
+    @Test func `a request that no clause replies to fails when all actors are idle`() throws {
         let run = try self.run(
             """
             (define-distributed-actor mute (receive ((go _reply-to) nil)))

@@ -3,9 +3,9 @@ import Testing
 
 @testable import RaftCore
 
-/// Raft §5.1, §5.2 and §5.4.1, a test for each rule.
+/// One test for each rule of Raft §5.1, §5.2 and §5.4.1.
 @Suite struct ElectionPaperTests {
-    @Test func `a server begins as a follower, and stays one as long as it hears a leader`() {
+    @Test func `a server starts as a follower and remains one while it hears from a leader`() {
         var replica = RaftReplica.make()
         var now: Int64 = 1
 
@@ -19,7 +19,7 @@ import Testing
         #expect(replica.term == Term(rawValue: 1))
     }
 
-    @Test func `one that hears nothing asks first whether it would win, and changes no term`() {
+    @Test func `a follower that times out requests pre-votes without changing its term`() {
         var replica = RaftReplica.make()
 
         let effects = replica.step(.tick(now: 302))
@@ -34,7 +34,7 @@ import Testing
         #expect(replica.term == Term(rawValue: 1))
     }
 
-    @Test func `to begin an election it increments its term and votes for itself, durably, before it asks`() {
+    @Test func `a candidate durably increments its term and votes for itself before it requests votes`() {
         var replica = RaftReplica.make()
         _ = replica.step(.tick(now: 302))
 
@@ -51,7 +51,7 @@ import Testing
     }
 
     @Test(arguments: [(3, 1), (5, 2), (4, 2), (7, 3)])
-    func `a majority of votes wins, and one vote less doesn't`(count: Int, needed: Int) {
+    func `a majority of votes wins, and one vote fewer does not`(count: Int, needed: Int) {
         var replica = RaftReplica.make(count)
         _ = replica.step(.tick(now: 302))
         for voter in 2...UInt32(count) { replica.receive(.preVote(isGranted: true), from: ReplicaID(voter), term: 2) }
@@ -65,7 +65,7 @@ import Testing
         #expect(effects.contains(.becameLeader(Term(rawValue: 2))))
     }
 
-    @Test func `a voter's vote counts once`() {
+    @Test func `a duplicate vote is counted once`() {
         var replica = RaftReplica.make(5)
         _ = replica.step(.tick(now: 302))
         for voter in 2...3 as ClosedRange<UInt32> {
@@ -79,7 +79,7 @@ import Testing
         #expect(replica.role == .candidate)
     }
 
-    @Test func `a candidate whose own vote isn't durable doesn't lead`() {
+    @Test func `a candidate does not become leader until its own vote is durable`() {
         var replica = RaftReplica.make(1)
 
         _ = replica.step(.tick(now: 302))
@@ -89,7 +89,7 @@ import Testing
         #expect(replica.role == .leader)
     }
 
-    @Test func `a server votes for one candidate in a term, the first, and tells it when that is durable`() {
+    @Test func `a server votes for the first candidate of a term, and replies once the vote is durable`() {
         var replica = RaftReplica.make()
         let request = RaftMessage.Body.requestVote(lastEntry: LogPosition(1, 1), isTransfer: false)
 
@@ -107,7 +107,7 @@ import Testing
         )
     }
 
-    @Test func `asked again by the same candidate, it gives the same vote`() {
+    @Test func `a repeated request from the same candidate gets the same vote`() {
         var replica = RaftReplica.make(term: 2, votedFor: ReplicaID(2))
         let request = RaftMessage.Body.requestVote(lastEntry: LogPosition(1, 1), isTransfer: false)
 
@@ -120,7 +120,7 @@ import Testing
         (LogPosition(3, 2), true), (LogPosition(2, 3), true), (LogPosition(2, 4), true), (LogPosition(2, 2), false),
         (LogPosition(1, 9), false),
     ])
-    func `a vote goes only to a log that is as up to date`(candidate: LogPosition, isGranted: Bool) {
+    func `a vote is granted only to a candidate whose log is at least as up to date`(candidate: LogPosition, isGranted: Bool) {
         var replica = RaftReplica.make(term: 3, terms: [2, 2])
 
         replica.receive(.requestVote(lastEntry: candidate, isTransfer: false), from: ReplicaID(2), term: 4)
@@ -128,7 +128,7 @@ import Testing
         #expect(replica.storeAll() == [replica.message(.vote(isGranted: isGranted), to: 2)])
     }
 
-    @Test func `a candidate that hears the leader of its term follows it`() {
+    @Test func `a candidate that hears from the leader of its term becomes a follower`() {
         var replica = RaftReplica.make()
         _ = replica.step(.tick(now: 302))
         replica.receive(.preVote(isGranted: true), from: ReplicaID(2), term: 2)
@@ -140,7 +140,7 @@ import Testing
         #expect(replica.leader == ReplicaID(3))
     }
 
-    @Test func `a leader that hears of a newer term steps down`() {
+    @Test func `a leader that learns of a newer term steps down`() {
         var replica = RaftReplica.makeLeader()
 
         let effects = replica.receive(.newerTerm, from: ReplicaID(2), term: 5)
@@ -150,7 +150,7 @@ import Testing
         #expect(replica.term == Term(rawValue: 5))
     }
 
-    @Test func `who speaks of an older term is told the newer one`() {
+    @Test func `a message from an older term gets a reply with the current term`() {
         var replica = RaftReplica.make(term: 4)
 
         #expect(replica.append([], after: .zero, term: 3) == [replica.message(.newerTerm, to: 2)])
@@ -160,7 +160,7 @@ import Testing
         )
     }
 
-    @Test func `timeouts lie between the election timeout and twice that, and differ`() {
+    @Test func `election timeouts are randomised between one and two times the configured value`() {
         var replica = RaftReplica.make()
         var seen: Set<Int64> = []
 
@@ -174,9 +174,9 @@ import Testing
     }
 }
 
-/// Pre-vote and check-quorum: the thesis, §4.2.3, §6.2 and §9.6.
+/// Tests of pre-vote and check-quorum (Raft thesis §4.2.3, §6.2 and §9.6).
 @Suite struct LeaderContactTests {
-    @Test func `who hears a leader answers nobody who wants to be one`() {
+    @Test func `a follower with a live leader ignores vote and pre-vote requests`() {
         var replica = RaftReplica.make()
         replica.append([], after: LogPosition(1, 1), term: 1)
 
@@ -186,7 +186,7 @@ import Testing
         #expect(replica.term == Term(rawValue: 1))
     }
 
-    @Test func `unless the leader itself asked for the election`() {
+    @Test func `a follower with a live leader grants a vote for a leadership transfer`() {
         var replica = RaftReplica.make()
         replica.append([], after: LogPosition(1, 1), term: 1)
 
@@ -196,7 +196,7 @@ import Testing
         #expect(replica.storeAll() == [replica.message(.vote(isGranted: true), to: 3)])
     }
 
-    @Test func `a pre-vote changes nothing at the voter`() {
+    @Test func `a pre-vote does not change the voter's state`() {
         var replica = RaftReplica.make()
         let before = replica.hardState
 
@@ -206,7 +206,7 @@ import Testing
         #expect(replica.hardState == before)
     }
 
-    @Test func `a leader that a majority doesn't answer steps down within two election timeouts`() {
+    @Test func `a leader without replies from a majority steps down within two election timeouts`() {
         var replica = RaftReplica.makeLeader()
         let start = replica.now
 
@@ -217,7 +217,7 @@ import Testing
         #expect(replica.role != .leader)
     }
 
-    @Test func `a leader that is silent on a connection that stands is waited for longer`() {
+    @Test func `a follower waits longer for a silent leader whose connection is still open`() {
         var replica = RaftReplica.make(silenceGrace: 450)
         replica.append([], after: LogPosition(1, 1), term: 1)
 
@@ -228,7 +228,7 @@ import Testing
         #expect(replica.role == .preCandidate)
     }
 
-    @Test func `when the connection to its leader breaks, nobody waits any longer than without one`() {
+    @Test func `the grace period ends when the connection to the leader breaks`() {
         var replica = RaftReplica.make(silenceGrace: 450)
         replica.append([], after: LogPosition(1, 1), term: 1)
 
@@ -240,7 +240,7 @@ import Testing
         #expect(replica.electionDeadline == deadline - 450)
     }
 
-    @Test func `a leader doesn't give up before its followers would campaign`() {
+    @Test func `a leader does not step down before its followers would campaign`() {
         var replica = RaftReplica.makeLeader(silenceGrace: 450)
         let start = replica.now
 
@@ -251,7 +251,7 @@ import Testing
         #expect(replica.role == .follower)
     }
 
-    @Test func `a leader whose storage does nothing for too long steps down, and doesn't campaign`() {
+    @Test func `a leader whose storage stalls for too long steps down and does not campaign`() {
         var replica = RaftReplica.makeLeader(1) { $0.storageStallLimit = 500 }
         _ = replica.step(.propose([Proposal(id: ProposalID(rawValue: 1), command: [1])]))
         let start = replica.now
@@ -264,7 +264,7 @@ import Testing
         #expect(replica.role == .follower)
     }
 
-    @Test func `heartbeats don't wait for the disk`() {
+    @Test func `heartbeats do not wait for the disk`() {
         var replica = RaftReplica.makeLeader()
         _ = replica.step(.propose([Proposal(id: ProposalID(rawValue: 1), command: [1])]))
 
@@ -275,7 +275,7 @@ import Testing
         #expect(replica.storage.pending.count == 1)
     }
 
-    @Test func `a candidate whose term isn't durable begins no other election`() {
+    @Test func `a candidate starts no further election until its term is durable`() {
         var replica = RaftReplica.make()
         _ = replica.step(.tick(now: 302))
         replica.receive(.preVote(isGranted: true), from: ReplicaID(2), term: 2)

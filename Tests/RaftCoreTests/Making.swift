@@ -13,15 +13,16 @@ extension LogPosition {
 }
 
 extension Membership {
-    /// Voters 1, 2, … .
+    /// Returns a membership with the voters 1 to `count`.
     static func make(_ count: Int) -> Membership {
         Membership(voters: (1...count).map { ReplicaID(UInt32($0)) })
     }
 }
 
 extension RaftReplica {
-    /// Replica 1 of `count`, at time 0 and in term `term`; its log is the founding membership as entry 1.1, and then a
-    /// command of each of `terms`.
+    /// Returns replica 1 of `count`, at time 0 and in term `term`.
+    ///
+    /// Its log has the founding membership as entry 1.1, followed by one command for each of `terms`.
     static func make(
         _ count: Int = 3,
         term: UInt64 = 1,
@@ -55,7 +56,9 @@ extension RaftReplica {
         return replica
     }
 
-    /// The same in the role of leader of term `term` + 1, with its first entry durable and sent, but not committed.
+    /// Returns the same replica as `make`, but as the leader of term `term` + 1.
+    ///
+    /// Its first entry is durable and sent, but not committed.
     static func makeLeader(
         _ count: Int = 3,
         term: UInt64 = 1,
@@ -69,7 +72,7 @@ extension RaftReplica {
         return replica
     }
 
-    /// Lets the election timeout pass, and gives it every vote.
+    /// Advances past the election timeout and grants the replica every vote.
     mutating func win() {
         _ = self.step(.tick(now: self.electionDeadline))
         for voter in self.membership.voters where voter != self.id {
@@ -81,7 +84,7 @@ extension RaftReplica {
         }
     }
 
-    /// Whatever was written is durable.
+    /// Reports all pending writes as durable.
     @discardableResult
     mutating func storeAll() -> [Effect] { self.step(.stored(through: self.storage.lastWrite)) }
 
@@ -92,7 +95,7 @@ extension RaftReplica {
         )
     }
 
-    /// A follower says that it holds the log through an index.
+    /// Delivers a follower's acknowledgement of the log through `index`.
     @discardableResult
     mutating func accept(_ index: UInt64, from sender: UInt32, session: UInt64? = nil) -> [Effect] {
         let session = session.map { ReplicationSession(rawValue: $0) } ?? self.session(of: sender)
@@ -107,7 +110,7 @@ extension RaftReplica {
         self.leadership.followers.first { $0.id == ReplicaID(node) }?.session ?? ReplicationSession(rawValue: 0)
     }
 
-    /// A leader of `term` sends entries that follow `previous`.
+    /// Delivers entries that follow `previous` from a leader of `term`.
     @discardableResult
     mutating func append(
         _ terms: [UInt64],
@@ -132,7 +135,9 @@ extension RaftReplica {
 }
 
 extension LogEntry {
-    /// A command of each term, at the indexes from `first` on; the command says its place.
+    /// Returns one command for each term, starting at index `first`.
+    ///
+    /// Each command contains its own term and index.
     static func make(_ terms: [UInt64], from first: UInt64) -> [LogEntry] {
         terms.enumerated().map { offset, term in
             let index = first + UInt64(offset)
@@ -146,7 +151,7 @@ extension LogEntry {
 }
 
 extension [RaftReplica.Effect] {
-    /// The messages among them, without their envelopes.
+    /// The bodies of the sent messages.
     var sent: [RaftMessage.Body] {
         self.compactMap { if case .send(let message) = $0 { message.body } else { nil } }
     }

@@ -3,9 +3,9 @@ import Testing
 
 @testable import RaftCore
 
-/// Raft §6 and chapter 4 of the thesis: membership changes, and leadership transfers of §3.10.
+/// Tests of membership changes (Raft §6 and thesis chapter 4) and leadership transfer (thesis §3.10).
 @Suite struct MembershipPaperTests {
-    @Test func `a joint configuration decides only with both majorities`() throws {
+    @Test func `a joint configuration needs both majorities for a quorum`() throws {
         let old = Membership.make(3)
         let target = Membership(voters: [ReplicaID(3), ReplicaID(4), ReplicaID(5)])
         let joint = try #require(old.step(towards: target))
@@ -19,7 +19,7 @@ import Testing
         #expect(joint.leavingJoint() == target)
     }
 
-    @Test func `one voter more or less is one step`() throws {
+    @Test func `adding or removing one voter takes one step`() throws {
         let more = Membership(voters: Membership.make(3).voters + [ReplicaID(4)])
 
         #expect(Membership.make(3).step(towards: more) == more)
@@ -27,7 +27,7 @@ import Testing
         #expect(more.step(towards: more) == nil)
     }
 
-    @Test func `a membership is in force as soon as it is in the log, and not when it is cut off again`() {
+    @Test func `a membership takes effect when it is appended, and is reverted if it is truncated`() {
         var replica = RaftReplica.make(term: 2)
         let wider = Membership(voters: Membership.make(3).voters + [ReplicaID(4)])
         let entry = LogEntry(index: LogIndex(rawValue: 2), term: Term(rawValue: 2), payload: .membership(wider))
@@ -45,7 +45,7 @@ import Testing
         #expect(replica.membership == .make(3))
     }
 
-    @Test func `no change is taken before the leader has committed an entry of its term`() {
+    @Test func `no change is accepted before the leader has committed an entry of its term`() {
         var replica = RaftReplica.makeLeader(4)
         let target = Membership.make(3)
 
@@ -58,7 +58,7 @@ import Testing
         #expect(later.written?.entries.map(\.payload) == [.membership(target)])
     }
 
-    @Test func `a second change waits for the first, and a joint configuration is left by itself`() {
+    @Test func `a second change is refused during the first, and a joint configuration ends automatically`() {
         var replica = RaftReplica.makeLeader { $0.promotionLagLimit = .max }
         replica.accept(2, from: 2)
         let target = Membership(voters: [ReplicaID(1), ReplicaID(4), ReplicaID(5)])
@@ -77,7 +77,7 @@ import Testing
         #expect(replica.lastPosition == LogPosition(2, 4))
     }
 
-    @Test func `a replica that is far behind doesn't become a voter`() {
+    @Test func `a replica that lags far behind does not become a voter`() {
         var replica = RaftReplica.makeLeader(terms: [1, 1, 1]) { $0.promotionLagLimit = 2 }
         replica.accept(5, from: 2)
         let target = Membership(voters: Membership.make(3).voters + [ReplicaID(4)])
@@ -87,14 +87,14 @@ import Testing
         #expect(effects == [.resolve(ProposalID(rawValue: 1), .refused(.notCaughtUp(ReplicaID(4))))])
     }
 
-    @Test func `a leader that removes itself leads until that is committed, and hands over`() {
+    @Test func `a leader that removes itself leads until the change commits, then transfers leadership`() {
         var replica = RaftReplica.makeLeader(2)
         replica.accept(2, from: 2)
         let target = Membership(voters: [ReplicaID(2)])
         _ = replica.step(.changeMembership(ProposalID(rawValue: 1), target: target))
         replica.storeAll()
         #expect(replica.role == .leader)
-        // Its own copy no longer counts.
+        // The leader's own copy no longer counts towards the quorum.
         #expect(replica.commitIndex == LogIndex(rawValue: 2))
 
         let effects = replica.accept(3, from: 2)
@@ -104,7 +104,7 @@ import Testing
         #expect(replica.commitIndex == LogIndex(rawValue: 3))
     }
 
-    @Test func `one whose removal isn't committed still campaigns, as nobody else may have its entry`() {
+    @Test func `a replica whose removal is uncommitted still campaigns, as only it may have the entry`() {
         var state = RecoveredState.founding(.make(2))
         let removal = Membership(voters: [ReplicaID(2)])
         state.entries.append(
@@ -117,7 +117,7 @@ import Testing
         #expect(effects == [replica.message(.requestPreVote(lastEntry: LogPosition(1, 2)), to: 2, term: 2)])
     }
 
-    @Test func `a replica that doesn't know yet that it votes is asked all the same`() {
+    @Test func `a replica that does not yet know that it is a voter still grants its vote`() {
         var state = RecoveredState.founding(.make(3))
         state.entries = []
         var replica = RaftReplica.make(state, id: ReplicaID(9))
@@ -127,7 +127,7 @@ import Testing
         #expect(replica.storeAll() == [replica.message(.vote(isGranted: true), to: 2)])
     }
 
-    @Test func `a learner gets the log, counts for nothing, and doesn't campaign`() {
+    @Test func `a learner receives the log, but is not part of the quorum and does not campaign`() {
         var state = RecoveredState.founding(Membership(voters: [ReplicaID(2)], learners: [ReplicaID(1)]))
         var learner = RaftReplica.make(state)
         state.hardState.term = Term(rawValue: 1)
@@ -141,7 +141,9 @@ import Testing
         #expect(leader.matchIndex(of: ReplicaID(1)) == .zero)
     }
 
-    /// A learner with an entry of term 2, which replica 2, who counts it as a voter, has asked for its vote with an older log.
+    /// Returns a learner with an entry of term 2.
+    ///
+    /// Replica 2, which has an older log and regards the learner as a voter, has requested its vote.
     private static func makeNeededLearner() -> RaftReplica {
         let voters = [2, 3, 4].map { ReplicaID($0) }
         var state = RecoveredState.founding(Membership(voters: voters, learners: [ReplicaID(1)]))
@@ -152,7 +154,7 @@ import Testing
         return learner
     }
 
-    @Test func `a learner that holds others up as its log is newer stands itself, without a vote of its own`() {
+    @Test func `a learner whose newer log blocks an election campaigns without counting its own vote`() {
         var learner = Self.makeNeededLearner()
 
         let asked = learner.step(.tick(now: 302))
@@ -172,7 +174,7 @@ import Testing
         #expect(learner.role == .follower)
     }
 
-    @Test func `a learner that held others up doesn't stand once there is a leader`() {
+    @Test func `a learner that blocked an election does not campaign once there is a leader`() {
         var learner = Self.makeNeededLearner()
 
         learner.append([], after: LogPosition(2, 2), term: 3)
@@ -181,7 +183,7 @@ import Testing
         #expect(learner.role == .follower)
     }
 
-    @Test func `leadership goes to one that holds everything, who campaigns at once`() {
+    @Test func `leadership is transferred once the target has caught up, and it campaigns immediately`() {
         var leader = RaftReplica.makeLeader()
         leader.accept(2, from: 2)
         _ = leader.step(.propose([Proposal(id: ProposalID(rawValue: 1), command: [1])]))
@@ -203,7 +205,7 @@ import Testing
         )
     }
 
-    @Test func `a transfer that takes longer than an election is given up`() {
+    @Test func `a transfer that takes longer than an election timeout is aborted`() {
         var leader = RaftReplica.makeLeader()
         leader.accept(2, from: 2)
         _ = leader.step(.transferLeadership(to: ReplicaID(3)))

@@ -3,11 +3,11 @@ import Testing
 
 @testable import RaftCore
 
-/// Linearizable reads: thesis §6.4.
+/// Tests of linearizable reads (Raft thesis §6.4).
 @Suite struct ReadIndexTests {
     private let id = ReadID(rawValue: 1)
 
-    /// A leader of three that has committed and applied its first entry, at index 2.
+    /// Returns the leader of three replicas, which has committed and applied its first entry at index 2.
     private static func makeLeader(configure: (inout RaftConfiguration) -> Void = { _ in }) -> RaftReplica {
         var replica = RaftReplica.makeLeader(configure: configure)
         replica.accept(2, from: 2)
@@ -15,7 +15,7 @@ import Testing
         return replica
     }
 
-    @Test func `a read is served when a quorum has answered a heartbeat that was sent behind it`() {
+    @Test func `a read is served once a quorum has acknowledged a heartbeat sent after the read`() {
         var replica = Self.makeLeader()
 
         let asked = replica.step(.read([self.id]))
@@ -40,7 +40,7 @@ import Testing
         #expect(new.contains(.serveReads([self.id], at: LogIndex(rawValue: 2))))
     }
 
-    @Test func `reads that come during a round share the next one`() {
+    @Test func `reads that arrive during a heartbeat round share the next round`() {
         var replica = Self.makeLeader()
         _ = replica.step(.read([self.id]))
         let others = [ReadID(rawValue: 2), ReadID(rawValue: 3)]
@@ -82,7 +82,7 @@ import Testing
         #expect(applied == [.serveReads([self.id], at: LogIndex(rawValue: 2))])
     }
 
-    @Test func `a read that waits for a voter who is removed is served by those who are left`() {
+    @Test func `a read that waits for a removed voter is confirmed by the remaining voters`() {
         var replica = RaftReplica.makeLeader(2)
         replica.accept(2, from: 2)
         _ = replica.step(.applied(through: LogIndex(rawValue: 2)))
@@ -93,7 +93,7 @@ import Testing
         #expect(alone.contains(.serveReads([self.id], at: LogIndex(rawValue: 2))))
     }
 
-    @Test func `a leader that is deposed refuses what it hasn't served`() {
+    @Test func `a deposed leader refuses its pending reads`() {
         var replica = Self.makeLeader()
         _ = replica.step(.read([self.id]))
 
@@ -102,7 +102,7 @@ import Testing
         #expect(effects.contains(.refuseReads([self.id], leader: nil)))
     }
 
-    @Test func `reads beyond the limit are refused, and those for another leader are sent there`() {
+    @Test func `reads beyond the limit are refused, and a follower redirects reads to the leader`() {
         var replica = Self.makeLeader { $0.readsLimit = 1 }
         _ = replica.step(.read([self.id]))
         var follower = RaftReplica.make()

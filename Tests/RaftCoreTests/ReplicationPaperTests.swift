@@ -3,9 +3,9 @@ import Testing
 
 @testable import RaftCore
 
-/// Raft §5.3, §5.4.2 and §8, a test for each rule; and what asynchronous storage adds to them.
+/// One test for each rule of Raft §5.3, §5.4.2 and §8, and for the rules that asynchronous storage adds.
 @Suite struct ReplicationPaperTests {
-    @Test func `a new leader's first entry is an empty one, sent while it is written`() {
+    @Test func `a new leader's first entry is empty, and is sent while it is being written`() {
         var replica = RaftReplica.make()
         _ = replica.step(.tick(now: 302))
         replica.receive(.preVote(isGranted: true), from: ReplicaID(2), term: 2)
@@ -20,7 +20,7 @@ import Testing
         #expect(requests.map(\.previous) == [LogPosition(1, 1), LogPosition(1, 1)])
     }
 
-    @Test func `an entry on a majority is committed, and with it everything before`() {
+    @Test func `an entry stored on a majority is committed, along with all earlier entries`() {
         var replica = RaftReplica.makeLeader(5, terms: [1, 1])
 
         #expect(replica.accept(4, from: 2).applied == [])
@@ -30,7 +30,7 @@ import Testing
         #expect(effects.applied == [LogPosition(1, 1), LogPosition(1, 2), LogPosition(1, 3), LogPosition(2, 4)])
     }
 
-    @Test func `followers that want to know it hear at once what is committed, each when it has it`() {
+    @Test func `with commit notifications, each follower learns of a commit as soon as it has the entry`() {
         var replica = RaftReplica.makeLeader(configure: { $0.notifiesCommits = true })
         let commits = { (effects: [RaftReplica.Effect]) in
             effects.sent.compactMap { body -> LogIndex? in
@@ -43,7 +43,7 @@ import Testing
         #expect(commits(replica.accept(2, from: 3)) == [])
     }
 
-    @Test func `an entry of an older term isn't committed by counting (figure 8)`() {
+    @Test func `an entry of an older term is not committed by counting replicas (figure 8)`() {
         var replica = RaftReplica.makeLeader(terms: [1, 1])
 
         replica.accept(3, from: 2)
@@ -54,7 +54,7 @@ import Testing
         #expect(replica.commitIndex == LogIndex(rawValue: 4))
     }
 
-    @Test func `the leader's own copy counts only when it is durable`() {
+    @Test func `the leader's own copy counts towards the quorum only when it is durable`() {
         var replica = RaftReplica.makeLeader()
         replica.accept(2, from: 2)
         _ = replica.step(.propose([Proposal(id: ProposalID(rawValue: 1), command: [1])]))
@@ -66,7 +66,7 @@ import Testing
         #expect(replica.commitIndex == LogIndex(rawValue: 3))
     }
 
-    @Test func `two followers commit though the leader's disk hangs, and it applies when it has the entry`() {
+    @Test func `two followers commit while the leader's disk hangs, and the leader applies after its write`() {
         var replica = RaftReplica.makeLeader()
         replica.accept(2, from: 2)
         _ = replica.step(.applied(through: LogIndex(rawValue: 2)))
@@ -79,7 +79,7 @@ import Testing
         #expect(replica.storeAll().applied == [LogPosition(2, 3)])
     }
 
-    @Test func `a follower without the entry before refuses, and says where the logs may agree`() {
+    @Test func `a follower without the previous entry rejects the append and hints where the logs may agree`() {
         var replica = RaftReplica.make(term: 3, terms: [1, 2, 2])
 
         let effects = replica.append([3], after: LogPosition(3, 9), term: 3)
@@ -93,7 +93,7 @@ import Testing
                 .appendRejected(session: session, previous: nine, hint: LogPosition(2, 4), hasLostEntries: true)
             ]
         )
-        // No entry of term 2 can agree with a log that has term 1 there.
+        // An entry of term 2 cannot match a log that has term 1 at that index.
         #expect(
             conflict.sent == [
                 .appendRejected(session: session, previous: four, hint: LogPosition(1, 2), hasLostEntries: true)
@@ -122,7 +122,7 @@ import Testing
         #expect(request.previous == LogPosition(2, 4))
     }
 
-    @Test func `a conflicting entry and all behind it are replaced`() {
+    @Test func `a conflicting entry and all later entries are replaced`() {
         var replica = RaftReplica.make(term: 3, terms: [1, 2, 2])
 
         let effects = replica.append([3], after: LogPosition(1, 2), term: 3)
@@ -131,7 +131,7 @@ import Testing
         #expect(replica.lastPosition == LogPosition(3, 3))
     }
 
-    @Test func `entries that are there are neither written again nor cut off`() {
+    @Test func `existing entries are neither rewritten nor truncated`() {
         var replica = RaftReplica.make(term: 2, terms: [2, 2, 2])
 
         let effects = replica.append([2], after: LogPosition(1, 1), term: 2)
@@ -142,11 +142,11 @@ import Testing
         #expect(effects.sent == [.appendAccepted(session: session, through: LogIndex(rawValue: 2))])
     }
 
-    @Test func `an entry is accepted when it is durable, and one answer serves many requests`() {
+    @Test func `an entry is acknowledged once it is durable, and one reply covers many requests`() {
         var replica = RaftReplica.make(term: 2)
         let session = ReplicationSession(rawValue: 1)
 
-        // What it held before is durable, and that is all it says.
+        // The reply acknowledges only the entries that were already durable.
         let first = replica.append([2], after: LogPosition(1, 1), term: 2)
         #expect(first.sent == [.appendAccepted(session: session, through: LogIndex(rawValue: 1))])
         #expect(replica.append([2], after: LogPosition(2, 2), term: 2).sent == [])
@@ -154,14 +154,14 @@ import Testing
         #expect(replica.storeAll().sent == [.appendAccepted(session: session, through: LogIndex(rawValue: 3))])
     }
 
-    @Test func `a write that is overtaken by another leader's entries accepts nothing (ABA)`() {
+    @Test func `a write that is superseded by another leader's entries acknowledges nothing (ABA)`() {
         var replica = RaftReplica.make(term: 2)
         replica.append([2, 2], after: LogPosition(1, 1), from: 2, term: 2)
         let first = replica.storage.lastWrite
         replica.append([3], after: LogPosition(1, 1), from: 3, term: 3)
         replica.append([2, 2], after: LogPosition(1, 1), from: 2, term: 4)
 
-        // What it wrote is equal to what the log holds, but will be overwritten on the way there.
+        // The first write matches the current log, but a pending write will overwrite it in between.
         let effects = replica.step(.stored(through: first))
 
         #expect(effects.sent == [])
@@ -170,7 +170,7 @@ import Testing
         #expect(replica.storeAll().sent.last == .appendAccepted(session: session, through: LogIndex(rawValue: 3)))
     }
 
-    @Test func `a follower commits what the leader has committed, as far as it has it`() {
+    @Test func `a follower advances to the leader's commit index, but not beyond its own log`() {
         var replica = RaftReplica.make(term: 2)
 
         let effects = replica.append([2], after: LogPosition(1, 1), commit: 9, term: 2)
@@ -178,11 +178,11 @@ import Testing
         #expect(effects.applied == [LogPosition(1, 1)])
         replica.storeAll()
 
-        // Applied is only what is durable here too.
+        // An entry is applied only when it is also durable on this replica.
         #expect(replica.step(.applied(through: LogIndex(rawValue: 1))).applied == [LogPosition(2, 2)])
     }
 
-    @Test func `what is committed isn't compared, let alone replaced`() {
+    @Test func `committed entries are neither compared nor replaced`() {
         var replica = RaftReplica.make(term: 2, terms: [2])
         replica.append([], after: LogPosition(2, 2), commit: 2, term: 2)
 
@@ -192,7 +192,7 @@ import Testing
         #expect(effects.written?.entries.map(\.position) == [LogPosition(3, 3)])
     }
 
-    @Test func `two leaders of one term are a contradiction: the replica halts, and does nothing any more`() {
+    @Test func `a replica that sees two leaders in one term halts permanently`() {
         var replica = RaftReplica.make()
         replica.append([], after: LogPosition(1, 1), from: 2, term: 1)
 
@@ -202,7 +202,7 @@ import Testing
         #expect(replica.step(.tick(now: 10_000)) == [])
     }
 
-    @Test func `proposals beyond the uncommitted bytes are refused, and taken again when some are committed`() {
+    @Test func `proposals over the uncommitted-bytes limit are refused until some entries commit`() {
         var replica = RaftReplica.makeLeader { $0.uncommittedBytesLimit = 100 }
         replica.accept(2, from: 2)
         func proposal(_ id: UInt64) -> Proposal {
@@ -219,7 +219,7 @@ import Testing
         #expect(taken.written?.entries.count == 1)
     }
 
-    @Test func `a proposal is answered when it is applied, and is unknown when leadership is lost before`() {
+    @Test func `a proposal resolves when it is applied, or as unknown if leadership is lost first`() {
         var replica = RaftReplica.makeLeader()
         replica.accept(2, from: 2)
         _ = replica.step(.applied(through: LogIndex(rawValue: 2)))
@@ -246,9 +246,9 @@ import Testing
     }
 }
 
-/// Flow control: pipelining within limits (thesis §10.2).
+/// Tests of flow control: pipelining within limits (Raft thesis §10.2).
 @Suite struct PipeliningTests {
-    @Test func `requests follow each other up to the limit, and an answer makes room`() {
+    @Test func `requests are pipelined up to the limit, and a reply frees capacity`() {
         var replica = RaftReplica.makeLeader {
             $0.inflightMessagesLimit = 2
             $0.entriesPerMessageLimit = 1
@@ -265,7 +265,7 @@ import Testing
         #expect(more.sent.count == 1)
     }
 
-    @Test func `a lost request is found by the one behind it, or by the next heartbeat`() {
+    @Test func `a lost request is detected by the next request or the next heartbeat`() {
         var replica = RaftReplica.makeLeader()
         replica.accept(2, from: 2)
         _ = replica.step(.propose([Proposal(id: ProposalID(rawValue: 1), command: [1])]))
@@ -283,7 +283,7 @@ import Testing
         #expect(request.entries == [] && request.previous == LogPosition(2, 3))
     }
 
-    @Test func `answers of an earlier session count for nothing`() {
+    @Test func `replies from an earlier session are ignored`() {
         var replica = RaftReplica.makeLeader()
 
         replica.accept(2, from: 2, session: 99)
@@ -292,7 +292,7 @@ import Testing
         #expect(replica.commitIndex == .zero)
     }
 
-    @Test func `a follower that lost entries gets a new session, and holds nothing until it says so`() {
+    @Test func `a follower that lost entries gets a new session, and its match index is reset`() {
         var replica = RaftReplica.makeLeader(terms: [1, 1])
         replica.accept(4, from: 2)
         let session = replica.session(of: 2)

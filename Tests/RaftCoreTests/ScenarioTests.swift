@@ -1,10 +1,11 @@
 import Foundation
 import Testing
 
-/// Scripts with recorded effects, in `Scenarios/`: a command, `----`, and every effect it caused.
+/// Tests that replay the scripts in `Scenarios/`.
 ///
-/// With `WEIR_ACCEPT_SCENARIOS` in the environment the files are written anew instead of compared; the difference is
-/// reviewed like code.
+/// Each block has a command, `----`, and every effect that the command caused.
+///
+/// If `WEIR_ACCEPT_SCENARIOS` is set, the files are rewritten instead of compared. Review the difference like code.
 @Suite struct ScenarioTests {
     private static let folder = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Scenarios")
 
@@ -14,7 +15,7 @@ import Testing
     ]
 
     @Test(arguments: names)
-    func `a scenario has the effects that were recorded`(name: String) throws {
+    func `a scenario produces the recorded effects`(name: String) throws {
         let file = Self.folder.appending(path: "\(name).txt")
         let recorded = try String(contentsOf: file, encoding: .utf8)
 
@@ -27,13 +28,13 @@ import Testing
         }
     }
 
-    @Test func `every scenario file is played`() throws {
+    @Test func `every scenario file is replayed`() throws {
         let files = try FileManager.default.contentsOfDirectory(atPath: Self.folder.path())
 
         #expect(files.filter { !$0.hasPrefix(".") }.sorted() == Self.names.map { "\($0).txt" }.sorted())
     }
 
-    /// The same text with the effects that the commands have now.
+    /// Returns the script with the effects that its commands currently produce.
     private static func play(_ text: String) throws -> String {
         var group = ScriptedGroup()
         var result: [String] = []

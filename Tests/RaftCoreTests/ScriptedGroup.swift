@@ -2,9 +2,11 @@ import CoreTypes
 
 @testable import RaftCore
 
-/// A group of replicas that does what a script says, and records every effect: no randomness but that of the timeouts.
+/// A group of replicas that runs a script and records every effect.
 ///
-/// Messages, writes and applied entries wait until the script delivers them, in the order in which they came up.
+/// Only the election timeouts are random.
+///
+/// Messages, writes and applied entries stay pending until the script delivers them, in their original order.
 struct ScriptedGroup {
     private enum Pending {
         case message(RaftMessage)
@@ -18,14 +20,14 @@ struct ScriptedGroup {
     private var pending: [Pending] = []
     private var cut: [[ReplicaID]] = []
 
-    /// Of each replica its own, so that one can time out alone.
+    /// A separate clock for each replica, so that one replica can time out alone.
     private var clocks: [ReplicaID: Int64] = [:]
     private var proposalCount: UInt64 = 0
 
-    /// What happened since the command before.
+    /// The effects since the previous command.
     private(set) var lines: [String] = []
 
-    /// Runs one command and returns what it caused.
+    /// Runs one command and returns its effects.
     mutating func run(_ command: String) throws(ScriptError) -> [String] {
         self.lines = []
         let words = command.split(separator: " ").map(String.init)

@@ -3,7 +3,7 @@ import Testing
 
 @testable import RaftCore
 
-/// Raft §7: log compaction and installing snapshots, here in chunks.
+/// Tests of log compaction and chunked snapshot installation (Raft §7).
 @Suite struct SnapshotPaperTests {
     private static func metadata(_ position: LogPosition, bytes: Int = 10) -> SnapshotMetadata {
         SnapshotMetadata(position: position, membership: .make(3), byteCount: bytes)
@@ -20,7 +20,7 @@ import Testing
         )
     }
 
-    @Test func `a snapshot is due when enough is applied, and then the log before it goes, but for a rest`() {
+    @Test func `a snapshot is due after enough applied entries, and compacts all but the trailing entries`() {
         var replica = RaftReplica.make(1, terms: [1, 1, 1]) {
             $0.snapshotThreshold = 4
             $0.trailingEntryCount = 1
@@ -39,7 +39,7 @@ import Testing
         #expect(replica.snapshot == metadata)
     }
 
-    /// Has a single replica apply a command of 1,000 bytes, and says whether a snapshot is due behind it.
+    /// Makes a single replica apply a command of 1,000 bytes, and returns whether a snapshot is then due.
     private static func isDue(_ replica: inout RaftReplica, at index: UInt64) -> Bool {
         let command = [UInt8](repeating: 1, count: 968)
         _ = replica.step(.propose([Proposal(id: ProposalID(rawValue: index), command: command)]))
@@ -48,7 +48,7 @@ import Testing
             .contains { if case .saveSnapshot = $0 { true } else { false } }
     }
 
-    @Test func `a snapshot is due when what is applied takes enough bytes, and few of them are kept`() {
+    @Test func `a snapshot is due after enough applied bytes, and few of those bytes stay in the log`() {
         var replica = RaftReplica.make(1) { $0.snapshotBytesThreshold = 4_000 }
         replica.win()
         replica.storeAll()
@@ -62,7 +62,7 @@ import Testing
         #expect(saved == [.discardLog(through: LogIndex(rawValue: 5))])
     }
 
-    @Test func `a large state lets its log grow as large before it is written again`() {
+    @Test func `the log may grow as large as the last snapshot before the next snapshot is due`() {
         var state = RecoveredState()
         state.hardState.term = Term(rawValue: 1)
         state.snapshot = SnapshotMetadata(position: LogPosition(1, 1), membership: .make(1), byteCount: 3_000)
@@ -77,7 +77,7 @@ import Testing
         #expect(due == [false, false, true])
     }
 
-    @Test func `where the log's files are mostly empty, a snapshot takes the place of them all`() {
+    @Test func `a snapshot replaces all log files if they are mostly empty`() {
         var state = RecoveredState.founding(.make(1))
         state.logByteCount = 10_000
         var replica = RaftReplica.make(state) { $0.snapshotBytesThreshold = 16_000 }
@@ -92,7 +92,7 @@ import Testing
         #expect(saved == [.discardLog(through: LogIndex(rawValue: 2))])
     }
 
-    @Test func `a snapshot that can't be saved is tried again a threshold later`() {
+    @Test func `a failed snapshot is retried after another threshold of entries`() {
         var replica = RaftReplica.make(1, terms: [1]) { $0.snapshotThreshold = 3 }
         replica.win()
         replica.storeAll()
@@ -111,7 +111,7 @@ import Testing
         #expect(wanted == [false, false, true])
     }
 
-    @Test func `a follower takes the chunks in order, and asks again where one is missing`() {
+    @Test func `a follower accepts chunks in order, and requests a missing chunk again`() {
         var replica = RaftReplica.make()
         let metadata = Self.metadata(LogPosition(3, 9))
         func progress(_ bytes: Int) -> [RaftMessage.Body] {
@@ -137,7 +137,7 @@ import Testing
         #expect(last.last == .installSnapshot(metadata))
     }
 
-    @Test func `an installed snapshot replaces a log that doesn't hold its position, and is accepted`() {
+    @Test func `an installed snapshot replaces a log that lacks its position, and is acknowledged`() {
         var replica = RaftReplica.make(terms: [1, 1])
         let metadata = Self.metadata(LogPosition(1, 9))
         replica.receive(Self.chunk(metadata, at: 0, 10), from: ReplicaID(2), term: 1)
@@ -158,7 +158,7 @@ import Testing
         #expect(replica.membership == .make(3))
     }
 
-    @Test func `a log that holds the snapshot's position needs no snapshot, only to know that it is committed`() {
+    @Test func `a log that contains the snapshot's position only advances its commit index`() {
         var replica = RaftReplica.make(terms: [1, 1, 1])
 
         let chunk = Self.chunk(Self.metadata(LogPosition(1, 3)), at: 0, 10)
@@ -169,7 +169,7 @@ import Testing
         #expect(replica.lastPosition == LogPosition(1, 4))
     }
 
-    @Test func `while a snapshot replaces the state, nothing is applied and no election begun`() {
+    @Test func `while a snapshot is being installed, nothing is applied and no election starts`() {
         var replica = RaftReplica.make(terms: [1])
         replica.receive(Self.chunk(Self.metadata(LogPosition(1, 9)), at: 0, 10), from: ReplicaID(2), term: 1)
 
@@ -180,7 +180,7 @@ import Testing
         #expect(replica.commitIndex == .zero)
     }
 
-    @Test func `a follower whose next entry is gone gets the snapshot, and the log behind it`() {
+    @Test func `a follower whose next entry was compacted gets the snapshot, then the rest of the log`() {
         var replica = RaftReplica.makeLeader(terms: [1, 1]) {
             $0.snapshotThreshold = 4
             $0.trailingEntryCount = 0
@@ -218,7 +218,7 @@ import Testing
         #expect(requests.map(\.entries.count) == [1, 1])
     }
 
-    @Test func `a restart behind an installed snapshot ignores a log that ended before it`() {
+    @Test func `a restart after a snapshot was installed ignores a log that ends before the snapshot`() {
         var state = RecoveredState.founding(.make(3))
         state.snapshot = Self.metadata(LogPosition(4, 9))
         state.appliedIndex = LogIndex(rawValue: 9)
@@ -231,7 +231,7 @@ import Testing
     }
 }
 
-/// A log that was found damaged.
+/// Tests of a replica whose log was found to be damaged.
 @Suite struct RepairTests {
     private static func make() -> RaftReplica {
         var state = RecoveredState.founding(.make(3))
@@ -240,7 +240,7 @@ import Testing
         return .make(state)
     }
 
-    @Test func `it votes as if its log still ended where it did, and remembers that durably`() {
+    @Test func `a damaged replica durably records the former end of its log, and votes by that position`() {
         var state = RecoveredState.founding(.make(3))
         state.damagedEnd = LogPosition(2, 6)
         var replica = RaftReplica(id: ReplicaID(1), recovered: state, configuration: RaftConfiguration(), seed: 1)
@@ -253,7 +253,7 @@ import Testing
         #expect(replica.storeAll() == [replica.message(.vote(isGranted: false), to: 2)])
     }
 
-    @Test func `it doesn't campaign before its log is as up to date again`() {
+    @Test func `a damaged replica does not campaign until its log has caught up`() {
         var replica = Self.make()
         replica.storeAll()
         #expect(replica.step(.tick(now: 1_000)) == [])
@@ -267,7 +267,7 @@ import Testing
         #expect(ticked.sent.count == 2)
     }
 
-    @Test func `it tells the leader that entries are lost`() {
+    @Test func `a damaged replica reports to the leader that it lost entries`() {
         var replica = Self.make()
         replica.storeAll()
 
@@ -285,14 +285,14 @@ import Testing
         )
     }
 
-    @Test func `a failed write ends the replica`() {
+    @Test func `a failed write halts the replica`() {
         var replica = RaftReplica.makeLeader()
 
         #expect(replica.step(.storageFailed) == [.steppedDown(Term(rawValue: 2)), .halt(.storageFailed)])
         #expect(replica.step(.tick(now: 10_000)) == [])
     }
 
-    @Test func `a replica that lost everything comes back as somebody else`() {
+    @Test func `a replica that lost all its data rejoins as a new incarnation`() {
         let old = ReplicaID(3)
 
         let new = RaftReplica.identity(afterLossOf: old, [])

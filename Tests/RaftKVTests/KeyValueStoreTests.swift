@@ -14,7 +14,7 @@ import Testing
         #expect(store[Array("a".utf8)] == KeyValueStore.Item(value: Array("1".utf8), version: 7))
     }
 
-    @Test func `whoever makes a key is told so`() throws {
+    @Test func `the outcome reports whether a key was created`() throws {
         var store = KeyValueStore()
         let command = KeyValueCommand(key: [1], value: [2])
 
@@ -28,7 +28,7 @@ import Testing
         (KeyValueCommand.Condition.none, true), (.isAbsent, false), (.isPresent, true), (.hasVersion(1), true),
         (.hasVersion(2), false), (.hasValue(Array("old".utf8)), true), (.hasValue([]), false),
     ])
-    func `a key that is there changes if the condition holds`(condition: KeyValueCommand.Condition, holds: Bool) {
+    func `an existing key changes only if the condition holds`(condition: KeyValueCommand.Condition, holds: Bool) {
         var store = KeyValueStore()
         _ = store.perform("a", "old", at: 1)
 
@@ -39,7 +39,7 @@ import Testing
     }
 
     @Test(arguments: [(KeyValueCommand.Condition.isAbsent, true), (.isPresent, false), (.hasVersion(0), false)])
-    func `a key that isn't there is made if the condition holds`(condition: KeyValueCommand.Condition, holds: Bool) {
+    func `a missing key is created only if the condition holds`(condition: KeyValueCommand.Condition, holds: Bool) {
         var store = KeyValueStore()
 
         let outcome = store.perform("a", "new", condition, at: 2)
@@ -48,7 +48,7 @@ import Testing
         #expect(store.count == (holds ? 1 : 0))
     }
 
-    @Test func `removing a key gives its bytes back, and removing it again finds none`() {
+    @Test func `removing a key frees its bytes, and removing it again reports that it is absent`() {
         var store = KeyValueStore()
         _ = store.perform("key", "value", at: 1)
 
@@ -58,7 +58,7 @@ import Testing
         #expect(store.byteCount == 0)
     }
 
-    @Test func `a request that comes again takes effect once and is answered as before`() {
+    @Test func `a repeated request takes effect once and gets the original outcome`() {
         var store = KeyValueStore()
         let request = IdempotencyKey(bytes: [1])
         _ = store.perform("a", "first", .isAbsent, request, at: 1)
@@ -70,7 +70,7 @@ import Testing
         #expect(store[Array("a".utf8)]?.value == Array("second".utf8))
     }
 
-    @Test func `a fingerprint survives a snapshot, and tells a retry from a different request`() throws {
+    @Test func `a fingerprint survives a snapshot, and distinguishes a retry from a different request`() throws {
         let header = try #require(IdempotencyKey(bytes: [9]))
         func command(legacy: UInt8, digest: UInt8?) -> [UInt8] {
             var command = KeyValueCommand(key: [1], value: [legacy], request: IdempotencyKey(bytes: [legacy]))
@@ -90,7 +90,7 @@ import Testing
         #expect(restored[[1]]?.value == [2])
     }
 
-    @Test func `the key of a fingerprint is free again when its request is forgotten`() throws {
+    @Test func `a fingerprint's key can be reused once its request is evicted`() throws {
         var remembered = RememberedOutcomes()
         let keys = (0..<3).compactMap { IdempotencyKey(bytes: [$0]) }
         let fingerprint = RequestFingerprint(key: keys[2], digest: [1])
@@ -102,7 +102,7 @@ import Testing
         #expect(!remembered.hasFingerprints)
     }
 
-    @Test func `the oldest requests are forgotten first`() {
+    @Test func `the oldest requests are evicted first`() {
         var remembered = RememberedOutcomes()
         let requests = (0..<5).compactMap { IdempotencyKey(bytes: [$0]) }
 
@@ -114,7 +114,7 @@ import Testing
     }
 
     @Test(arguments: 0..<20 as Range<UInt64>)
-    func `a store that is restored from its parts goes on like the original`(seed: UInt64) {
+    func `a store that is restored from its parts behaves like the original`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         var store = KeyValueStore()
         for index in 1...400 { _ = store.performRandom(&random, at: UInt64(index)) }
@@ -132,7 +132,7 @@ import Testing
     }
 
     @Test(arguments: 0..<200 as Range<UInt64>)
-    func `bytes that are damaged are a command, a part, or nothing`(seed: UInt64) {
+    func `corrupt bytes either decode as a valid command or part, or are rejected`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         var store = KeyValueStore()
         _ = store.performRandom(&random, at: 1)
@@ -183,7 +183,7 @@ extension KeyValueStore {
 }
 
 @Suite struct KeyValuePageTests {
-    @Test func `pages give every item once, however large the items are`() throws {
+    @Test func `pages return every item once, however large the items are`() throws {
         var store = KeyValueStore()
         let large = String(repeating: "x", count: 300 << 10)
         let keys = (0..<40).map { "key-\($0)" }
@@ -206,7 +206,7 @@ extension KeyValueStore {
         #expect(pageCount > 2)
     }
 
-    @Test func `a query of another version is answered with nothing`() {
+    @Test func `a query with an unknown version gets an empty reply`() {
         #expect(KeyValueStore().reply([]) == [])
         #expect(KeyValueStore().reply([99, 1]) == [])
     }

@@ -6,9 +6,9 @@ import Testing
 
 @testable import RaftStorage
 
-/// The log of a replica on a disk that loses power and whose bytes get damaged.
+/// Tests of a replica's log on a disk that loses power and corrupts bytes.
 @Suite struct RaftLogStoreTests {
-    @Test func `a founding member finds what its group begins with`() throws {
+    @Test func `a founding member recovers the initial state of its group`() throws {
         let disk = SimulatedDisk()
         let founding = RecoveredState.founding(StoreWorld.founding)
 
@@ -22,7 +22,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(60))
-    func `what was acknowledged survives a loss of power at any time, and nothing else but what was written`(
+    func `acknowledged writes survive a power loss at any time, and only written data is recovered`(
         seed: UInt64
     ) throws {
         var world = try StoreWorld(seed: seed)
@@ -47,9 +47,9 @@ import Testing
         }
     }
 
-    /// Linux shows what a failed sync didn't write as if it were there, until the power goes.
+    /// After a failed sync, Linux still returns the unwritten data until power is lost.
     @Test(arguments: 0..<UInt64(60))
-    func `what is found behind a failed sync is still there when the power goes`(seed: UInt64) throws {
+    func `data that is recovered after a failed sync survives a later power loss`(seed: UInt64) throws {
         var world = try Self.filled(seed)
         for _ in 0..<8 {
             world.disk.failSync(after: world.random.next(in: 0..<2))
@@ -57,9 +57,9 @@ import Testing
                 try world.write()
                 try world.synchronize()
             } catch is EnvironmentError {
-                // That of the hard state, or of the log.
+                // The sync of the hard state or the log failed.
             } catch is RaftStorageError {
-                // That of a snapshot.
+                // The sync of a snapshot failed.
             }
             world.disk.failSync(after: nil)
             let found = try world.open()
@@ -74,7 +74,7 @@ import Testing
         }
     }
 
-    /// Several batches, in several segments where they are small.
+    /// Returns a store with several batches, which span several segments if the segments are small.
     private static func filled(_ seed: UInt64) throws -> StoreWorld {
         var world = try StoreWorld(seed: seed)
         for _ in 0..<world.random.next(in: 2..<12) {
@@ -86,12 +86,12 @@ import Testing
 
     private static func logFiles(_ disk: SimulatedDisk) -> [String] { disk.paths.filter { $0.contains("/log-") } }
 
-    /// Without the zeros at the end of a file.
+    /// Returns the length of a file without its trailing zeros.
     private static func writtenCount(_ disk: SimulatedDisk, _ path: String) -> Int {
         (disk.content(path)?.lastIndex { $0 != 0 } ?? 0) + 1
     }
 
-    @Test func `a segment gets longer many small batches at a time, and its zeros are no damage`() throws {
+    @Test func `a segment is preallocated for many small batches, and its trailing zeros are not damage`() throws {
         var world = try StoreWorld(seed: 6)
         world.configuration.segmentBytes = 1 << 20
         world.configuration.preparedBytes = 100_000
@@ -113,9 +113,9 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(80))
-    func `a flipped bit is damage, and the log is what lies before it`(seed: UInt64) throws {
+    func `a flipped bit is reported as damage, and the log before it is recovered`(seed: UInt64) throws {
         var world = try Self.filled(seed)
-        // What is newest can only be told from a torn write when somebody noted it.
+        // Damage to the newest batch can be distinguished from a torn write only if the end was recorded.
         try world.store?.noteEnd()
         let path = world.random.pick(Self.logFiles(world.disk))
         let place = world.random.next(in: 0..<Self.writtenCount(world.disk, path))
@@ -134,7 +134,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(50))
-    func `a segment that is cut off or gone is damage`(seed: UInt64) throws {
+    func `a truncated or missing segment is reported as damage`(seed: UInt64) throws {
         var world = try Self.filled(seed)
         try world.store?.noteEnd()
         let path = world.random.pick(Self.logFiles(world.disk))
@@ -148,7 +148,7 @@ import Testing
         let state = try world.open()
 
         if !world.durable.isFound(in: state.entries) {
-            // Without its beginning it doesn't go back to where the group began: the replica sees that.
+            // A log without its first segment does not reach back to the group's start, which the replica detects.
             let isHeadless = (state.entries.first?.index ?? .zero) > LogIndex.zero.next()
             let isKnown = state.damagedEnd.map { $0 >= world.durable.last } ?? isHeadless
             #expect(
@@ -159,7 +159,7 @@ import Testing
         if state.damagedEnd != nil { try Self.goOn(&world, from: state, seed) }
     }
 
-    /// A replica notes what is missing, and what it writes then isn't damage any more.
+    /// Records the missing range as a replica would, and checks that later writes are not reported as damage.
     private static func goOn(_ world: inout StoreWorld, from state: RecoveredState, _ seed: UInt64) throws {
         let last = max(world.durable.last.index, state.snapshot?.position.index ?? .zero)
         var hardState = state.hardState
@@ -181,7 +181,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(20))
-    func `a damaged block of the hard state loses nothing, and two of the newest slot are the one before`(
+    func `one damaged block of the hard state loses nothing`(
         seed: UInt64
     ) throws {
         var world = try Self.filled(seed)
@@ -191,7 +191,7 @@ import Testing
         #expect(try world.open().hardState == world.hardState, "seed \(seed)")
     }
 
-    @Test func `without any hard state nobody knows who was voted for, and the replica doesn't start`() throws {
+    @Test func `a replica without any hard state does not start, because its vote is unknown`() throws {
         let world = try Self.filled(1)
         world.disk.change("raft/state") { $0 = Array(repeating: 0, count: $0.count) }
 
@@ -200,7 +200,7 @@ import Testing
         }
     }
 
-    @Test func `segments of which nothing is needed are removed, and the rest is found`() throws {
+    @Test func `obsolete segments are removed, and the rest of the log is recovered`() throws {
         var world = try StoreWorld(seed: 3)
         world.configuration.segmentBytes = 1
         _ = try world.open()
@@ -221,7 +221,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(20))
-    func `what is erased is gone, and who was voted for and how far the log went stay`(seed: UInt64) throws {
+    func `erasing removes the log but keeps the vote and the last log position`(seed: UInt64) throws {
         var world = try Self.filled(seed)
         try world.install(world.durable.last)
         try world.store?.erase()
@@ -235,7 +235,7 @@ import Testing
         try Self.goOn(&world, from: state, seed)
     }
 
-    @Test func `a disk that refuses is told with what was attempted`() throws {
+    @Test func `a disk error fails both writing and opening the store`() throws {
         var world = try StoreWorld(seed: 4)
         world.disk.failure = EnvironmentError(
             "write to 'raft/log'",

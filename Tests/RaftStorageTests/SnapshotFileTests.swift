@@ -24,7 +24,7 @@ import Testing
     }
 
     @Test(arguments: [0, 1, 65_535, 65_536, 65_537, 300_000])
-    func `any part of a snapshot is read as it was written`(count: Int) throws {
+    func `any range of a snapshot reads back as it was written`(count: Int) throws {
         var world = try StoreWorld(seed: UInt64(count))
         let content = Self.content(count, &world.random)
         try Self.write(content, at: Self.position, to: &world)
@@ -44,7 +44,7 @@ import Testing
         }
     }
 
-    @Test func `the newest replaces the one before, and one that isn't complete is nothing`() throws {
+    @Test func `a new snapshot replaces the previous one, and an incomplete snapshot is ignored`() throws {
         var world = try StoreWorld(seed: 5)
         let next = LogPosition(term: Self.position.term, index: Self.position.index.next())
         try Self.write([1, 2, 3], at: Self.position, to: &world)
@@ -60,7 +60,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(25))
-    func `a damaged snapshot isn't used, and is missed until another one is there`(seed: UInt64) throws {
+    func `a damaged snapshot is not used, and is reported as damage until it is replaced`(seed: UInt64) throws {
         var world = try StoreWorld(seed: seed)
         let content = Self.content(world.random.next(in: 1..<150_000), &world.random)
         try Self.write(content, at: Self.position, to: &world)

@@ -5,7 +5,7 @@ import Simulation
 
 @testable import RaftStorage
 
-/// A store on a simulated disk, and what must be in it.
+/// A store on a simulated disk, with a model of its expected content.
 struct StoreWorld {
     static let directory = "raft"
     static let founding = Membership(voters: [
@@ -17,7 +17,9 @@ struct StoreWorld {
     var random: SplitMix64
     var store: RaftLogStore?
 
-    /// What was acknowledged, and what was written behind that, in the order of the records.
+    /// The acknowledged log.
+    ///
+    /// `written` holds the later, unacknowledged records in order.
     var durable = LogModel()
     var written: [LogModel.Step] = []
     var hardState = HardState()
@@ -47,7 +49,8 @@ struct StoreWorld {
 
     // MARK: Writing
 
-    /// Writes what a replica might: entries behind the last, or in place of some, a new term, or the beginning behind a snapshot.
+    /// Makes random writes as a replica might: appended or overwritten entries, a new term, or a reset after a
+    /// snapshot.
     mutating func write() throws {
         var writes: [LogWrite] = []
         var model = self.model
@@ -67,7 +70,7 @@ struct StoreWorld {
                 try self.install(position)
             }
             let length = model.entries.count
-            // What a snapshot stands for is committed, and never replaced.
+            // Entries that a snapshot covers are committed and are never replaced.
             let fixed = min(length, max(0, model.base.index.distance(to: self.durable.discardedIndex)))
             let kept = self.random.chance(percent: 25) ? self.random.next(in: fixed..<(length + 1)) : length
             let first = model.base.index.advanced(by: kept + 1)
@@ -85,7 +88,7 @@ struct StoreWorld {
         try self.store?.write(writes)
     }
 
-    /// A snapshot comes before the reset that it asks for.
+    /// Installs a snapshot, which must precede the log reset that it causes.
     func install(_ position: LogPosition) throws {
         guard let writer = try self.store?.makeSnapshot() else { return }
         try self.store?.install(writer, position: position, membership: Self.founding)
@@ -104,14 +107,14 @@ struct StoreWorld {
         }
     }
 
-    /// Makes durable what was written.
+    /// Makes all writes durable.
     mutating func synchronize() throws {
         try self.store?.synchronize()
         for step in self.written { self.durable.apply(step) }
         self.written = []
     }
 
-    /// A snapshot comes before what it stands for is given up.
+    /// Discards a random prefix of the log, after installing a snapshot that covers it.
     mutating func discard() throws {
         let newer = self.durable.entries.filter { $0.index > self.durable.discardedIndex }
         guard !newer.isEmpty else { return }
@@ -129,7 +132,7 @@ struct StoreWorld {
 
     // MARK: Reading
 
-    /// Whether what was found is what was durable, and the beginning of what was written behind it.
+    /// Returns whether the recovered entries are the durable log plus a prefix of the later writes.
     func isPossible(_ found: [LogEntry]) -> Bool {
         var model = self.durable
         if model.isFound(in: found) { return true }
@@ -140,7 +143,9 @@ struct StoreWorld {
         return false
     }
 
-    /// Goes on from what was found: behind the snapshot, where the log doesn't reach it.
+    /// Updates the model to the recovered state.
+    ///
+    /// If the log does not reach the snapshot, the model continues after the snapshot.
     mutating func accept(_ state: RecoveredState) {
         for step in self.written where !self.durable.isFound(in: state.entries) { self.durable.apply(step) }
         self.written = []
@@ -150,7 +155,7 @@ struct StoreWorld {
     }
 }
 
-/// A log, as what is written to it makes it.
+/// A model of the log that results from a sequence of writes.
 struct LogModel {
     enum Step: Hashable {
         case entry(LogEntry)
@@ -160,7 +165,9 @@ struct LogModel {
     private(set) var base = LogPosition.zero
     private(set) var entries: [LogEntry] = []
 
-    /// What lies before may be there or not.
+    /// The last discarded index.
+    ///
+    /// Entries up to it may or may not still exist.
     var discardedIndex = LogIndex.zero
 
     var last: LogPosition { self.entries.last?.position ?? self.base }

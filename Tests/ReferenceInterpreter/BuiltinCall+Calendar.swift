@@ -1,7 +1,7 @@
 import FluentSyntax
 
 extension BuiltinCall {
-    /// `add-time` and `truncate-time`.
+    /// Evaluates `add-time` or `truncate-time`.
     func calendarResult() throws(EvaluationError) -> Int64 {
         let time = try self.integer(0)
         let amount = self.builtin == .addTime ? try self.integer(1) : nil

@@ -1,7 +1,7 @@
 import FluentSyntax
 
 extension BuiltinCall {
-    /// `round` with digits, computed on the decimal text of the number.
+    /// Evaluates `round` with a digit count, using the decimal text of the number.
     func roundedToDigits() throws(EvaluationError) -> ReferenceValue {
         let number = try self.number(self[0])
         let digits = Int(min(max(try self.integer(1), -1_000), 1_000))
@@ -21,6 +21,8 @@ extension BuiltinCall {
         }
     }
 
+    /// Rounds decimal text.
+    ///
     /// The result has an exponent only if `digits` is positive.
     private static func rounded(_ text: String, _ digits: Int) -> String {
         let parts = text.drop { $0 == "-" }.split(separator: "e")

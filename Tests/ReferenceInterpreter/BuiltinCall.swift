@@ -1,8 +1,8 @@
 import FluentSyntax
 
-/// One call of a builtin: its arguments with the checks that all builtins share.
+/// One call of a builtin, with its arguments and the checks that all builtins share.
 ///
-/// A builtin reads its arguments from left to right before it computes anything, so that the first one of a wrong
+/// A builtin reads its arguments from left to right before it computes anything, so the first argument with a wrong
 /// type is the one that is reported.
 struct BuiltinCall {
     let builtin: Builtin
@@ -58,7 +58,7 @@ struct BuiltinCall {
         return elements
     }
 
-    /// The entries of a map; nil is the empty map.
+    /// Returns the entries of a map, treating nil as the empty map.
     func entries(_ index: Int) throws(EvaluationError) -> [ReferenceEntry] {
         switch self[index] {
         case .nil: return []
@@ -82,7 +82,7 @@ struct BuiltinCall {
         }
     }
 
-    /// A value that may be a key: anything without functions.
+    /// Checks that a value can be a key, which means that it contains no functions.
     func key(_ value: ReferenceValue) throws(EvaluationError) -> ReferenceValue {
         guard !value.containsFunction else {
             throw self.error(
@@ -92,7 +92,9 @@ struct BuiltinCall {
         return value
     }
 
-    /// Numbers or strings that can be compared with each other: the first decides which.
+    /// Checks that the values are all numbers or all strings.
+    ///
+    /// The first value determines which.
     func comparables(_ values: [ReferenceValue]) throws(EvaluationError) -> [ReferenceValue] {
         guard let first = values.first else { return [] }
         if case .string = first {
@@ -108,7 +110,9 @@ struct BuiltinCall {
 
 enum Number {
     case integer(Int64)
-    /// Counts as the nearest float wherever something is computed.
+    /// An integer beyond 64 bits.
+    ///
+    /// Floating-point arithmetic converts it to the nearest float.
     case longInteger(String)
     case float(Double)
 

@@ -1,7 +1,7 @@
 package import Engine
 package import FluentSyntax
 
-/// Takes what a machine emits, as values that outlive it, and answers like a world without events.
+/// A host that copies the values that a machine emits, and returns fixed results for all other effects.
 package struct CollectingHost: MachineHost {
     package private(set) var emitted: [ReferenceEntry] = []
 
@@ -33,10 +33,14 @@ package struct CollectingHost: MachineHost {
 }
 
 extension ReferenceValue {
-    /// Values that hold another twice, again and again, would be copied for ever.
+    /// The maximum number of elements to copy.
+    ///
+    /// A value that repeatedly contains another value twice would take exponential time.
     private static let copiedElementLimit = 1_000_000
 
-    /// A copy of a machine's value; one that is too large counts as one that hit a limit.
+    /// Copies a machine's value.
+    ///
+    /// A value that is too large throws a memory limit error.
     static func copied(_ value: Value, at range: SourceRange) throws(EvaluationError) -> ReferenceValue {
         var left = Self.copiedElementLimit
         let copy = ReferenceValue(value, &left)
@@ -44,7 +48,9 @@ extension ReferenceValue {
         return copy
     }
 
-    /// Below zero `left` says that elements were left out.
+    /// Copies a value.
+    ///
+    /// A negative `left` afterwards means that elements were omitted.
     private init(_ value: Value, _ left: inout Int) {
         left -= 1
         guard left >= 0 else {
@@ -66,7 +72,7 @@ extension ReferenceValue {
             let pairs = Self.copied(value.pairs, &left)
             let indexes = stride(from: 0, to: pairs.count - 1, by: 2)
             self = .map(indexes.map { ReferenceEntry(pairs[$0], pairs[$0 + 1]) })
-        // Functions and handles only compare with themselves: their kind is all there is to see.
+        // Functions and handles are equal only to themselves, so only their kind can be observed.
         case .function, .builtin, .handle, .stream: self = .builtin(.list)
         case .regex: self = .regex(value.pattern)
         }
@@ -80,7 +86,7 @@ extension ReferenceValue {
 }
 
 extension Value {
-    /// The text of a regex, which only printing shows outside of the engine.
+    /// The pattern of a regex, which the engine exposes only through printing.
     fileprivate var pattern: String {
         var text = ValueText()
         var buffer = ByteBuffer()

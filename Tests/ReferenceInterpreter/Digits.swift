@@ -1,10 +1,12 @@
 import FluentSyntax
 
-/// An integer as its decimal digits, computed with as on paper.
+/// An integer stored as decimal digits, with schoolbook arithmetic.
 struct Digits {
     let isNegative: Bool
 
-    /// The lowest first; none for zero.
+    /// The digits, least significant first.
+    ///
+    /// Zero has no digits.
     private let digits: [Int]
 
     private init(isNegative: Bool, _ digits: [Int]) {
@@ -12,7 +14,7 @@ struct Digits {
         self.isNegative = isNegative && !self.digits.isEmpty
     }
 
-    /// `text`: `[+-]?[0-9]+`.
+    /// Parses text that matches `[+-]?[0-9]+`.
     init(_ text: String) {
         self.init(isNegative: text.hasPrefix("-"), text.reversed().compactMap(\.wholeNumberValue))
     }
@@ -36,7 +38,7 @@ struct Digits {
 
     static func + (left: Digits, right: Digits) -> Digits {
         let signed = (0...max(left.count, right.count)).map { left.digit($0) + right.digit($0) }
-        // The highest digit says whose sign the whole has.
+        // The most significant nonzero digit determines the sign of the sum.
         let isNegative = signed.last { $0 != 0 }.map { $0 < 0 } ?? false
         var carry = 0
         let digits = signed.map { digit in
@@ -61,7 +63,7 @@ struct Digits {
         return Digits(isNegative: left.isNegative != right.isNegative, columns)
     }
 
-    /// The quotient cut off towards zero, and what is left, which has the sign of this number.
+    /// Returns the quotient truncated towards zero, and the remainder, which has the sign of this number.
     func divided(by divisor: Digits) -> (quotient: Digits, remainder: Digits) {
         let step = Digits(isNegative: false, divisor.digits)
         var rest = Digits("0")

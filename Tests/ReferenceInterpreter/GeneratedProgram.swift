@@ -1,6 +1,6 @@
 package import FluentSyntax
 
-/// A program made from a seed, and the lines to run it over if it is a lambda of a map job.
+/// A program generated from a seed, with input lines if it is the lambda of a map job.
 package struct GeneratedProgram: Sendable {
     package enum Kind: Sendable {
         /// The last form is the program's value.
@@ -23,13 +23,13 @@ package struct GeneratedProgram: Sendable {
 
     package var source: SourceFile { SourceFile(name: "generated-\(self.seed).fl", text: self.text) }
 
-    /// The same run over another text or other lines.
+    /// Returns a copy with a different text or different lines.
     package func replacing(text: String? = nil, lines: [[UInt8]]? = nil) -> GeneratedProgram {
         GeneratedProgram(seed: self.seed, kind: self.kind, text: text ?? self.text, lines: lines ?? self.lines)
     }
 }
 
-/// What running a program showed.
+/// The results of running a program.
 package struct ProgramOutcome {
     package struct Run {
         package let result: Result<ReferenceValue, EvaluationError>
@@ -41,7 +41,7 @@ package struct ProgramOutcome {
         }
     }
 
-    /// One for each line, or one for an expression; an error while the top level ran is the only one.
+    /// One run for each line, or a single run for an expression or for an error at the top level.
     package let runs: [Run]
 
     package init(runs: [Run]) {
@@ -50,10 +50,12 @@ package struct ProgramOutcome {
 }
 
 extension GeneratedProgram {
-    /// Where errors in calling the lambda itself lie: nowhere in the text.
+    /// The empty source range that is reported for errors in the call of the lambda itself.
     package static let callRange = SourceRange(start: 0, end: 0)
 
-    /// Runs the program on the reference interpreter; nil if the checker refuses it.
+    /// Runs the program on the reference interpreter.
+    ///
+    /// Returns nil if the checker rejects the program.
     package func interpret() -> ProgramOutcome? {
         guard Frontend.check(self.source).program != nil else { return nil }
         let read = Reader.read(self.source)
@@ -64,7 +66,7 @@ extension GeneratedProgram {
         }
     }
 
-    /// Evaluates the top level, then calls the function that it gives for each line.
+    /// Evaluates the top level, then calls the resulting function for each line.
     package func run(
         on interpreter: Interpreter,
         topLevel: () throws(EvaluationError) -> ReferenceValue
@@ -91,7 +93,7 @@ extension GeneratedProgram {
 extension SyntaxNode {
     fileprivate var isJob: Bool { self.elements?.first?.symbol == "define-mapreduce" }
 
-    /// What stands behind `:map`.
+    /// The value of the `:map` option.
     fileprivate var mapFunction: SyntaxNode? {
         let elements = self.elements ?? []
         for (option, value) in zip(elements, elements.dropFirst()) {

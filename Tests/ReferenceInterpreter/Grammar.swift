@@ -2,10 +2,10 @@
 enum Grammar {
     static func templates(of type: GrammarType) -> [GrammarTemplate] { self.byType[type] ?? [] }
 
-    /// Templates without holes, for where the program is deep enough.
+    /// Returns the templates without holes, which are used at the maximum depth.
     static func leaves(of type: GrammarType) -> [GrammarTemplate] { self.leavesByType[type] ?? [] }
 
-    /// Every template as it is written, so that a test can tell which builtins are never generated.
+    /// The source text of every template, so that a test can find builtins that are never generated.
     package static let allText: [String] = GrammarType.allCases.flatMap {
         Self.written(for: $0) + Self.writtenLeaves(for: $0)
     }
@@ -20,7 +20,7 @@ enum Grammar {
         Dictionary(uniqueKeysWithValues: GrammarType.allCases.map { ($0, texts($0).map { GrammarTemplate($0) }) })
     }
 
-    /// Forms that exist for every type.
+    /// Returns the forms that exist for every type.
     private static func controlForms(of type: GrammarType) -> [String] {
         guard type != .any, type != .binaryFunction else { return [] }
         return [

@@ -1,4 +1,6 @@
-/// The types that the generator tells apart; the letter is how templates write them.
+/// The types that the generator distinguishes.
+///
+/// The raw value is the type's letter in templates.
 enum GrammarType: Character, CaseIterable {
     case integer = "I"
     case float = "F"
@@ -9,21 +11,24 @@ enum GrammarType: Character, CaseIterable {
     case integers = "L"
     /// A list of strings.
     case strings = "W"
-    /// Keywords or strings to integers.
+    /// A map from keywords or strings to integers.
     case map = "M"
     case set = "Z"
     case binaryFunction = "G"
     case any = "A"
-    /// Evaluated for what it emits.
+    /// A form that is evaluated for the pairs that it emits.
     case statement = "E"
 
-    /// What `any` stands for.
+    /// The types that `any` can expand to.
     static let values: [GrammarType] = [
         .integer, .integer, .float, .boolean, .string, .string, .keyword, .integers, .strings, .map, .set,
     ]
 }
 
-/// A form with holes: `(let (($x <I>)) <S|$x:I>)` has a hole for an integer and one for a string that may use it.
+/// A form with holes.
+///
+/// For example, `(let (($x <I>)) <S|$x:I>)` has a hole for an integer and a hole for a string that may use that
+/// integer.
 struct GrammarTemplate {
     struct Binding {
         let name: String

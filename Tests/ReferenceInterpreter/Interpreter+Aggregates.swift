@@ -39,7 +39,9 @@ extension Interpreter {
         return best
     }
 
-    /// Of equal numbers an integer is answered before a float, and of zeros the one whose sign is wanted.
+    /// Breaks ties between equal numbers.
+    ///
+    /// An integer is preferred to a float, and between zeros the wanted sign is preferred.
     private static func isPreferred(_ value: ReferenceValue, to best: ReferenceValue, _ wanted: Ordering) -> Bool {
         switch (value, best) {
         case (.integer, .float), (.longInteger, .float): true
@@ -49,9 +51,10 @@ extension Interpreter {
         }
     }
 
-    /// The element of nearest rank: as many as `q` of the whole aren't greater.
+    /// Returns the nearest-rank quantile: the first element that is at least as large as the fraction `q` of all
+    /// elements.
     private static func quantile(_ call: BuiltinCall) throws(EvaluationError) -> ReferenceValue {
-        // The first argument decides which of the two comes first.
+        // The type of the first argument determines the argument order.
         let isShareFirst = [TypeName.integer, TypeName.longInteger, TypeName.float].contains(call[0].typeName)
         let values = isShareFirst ? [] : try call.elements(0)
         let share = try call.number(call[isShareFirst ? 0 : 1]).double
@@ -81,7 +84,7 @@ extension Interpreter {
     }
 }
 
-/// A sum that doesn't depend on the order of its terms as far as printed digits show.
+/// A sum whose printed digits do not depend on the order of its terms.
 struct Total {
     private(set) var integers: Int128 = 0
     private(set) var hasFloat = false
@@ -89,7 +92,9 @@ struct Total {
 
     /// Whether there was an integer of more than 27 digits.
     private(set) var isInexact = false
-    /// The floats' sum is `high + low`, of which `low` is below `high`'s precision.
+    /// The high part of the sum of the floats, which is `high + low`.
+    ///
+    /// `low` is below the precision of `high`.
     private var high = 0.0
     private var low = 0.0
     private var plain = 0.0
@@ -109,12 +114,13 @@ struct Total {
         }
     }
 
-    /// Everything together.
+    /// The sum of all terms.
     var double: Double {
         var total = self
         let rounded = Double(self.integers)
         total.add(rounded)
-        // What rounding the integers to a float lost: up to 2^75, which a float holds well enough.
+        // Add the error from rounding the integers to a float. It is at most 2^75, which a float holds precisely
+        // enough.
         if rounded.isFinite, let exact = Int128(exactly: rounded) { total.add(Double(self.integers - exact)) }
         let sum = total.high + total.low
         return sum.isFinite ? sum : total.plain

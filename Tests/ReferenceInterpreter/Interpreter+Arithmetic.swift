@@ -36,7 +36,7 @@ extension Interpreter {
     private static func negated(_ call: BuiltinCall, _ number: Number) throws(EvaluationError) -> Number {
         switch number {
         case .integer(let integer): try Self.combine(call, .integer(0), .integer(integer))
-        // Not 0 - x, which would make 0.0 of 0.0.
+        // A float is not negated as 0 - x, which would turn 0.0 into 0.0 instead of -0.0.
         case .longInteger: try Self.combine(call, .integer(0), number)
         case .float(let float): .float(-float)
         }
@@ -162,7 +162,7 @@ extension Interpreter {
             return .integer(exponent == 0 ? 1 : number == -1 && exponent % 2 == 0 ? 1 : number)
         }
         var result: Int64 = 1
-        // Beyond 64 factors of at least 2 it overflows anyway.
+        // More than 64 factors of at least 2 always overflow.
         for _ in 0..<min(exponent, 64) {
             let (product, overflows) = result.multipliedReportingOverflow(by: number)
             if overflows { throw call.overflow() }

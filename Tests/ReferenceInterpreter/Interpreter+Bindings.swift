@@ -26,7 +26,7 @@ extension Interpreter {
         return self.areDefined(in: pairs, scope) && items.allSatisfy { $0.elements == nil } ? pairs : alternating
     }
 
-    /// Whether the names that start the values exist, if the bindings are made in order.
+    /// Returns whether the names at the start of the values are defined when the bindings are made in order.
     private func areDefined(in bindings: [WrittenBinding], _ scope: Scope) -> Bool {
         var bound: Set<String> = []
         return bindings.allSatisfy { binding in
@@ -71,7 +71,7 @@ extension Interpreter {
 }
 
 extension SyntaxNode {
-    /// The names that it binds as a target; nil if it cannot be one.
+    /// The names that this node binds as a binding target, or nil if it is not a valid target.
     fileprivate var boundNames: [String]? {
         let parts: [SyntaxNode]
         switch self.kind {

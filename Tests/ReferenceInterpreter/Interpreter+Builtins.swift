@@ -96,7 +96,7 @@ extension Interpreter {
         case .notEqual: return !call[0].isSame(as: call[1], .value)
         default: break
         }
-        // One argument too must be something that could be compared.
+        // Even a single argument must be comparable.
         _ = try call.comparables(call.arguments)
         let wanted: [Ordering] =
             switch call.builtin {
@@ -110,7 +110,7 @@ extension Interpreter {
         }
     }
 
-    /// The order of two numbers or two strings; nil where one is NaN.
+    /// Returns the order of two numbers or two strings, or nil if either is NaN.
     static func compare(_ left: ReferenceValue, _ right: ReferenceValue) -> Ordering? {
         if case .string(let left) = left, case .string(let right) = right {
             return ReferenceValue.compareTexts(left, right)

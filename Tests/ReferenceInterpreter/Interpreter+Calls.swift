@@ -1,7 +1,7 @@
 import FluentSyntax
 
 extension Interpreter {
-    /// Calls anything that can be called.
+    /// Calls a function, builtin or keyword.
     func apply(
         _ function: ReferenceValue,
         _ arguments: [ReferenceValue],
@@ -42,7 +42,7 @@ extension Interpreter {
         }
     }
 
-    /// Evaluates a body, again for each tail call of the function itself.
+    /// Evaluates a function body, repeating it for each self tail call.
     private func loop(
         _ function: ReferenceFunction,
         _ parameters: [SyntaxNode],
@@ -77,7 +77,7 @@ extension Interpreter {
         return try self.perform(BuiltinCall(builtin: builtin, arguments: arguments, range: range))
     }
 
-    /// A zone that is written as an option is the last argument.
+    /// Converts a `:zone` option into the last positional argument.
     private static func withZone(_ arguments: [ReferenceValue], of builtin: Builtin) -> [ReferenceValue] {
         guard builtin.takesZone,
             let option = arguments.firstIndex(where: { argument in

@@ -73,7 +73,7 @@ extension Interpreter {
         }
     }
 
-    /// What a `catch` clause binds.
+    /// Returns the value that a `catch` clause binds for an error.
     package func caught(_ error: EvaluationError) -> ReferenceValue {
         if case .thrown = error.code { return self.thrownValue }
         return .map([
@@ -82,7 +82,7 @@ extension Interpreter {
         ])
     }
 
-    /// What follows the head of a `(catch …)` or `(finally …)`.
+    /// Returns the forms after the head of a `(catch …)` or `(finally …)` clause.
     private static func clause(_ node: SyntaxNode, _ head: String) -> ArraySlice<SyntaxNode>? {
         guard let elements = node.elements, elements.first?.symbol == head else { return nil }
         return elements.dropFirst()
@@ -90,7 +90,9 @@ extension Interpreter {
 }
 
 extension EvaluationError {
-    /// Limits stop the record, whatever the program says.
+    /// Whether a program can catch this error.
+    ///
+    /// Exceeded limits always abort the record.
     package var isCatchable: Bool {
         switch self.code {
         case .stepLimit, .memoryLimit, .callDepthLimit: false

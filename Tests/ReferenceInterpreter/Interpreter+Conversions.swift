@@ -37,7 +37,9 @@ extension Interpreter {
         return inner.first { JSONWriting.text(of: $0) == nil }.map(Self.firstWithoutJSON) ?? value
     }
 
-    /// Any number that is the same for equal keys will do: programs may only compare it.
+    /// Hashes a key.
+    ///
+    /// Any function that gives equal keys equal hashes is sufficient, because programs may only compare hashes.
     private static func hash(_ value: ReferenceValue) -> Int64 {
         var hash: UInt64 = 0xCBF2_9CE4_8422_2325
         for byte in Self.canonical(value.normalisedAsKey).bytes {
@@ -46,7 +48,7 @@ extension Interpreter {
         return Int64(hash >> 1)
     }
 
-    /// The same text for values that are the same key.
+    /// Returns a text that is identical for values that are the same key.
     private static func canonical(_ value: ReferenceValue) -> Text {
         switch value {
         case .keyword(let text): Self.canonical(.string(text))
@@ -65,7 +67,7 @@ extension Interpreter {
 }
 
 extension BuiltinCall {
-    /// That of `parse-time` and `format-time`, where there is one.
+    /// Returns the pattern argument of `parse-time` or `format-time`, if there is one.
     fileprivate func pattern() throws(EvaluationError) -> TimePattern? {
         guard self.count > 1 else { return nil }
         if case .nil = self[1] { return nil }

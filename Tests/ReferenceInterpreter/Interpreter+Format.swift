@@ -2,7 +2,7 @@ import FluentSyntax
 import Foundation
 
 extension Interpreter {
-    /// `(format "%5.2f" x)`: the directives of C that make sense here.
+    /// Evaluates a call such as `(format "%5.2f" x)`, with the supported subset of C's directives.
     static func format(_ call: BuiltinCall) throws(EvaluationError) -> Text {
         var rest = try call.text(0).bytes[...]
         var arguments = call.arguments.dropFirst()
@@ -47,7 +47,7 @@ extension Interpreter {
             return Text(directive.letter == "d" ? String(integer) : String(UInt64(bitPattern: integer), radix: 16))
         default:
             let number = try call.number(argument).double
-            // C may show the sign of NaN.
+            // C may print the sign of NaN.
             guard number.isFinite else { return Text(number.description) }
             let letter = directive.letter == "f" ? "f" : "e"
             return Text(String(format: "%.\(directive.precision ?? 6)\(letter)", number))
@@ -55,7 +55,7 @@ extension Interpreter {
     }
 }
 
-/// What stands between a `%` and its letter.
+/// A format directive: the flags, width, precision and conversion letter after a `%`.
 private struct Directive {
     var isLeftAligned = false
     var hasZeros = false
@@ -65,7 +65,9 @@ private struct Directive {
 
     private static let numberMaximum = 999
 
-    /// Takes the directive off the front of `rest`; without a letter it isn't one.
+    /// Consumes a directive from the front of `rest`.
+    ///
+    /// The directive is invalid if `letter` is nil.
     init(reading rest: inout ArraySlice<UInt8>) {
         while let byte = rest.first, byte == UInt8(ascii: "-") || byte == UInt8(ascii: "0") {
             if byte == UInt8(ascii: "-") { self.isLeftAligned = true } else { self.hasZeros = true }

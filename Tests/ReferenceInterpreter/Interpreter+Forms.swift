@@ -1,9 +1,10 @@
 import FluentSyntax
 
 extension Interpreter {
-    /// The value of a form.
+    /// Evaluates a form.
     ///
-    /// `tail` is the function whose value this form's value is: a call of it here becomes a turn of its loop.
+    /// `tail` is the function in whose tail position the form appears. A call of that function becomes an iteration of
+    /// its loop.
     func evaluate(
         _ node: SyntaxNode,
         in scope: Scope,
@@ -19,7 +20,7 @@ extension Interpreter {
         }
     }
 
-    /// A literal, or what a quote stands for.
+    /// Returns the value of a literal or a quoted form.
     static func constant(_ node: SyntaxNode) -> ReferenceValue {
         switch node.kind {
         case .nil: .nil
@@ -51,7 +52,7 @@ extension Interpreter {
         return values
     }
 
-    /// Several forms in turn; the value of the last, nil for none.
+    /// Evaluates forms in order and returns the last value, or nil if there are no forms.
     func evaluateBody(
         _ nodes: ArraySlice<SyntaxNode>,
         in scope: Scope,
@@ -110,7 +111,9 @@ extension Interpreter {
         return try self.finishCall(function, arguments, at: node.range, tail: tail)
     }
 
-    /// Calls, or leaves the arguments for the loop of the function that calls itself in its tail.
+    /// Calls a function.
+    ///
+    /// For a self tail call, stores the arguments for the function's loop instead.
     func finishCall(
         _ function: ReferenceValue,
         _ arguments: [ReferenceValue],
@@ -127,7 +130,9 @@ extension Interpreter {
 }
 
 extension [ReferenceEntry] {
-    /// Puts a value at a key; an entry that is there keeps its place and the spelling of its key.
+    /// Stores a value under a key.
+    ///
+    /// An existing entry keeps its position and the spelling of its key.
     mutating func store(_ value: ReferenceValue, at key: ReferenceValue) {
         if let index = self.firstIndex(where: { $0.key.isSame(as: key, .key) }) {
             self[index] = ReferenceEntry(self[index].key, value)

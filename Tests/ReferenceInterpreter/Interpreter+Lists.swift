@@ -29,7 +29,9 @@ extension Interpreter {
         }
     }
 
-    /// Reversing before and after an ascending sort keeps equal keys in their order.
+    /// Sorts elements by their keys.
+    ///
+    /// A descending sort reverses before and after an ascending sort, so that it is stable.
     static func sorted(_ elements: [ReferenceValue], by keys: [ReferenceValue], isDescending: Bool) -> [ReferenceValue]
     {
         let pairs = Array(zip(elements, keys))

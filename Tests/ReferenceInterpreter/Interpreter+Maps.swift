@@ -21,7 +21,7 @@ extension Interpreter {
         }
     }
 
-    /// What is stored at a key; nil when nothing is.
+    /// Returns the value for a key, or nil if there is none.
     private static func lookUp(
         _ key: ReferenceValue,
         in container: ReferenceValue,
@@ -118,7 +118,8 @@ extension ReferenceValue {
         }
     }
 
-    /// Whether it is the text or keyword that a symbol reads as, with or without a quote at the symbol's end.
+    /// Returns whether this value is a string or keyword with the symbol's name, ignoring a trailing quote in the
+    /// symbol.
     fileprivate func isField(calledLike symbol: Text) -> Bool {
         switch self {
         case .string(let name), .keyword(let name):

@@ -89,7 +89,7 @@ extension Interpreter {
 }
 
 extension ReferenceValue {
-    /// A message begins with a symbol, for which a keyword of the same text may stand.
+    /// Returns whether this value is the head of a message: the symbol `head`, or a keyword with the same name.
     fileprivate func isMessageHead(_ head: String) -> Bool {
         switch self {
         case .symbol(let text), .keyword(let text): text == Text(head)

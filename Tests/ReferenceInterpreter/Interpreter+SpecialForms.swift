@@ -1,7 +1,9 @@
 import FluentSyntax
 
 extension Interpreter {
-    /// The value of a form with a head of its own; `parts` is what follows the head.
+    /// Evaluates a special form.
+    ///
+    /// `parts` holds the forms after its head.
     func evaluate(
         _ form: SpecialForm,
         _ node: SyntaxNode,
@@ -42,7 +44,9 @@ extension Interpreter {
         return .function(ReferenceFunction(name: name, parameters: parameters, body: parts[1...], scope: scope))
     }
 
-    /// The value of a binding: a lambda takes the name it is bound to.
+    /// Evaluates the value of a binding.
+    ///
+    /// A lambda takes the name that it is bound to.
     private func evaluateNamed(
         _ node: SyntaxNode,
         name: String,
@@ -62,7 +66,7 @@ extension Interpreter {
         var inner = scope
         for binding in self.bindings(parts[0], in: scope, mayAlternate: parts[0].elements == nil) {
             let value = try self.evaluateNamed(binding.value, name: binding.name, in: inner)
-            // A new scope for each, so that a closure over an earlier binding doesn't see a later one.
+            // Each binding gets a new scope, so that a closure over an earlier binding does not see a later one.
             inner = Scope(in: inner)
             try self.bind(binding.target, to: value, in: inner)
         }
@@ -135,7 +139,9 @@ extension Interpreter {
         return try self.evaluate(last, in: scope, tail: tail)
     }
 
-    /// `(-> x (f a) g)` is `(g (f x a))`; the last step may be a self tail call.
+    /// Evaluates a threading form: `(-> x (f a) g)` is `(g (f x a))`.
+    ///
+    /// The last step may be a self tail call.
     private func evaluateThread(
         _ parts: [SyntaxNode],
         asLast: Bool,

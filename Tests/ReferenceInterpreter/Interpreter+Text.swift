@@ -56,7 +56,9 @@ extension Interpreter {
         return pattern
     }
 
-    /// The first argument decides which of the two comes first.
+    /// Returns the pattern and the text.
+    ///
+    /// The type of the first argument determines the argument order.
     private static func patternAndText(_ call: BuiltinCall) throws(EvaluationError) -> (String, Text) {
         if case .regex(let pattern) = call[0] { return (pattern, try call.text(1)) }
         let text = try call.text(0)
@@ -114,7 +116,9 @@ extension Interpreter {
             .joined(separator: new)
     }
 
-    /// `$0` to `$9` are groups, `$$` is a dollar; every other dollar is itself.
+    /// Expands a replacement template.
+    ///
+    /// `$0` to `$9` are groups, `$$` is a dollar sign, and any other `$` is literal.
     private static func fill(_ template: Text, _ match: PatternMatch, _ text: Text) -> Text {
         var filled: [UInt8] = []
         var rest = template.bytes[...]

@@ -1,27 +1,27 @@
 package import FluentSyntax
 
-/// Evaluates programs straight from their syntax tree: the yardstick for every other way to run them.
+/// A syntax tree interpreter that serves as the reference for every other way to run a program.
 ///
-/// It knows nothing of lowering, bytecode or kernels, and prefers being obviously right to being fast.
+/// It does not use lowering, bytecode or kernels, and favours obvious correctness over speed.
 package final class Interpreter {
-    /// What the world answers.
+    /// The values that environment-dependent builtins return.
     package struct World {
         /// Milliseconds since 1970.
         package var now: Int64 = 0
         package var uuid = "00000000-0000-0000-0000-000000000000"
-        /// What `-D` sets.
+        /// The parameters that `-D` sets.
         package var parameters: [String: String] = [:]
 
         package init() {}
     }
 
-    /// Bounds that keep a runaway program from stopping the tests.
+    /// Limits that keep a runaway program from hanging the tests.
     package struct Limits {
         package var stepLimit: Int64 = 300_000
         package var callDepthLimit: Int64 = 400
         package var elementLimit = 1_000_000
 
-        /// Elements and bytes of values that a builtin reads or makes for one step.
+        /// The number of elements and bytes that a builtin may read or create per step.
         package var sizePerStep: Int64 = 16
         package var valueDepthLimit = 500
 
@@ -31,18 +31,18 @@ package final class Interpreter {
     package let world: World
     package let limits: Limits
 
-    /// The pairs that were emitted, keys normalised.
+    /// The emitted pairs, with normalised keys.
     package private(set) var emitted: [ReferenceEntry] = []
 
-    /// Lines of `println`, the logs and `alert`.
+    /// The output lines of `println`, the log functions and `alert`.
     package private(set) var output: [Text] = []
 
     var globals: [String: ReferenceValue] = [:]
-    /// Names that some `define` of the program binds, perhaps later.
+    /// The names that any `define` in the program binds, including those that are not yet evaluated.
     private var globalNames: Set<String> = []
-    /// Arguments of a self tail call on its way to the loop of the function.
+    /// The arguments of a pending self tail call, which the function's loop consumes.
     var tailArguments: [ReferenceValue]?
-    /// The value of the `throw` that is under way.
+    /// The value of the `throw` in progress.
     package var thrownValue = ReferenceValue.nil
     var callDepth: Int64 = 0
     private var steps: Int64 = 0
@@ -52,7 +52,7 @@ package final class Interpreter {
         self.limits = limits
     }
 
-    /// Evaluates the top-level forms in order and gives the value of the last.
+    /// Evaluates the top-level forms in order and returns the value of the last.
     package func run(_ program: [SyntaxNode]) throws(EvaluationError) -> ReferenceValue {
         for node in program {
             if let name = Self.definedName(node) { self.globalNames.insert(name) }
@@ -73,7 +73,7 @@ package final class Interpreter {
         try self.apply(function, arguments, at: range)
     }
 
-    /// Forgets what was emitted and printed, and the steps taken, before the next record.
+    /// Clears the emitted pairs, the output and the step count before the next record.
     package func reset() {
         self.emitted = []
         self.output = []
@@ -95,9 +95,9 @@ package final class Interpreter {
         }
     }
 
-    /// Counts a value that a builtin reads or makes, all the way down.
+    /// Charges steps for the deep size of a value that a builtin reads or creates.
     ///
-    /// In few calls a text doubles, or a list holds another twice, until walking through it takes forever.
+    /// A few calls can double a string or a nested list until traversing it would take too long.
     func countSize(of value: ReferenceValue, at range: SourceRange) throws(EvaluationError) {
         let sizeLimit = (self.limits.stepLimit - self.steps) * self.limits.sizePerStep
         var sizeLeft = sizeLimit
@@ -116,7 +116,9 @@ package final class Interpreter {
 }
 
 extension ReferenceValue {
-    /// Takes the size of the value away; false where it is too large or too deep.
+    /// Subtracts the size of the value from `sizeLeft`.
+    ///
+    /// Returns false if the value is too large or too deep.
     fileprivate func isCounted(in sizeLeft: inout Int64, depthLeft: Int) -> Bool {
         sizeLeft -= 1
         switch self {

@@ -1,4 +1,4 @@
-/// Reads one JSON text into a value; nil when it isn't one.
+/// A parser that reads one JSON text into a value, or returns nil if the text is invalid.
 struct JSONReading {
     private static let depthLimit = 128
 
@@ -93,7 +93,7 @@ struct JSONReading {
         guard letter == "u", let unit = self.hexadecimal() else { return nil }
         var units = [unit]
         let before = self.rest
-        // A high surrogate belongs together with the low one that may follow.
+        // A high surrogate pairs with the low surrogate that may follow.
         if UTF16.isLeadSurrogate(unit), self.take("\\u"), let low = self.hexadecimal(), UTF16.isTrailSurrogate(low) {
             units.append(low)
         } else {

@@ -1,6 +1,6 @@
-/// Writes a value as JSON without spaces.
+/// A writer of JSON without whitespace.
 enum JSONWriting {
-    /// Nil when the value is, or contains, something that JSON has no form for.
+    /// Returns the JSON text, or nil if the value is or contains something that JSON cannot represent.
     static func text(of value: ReferenceValue) -> Text? {
         switch value {
         case .nil: Text("null")
@@ -47,6 +47,6 @@ enum JSONWriting {
 }
 
 extension ReferenceValue {
-    /// As `to-json` writes it; nil for what has no such form.
+    /// The value as `to-json` writes it, or nil if JSON cannot represent it.
     package var json: Text? { JSONWriting.text(of: self) }
 }

@@ -1,6 +1,6 @@
 import CoreTypes
 
-/// Lines of input as they come: words, numbers, JSON, other scripts, and bytes that aren't UTF-8.
+/// A generator of realistic input lines: words, numbers, JSON, non-Latin scripts and invalid UTF-8.
 enum LineGenerator {
     private static let words = [
         "the", "The", "quick", "BROWN", "fox", "größe", "ÉCOLE", "日本", "😀", "x=1", "42", "-7", "3.5", "a,b;c", "don't",

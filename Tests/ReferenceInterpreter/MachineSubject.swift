@@ -1,9 +1,9 @@
 package import FluentSyntax
 internal import Engine
 
-/// Runs programs on the machine, for comparison with the interpreter.
+/// A runner of programs on the machine, for comparison with the interpreter.
 package enum MachineSubject {
-    /// Shrinking makes endless loops, which should end soon.
+    /// Returns low limits, because shrinking creates infinite loops, which must end quickly.
     private static func limits(isStressed: Bool) -> MachineLimits {
         var limits = MachineLimits(steps: 300_000, memoryBytes: 64 << 20, callDepth: 1_000)
         limits.isStressed = isStressed
@@ -17,7 +17,9 @@ package enum MachineSubject {
     private static let keyName = "generated-key"
     private static let lineName = "generated-line"
 
-    /// Nil if the checker or the compiler refuses the program.
+    /// Runs a program.
+    ///
+    /// Returns nil if the checker or the compiler rejects it.
     package static func outcome(of program: GeneratedProgram) -> ProgramOutcome? {
         Self.outcome(of: program, isStressed: Self.isStressed)
     }
@@ -44,7 +46,7 @@ package enum MachineSubject {
         return ProgramOutcome(runs: Self.runLines(program.lines, call, on: &machine))
     }
 
-    /// What each top-level form of a program without jobs gives; nil if it is refused.
+    /// Returns the result of each top-level form of a program without jobs, or nil if the program is rejected.
     package static func results(of source: SourceFile) -> [Result<ReferenceValue, EvaluationError>]? {
         guard let checked = Frontend.check(source).program else { return nil }
         var compiler = ProgramCompiler()
@@ -70,7 +72,7 @@ package enum MachineSubject {
             machine.host.forget()
             machine.beginForm()
             let run = unsafe line.withUnsafeBytes { bytes -> ProgramOutcome.Run in
-                // An empty line has no address; any will do where nothing is read.
+                // An empty line has no base address. Any address works, because nothing is read.
                 let address = unsafe bytes.baseAddress ?? UnsafeRawPointer(bitPattern: 16).unsafelyUnwrapped
                 machine.setGlobal(Self.keyName, to: Value(offset))
                 machine.setGlobal(Self.lineName, to: unsafe Value(.string, text: address, count: bytes.count))
@@ -95,7 +97,7 @@ package enum MachineSubject {
         return ProgramOutcome.Run(result: result, emitted: machine.host.emitted)
     }
 
-    /// A job's `:map` as a definition, so that it can be called without an engine.
+    /// Converts a job's `:map` into a definition, so that it can be called without an engine.
     private static func withoutJob(_ form: Expression) -> Expression {
         guard case .defineJob(let job) = form.kind, let map = job.options.first(where: { $0.name == "map" }) else {
             return form

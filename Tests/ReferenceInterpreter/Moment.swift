@@ -1,4 +1,4 @@
-/// A moment of the proleptic Gregorian calendar, field by field.
+/// A date and time in the proleptic Gregorian calendar, as separate fields.
 struct Moment {
     var year = 1970
     var month = 1
@@ -7,7 +7,7 @@ struct Moment {
     var minute = 0
     var second = 0
     var millisecond = 0
-    /// East of Greenwich.
+    /// The zone offset in minutes east of Greenwich.
     var zoneMinutes = 0
 
     private static let millisecondsPerDay: Int64 = 86_400_000
@@ -21,7 +21,7 @@ struct Moment {
 
     init() {}
 
-    /// Empty for a day that doesn't exist.
+    /// The name of the weekday, or an empty string if the date does not exist.
     var weekdayName: String {
         // 1 January of the year 0 was a Saturday.
         guard let milliseconds = Moment(year: self.year, month: self.month, day: self.day).milliseconds else {
@@ -34,13 +34,15 @@ struct Moment {
         (self.year, self.month, self.day) = (year, month, day)
     }
 
-    /// The moment in UTC; nil outside the years 0 to 9999.
+    /// Creates the moment in UTC.
+    ///
+    /// Returns nil outside the years 0 to 9999.
     init?(milliseconds: Int64) {
         let (quotient, remainder) = milliseconds.quotientAndRemainder(dividingBy: Self.millisecondsPerDay)
         let days = remainder < 0 ? quotient - 1 : quotient
         let rest = Int(remainder < 0 ? remainder + Self.millisecondsPerDay : remainder)
         guard (Self.days(before: 0)..<Self.days(before: 10_000)).contains(days) else { return nil }
-        // Start at or before the right year, and walk.
+        // Start from an estimate of the year, and adjust it.
         self.year = max(0, 1970 + Int(days / 366) - (days < 0 ? 2 : 0))
         while days < Self.days(before: self.year) { self.year -= 1 }
         while days >= Self.days(before: self.year + 1) { self.year += 1 }
@@ -56,7 +58,7 @@ struct Moment {
         self.millisecond = rest % 1_000
     }
 
-    /// Since 1970 in UTC; nil for a moment that doesn't exist.
+    /// The milliseconds since 1970 in UTC, or nil if the moment does not exist.
     var milliseconds: Int64? {
         guard Self.years.contains(self.year), (1...12).contains(self.month),
             (1...Self.dayCount(self.year, self.month)).contains(self.day),
@@ -68,7 +70,7 @@ struct Moment {
         return days * Self.millisecondsPerDay + seconds * 1_000 + Int64(self.millisecond)
     }
 
-    /// Days from 1970-01-01 to the first day of a year from 0 on.
+    /// Returns the number of days from 1970-01-01 to the first day of a non-negative year.
     private static func days(before year: Int) -> Int64 {
         let leapDays = { (year: Int) in (year + 3) / 4 - (year + 99) / 100 + (year + 399) / 400 }
         return Int64((year - 1970) * 365 + leapDays(year) - leapDays(1970))

@@ -1,4 +1,4 @@
-/// Takes a text apart that says when something was.
+/// A parser for dates and times.
 struct MomentReader {
     var rest: Substring
     var moment = Moment()
@@ -28,7 +28,7 @@ struct MomentReader {
         return value
     }
 
-    /// Reads a separator and any number of digits, if they come next.
+    /// Consumes a separator and the fractional digits after it, if they come next.
     mutating func decimals(after separator: Character) {
         let digits = self.rest.dropFirst().prefix { ("0"..."9").contains($0) }
         guard self.rest.first == separator, !digits.isEmpty else { return }
@@ -36,14 +36,14 @@ struct MomentReader {
         self.rest.removeFirst(1 + digits.count)
     }
 
-    /// Which of some names comes next, however its letters are written.
+    /// Consumes one of the names, ignoring case, and returns its index.
     mutating func place(in names: [String]) -> Int? {
         let place = names.firstIndex { self.rest.prefix($0.count).lowercased() == $0.lowercased() }
         if let place { self.rest.removeFirst(names[place].count) }
         return place
     }
 
-    /// `Z`, `+hh`, `+hhmm` or `+hh:mm`.
+    /// Consumes a zone offset: `Z`, `+hh`, `+hhmm` or `+hh:mm`.
     mutating func zoneOffset() -> Bool {
         if self.take("Z") {
             self.hasZone = true
@@ -78,9 +78,9 @@ struct MomentReader {
 }
 
 extension MomentReader {
-    /// The forms that mean one moment whoever reads them, each brought into the form of a pattern.
+    /// Parses the unambiguous date formats by converting each to a pattern.
     ///
-    /// What is rare in them (week dates, comments behind a zone) is compared with Python's answers in the engine's tests.
+    /// Rare variants (week dates, comments after a zone) are compared with Python's results in the engine's tests.
     static func milliseconds(of text: String, in zone: ReferenceZone) -> Int64? {
         let isSpace = { (character: Character) in character.isASCII && character.isWhitespace }
         let text = String(text.drop(while: isSpace).reversed().drop(while: isSpace).reversed())
@@ -106,7 +106,9 @@ extension MomentReader {
         return nil
     }
 
-    /// A date that somebody typed, with two digits for everything; nil where it has them, or is none.
+    /// Pads a hand-typed date to two digits per field.
+    ///
+    /// Returns nil if the text is already padded or is not such a date.
     private static func spelledOut(_ text: String) -> String? {
         let typed =
             /([0-9]{4})([-\/:])([0-9]{1,2})\2([0-9]{1,2})(?:([ T]) *([0-9]{1,2}):([0-9]{2})(.*?)(?: *([AaPp][Mm])( .*)?)?)?/

@@ -1,19 +1,21 @@
 import FluentSyntax
 import RegularExpressions
 
-/// One match of a pattern: the byte ranges of its groups, the whole first.
+/// One match of a pattern, as the byte ranges of its groups.
+///
+/// The first range is the whole match.
 struct PatternMatch {
     let groups: [Range<Int>?]
 
     var range: Range<Int> { self.groups[0] ?? 0..<0 }
 
-    /// A group's text; nil when it took no part or doesn't exist.
+    /// Returns the text of a group, or nil if the group did not participate or does not exist.
     func text(_ index: Int, of text: Text) -> Text? {
         guard self.groups.indices.contains(index), let range = self.groups[index] else { return nil }
         return text.slice(range)
     }
 
-    /// What the language shows: the text, or all groups if the pattern has any.
+    /// Returns the match as a language value: the matched text, or all groups if the pattern has any.
     func value(in text: Text) -> ReferenceValue {
         let values = self.groups.indices.map { index in
             self.text(index, of: text).map { ReferenceValue.string($0) } ?? .nil
@@ -23,7 +25,7 @@ struct PatternMatch {
 }
 
 extension BuiltinCall {
-    /// The first match that begins at `offset` or later.
+    /// Returns the first match that starts at `offset` or later.
     func firstMatch(_ pattern: String, in text: Text, from offset: Int) throws(EvaluationError) -> PatternMatch? {
         var matcher = RegularExpressionMatcher()
         return try self.firstMatch(try self.expression(pattern), in: text, from: offset, with: &matcher)
@@ -53,7 +55,9 @@ extension BuiltinCall {
         }
     }
 
-    /// All matches from left to right without overlaps; after an empty one the search goes on one unit later.
+    /// Returns all non-overlapping matches from left to right.
+    ///
+    /// After an empty match, the search resumes one unit later.
     func allMatches(_ pattern: String, in text: Text) throws(EvaluationError) -> [PatternMatch] {
         let expression = try self.expression(pattern)
         var matcher = RegularExpressionMatcher()

@@ -1,9 +1,9 @@
 import CoreTypes
 
-/// Makes programs that mostly work: the same one from the same seed.
+/// A deterministic generator of mostly valid programs.
 ///
-/// Forms come from ``GrammarTemplate``s, chosen at random for the type that is wanted; now and then a wrong type is put
-/// in, so that errors are generated too.
+/// Forms come from ``GrammarTemplate``s that are chosen at random for the required type. A wrong type is occasionally
+/// substituted, so that errors are generated too.
 package struct ProgramGenerator {
     /// A name in scope and the type of its value.
     private struct Variable {
@@ -54,7 +54,7 @@ package struct ProgramGenerator {
         )
     }
 
-    /// A function of two integers at the top level, and a global constant.
+    /// Returns the top-level definitions of a global constant and a function of two integers.
     private mutating func helperDefinition() -> String {
         self.scope = [Variable(name: "a", type: .integer), Variable(name: "b", type: .integer)]
         let body = self.form(.integer, depth: 3)

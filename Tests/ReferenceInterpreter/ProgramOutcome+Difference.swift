@@ -1,9 +1,9 @@
 import FluentSyntax
 
 extension ProgramOutcome {
-    /// What another way of running the program showed differently; nil if nothing.
+    /// Describes how another outcome differs from this one, or returns nil if they agree.
     ///
-    /// A run that hit a limit isn't compared, nor are the ones after it: limits count other things elsewhere.
+    /// Comparison stops at the first run that hit a limit, because the implementations measure limits differently.
     package func difference(from other: ProgramOutcome) -> String? {
         for (index, (left, right)) in zip(self.runs, other.runs).enumerated() {
             if left.isLimited || right.isLimited { return nil }
@@ -36,7 +36,9 @@ extension ProgramOutcome.Run {
         return "emitted pair \(position): \(one) against \(another)"
     }
 
-    /// A caught error of `parse-json` says what is wrong with the text, which is prose of each implementation.
+    /// Compares two results.
+    ///
+    /// Caught `parse-json` errors are treated as equal, because each implementation has its own wording.
     private static func areEqual(_ left: String, _ right: String) -> Bool {
         left == right || [left, right].allSatisfy { $0.contains("invalid-argument") && $0.contains("parse-json") }
     }
@@ -52,14 +54,16 @@ extension ProgramOutcome.Run {
         Self.bytes(Text(joining: [entry.key.normalisedAsKey.written, Text(" → "), entry.value.written]))
     }
 
-    /// As it is, with the bytes behind it where they aren't UTF-8, so that different ones never look the same.
+    /// Returns the text as a string.
+    ///
+    /// Invalid UTF-8 is followed by its bytes, so that different texts never look the same.
     private static func bytes(_ text: Text) -> String {
         String(validating: text.bytes, as: UTF8.self) ?? "\(text.string) = \(text.bytes)"
     }
 }
 
 extension EvaluationError.Code {
-    /// What is wrong with a JSON text is prose: each implementation has its own.
+    /// This code without the reason of a `parse-json` error, for which each implementation has its own wording.
     fileprivate var withoutProse: EvaluationError.Code {
         if case .invalidArgument(Builtin.parseJSON.name, _) = self {
             .invalidArgument(operation: Builtin.parseJSON.name, reason: "")

@@ -1,14 +1,17 @@
 import FluentSyntax
 
-/// Makes a failing program smaller while it still fails.
+/// A shrinker that reduces a failing program while it still fails.
 package struct ProgramShrinker {
-    /// Programs tried before the smallest found so far is good enough.
+    /// The maximum number of candidates to try before the smallest one so far is accepted.
     private static let trialLimit = 1_000
 
     private let stillFails: (GeneratedProgram) -> Bool
     private var trialCount = 0
 
-    /// - Parameter stillFails: Whether a program shows the same problem; one that doesn't read shows none.
+    /// Creates a shrinker.
+    ///
+    /// `stillFails` returns whether a program shows the same problem, and must return false for a program that does not
+    /// parse.
     package init(stillFails: @escaping (GeneratedProgram) -> Bool) {
         self.stillFails = stillFails
     }
@@ -41,7 +44,7 @@ package struct ProgramShrinker {
         return self.trialCount <= Self.trialLimit && self.stillFails(program)
     }
 
-    /// A part of the text and what to put there.
+    /// A range of the text and its replacement.
     private struct Edit {
         let range: SourceRange
         let replacement: Replacement
@@ -52,7 +55,7 @@ package struct ProgramShrinker {
         case part(SourceRange)
     }
 
-    /// The boldest edits first: whole subtrees go before their parts are tried.
+    /// Returns candidate edits, largest first, so that whole subtrees are removed before their parts are tried.
     private static func edits(of node: SyntaxNode, isTopLevel: Bool = false) -> [Edit] {
         let children = node.children
         guard !children.isEmpty else { return [] }

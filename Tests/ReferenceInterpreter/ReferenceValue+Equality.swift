@@ -1,8 +1,8 @@
-/// The two relations of the language: `=`, and being the same key.
+/// The two equality relations of the language: `=` and key equality.
 enum Sameness {
-    /// As `=` tells: NaN isn't even itself.
+    /// Equality as in `=`, where NaN is not equal to itself.
     case value
-    /// As maps, sets and groups tell: NaN is itself.
+    /// Equality as in maps, sets and groups, where NaN is equal to itself.
     case key
 }
 
@@ -37,12 +37,14 @@ extension ReferenceValue {
         if sameness == .key, case .float(let left) = self, case .float(let right) = other, left.isNaN, right.isNaN {
             return true
         }
-        // As keys, floats are no long integers, whose digits they would have to take on.
+        // A float is never the same key as a long integer, because it would have to be normalised to those digits.
         if sameness == .key, self.isLongInteger != other.isLongInteger { return false }
         return Self.compareNumbers(self, other) == .equal
     }
 
-    /// The value as it is stored as a key: floats that are integers become integers, inside collections too.
+    /// The value as it is stored as a key.
+    ///
+    /// Integral floats become integers, also inside collections.
     package var normalisedAsKey: ReferenceValue {
         switch self {
         case .float(let number): Int64(exactly: number).map { .integer($0) } ?? self
@@ -53,7 +55,7 @@ extension ReferenceValue {
         }
     }
 
-    /// Functions have no place in a key, however deep.
+    /// Whether the value contains a function at any depth, which a key must not.
     var containsFunction: Bool {
         switch self {
         case .function, .builtin: true

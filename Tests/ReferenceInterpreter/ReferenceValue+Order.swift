@@ -19,7 +19,9 @@ enum Ordering {
 }
 
 extension ReferenceValue {
-    /// The order of two numbers by value, without rounding; nil where one is NaN or no number.
+    /// Compares two numbers by value, without rounding.
+    ///
+    /// Returns nil if either is NaN or not a number.
     static func compareNumbers(_ left: ReferenceValue, _ right: ReferenceValue) -> Ordering? {
         switch (left, right) {
         case (.integer(let left), .integer(let right)): Ordering(left, right)
@@ -37,7 +39,7 @@ extension ReferenceValue {
     private static func compare(_ integer: Int64, _ float: Double) -> Ordering? {
         if float.isNaN { return nil }
         let below = float.rounded(.down)
-        // 2⁶³ and beyond, where no Int64 is.
+        // Floats of 2⁶³ and above exceed every Int64.
         guard below < 0x1p63 else { return .less }
         guard below >= -0x1p63 else { return .greater }
         let whole = Int64(below)
@@ -47,11 +49,11 @@ extension ReferenceValue {
     private static func compare(_ digits: String, _ float: Double) -> Ordering? {
         if float.isNaN { return nil }
         if float.isInfinite { return float > 0 ? .less : .greater }
-        // C writes a float without a fraction with all its digits.
+        // C prints all digits of an integral float.
         return Self.compareDigits(digits, String(format: "%.0f", float.rounded(.towardZero)))
     }
 
-    /// Integers of any length, as text.
+    /// Compares decimal integers of any length.
     private static func compareDigits(_ left: String, _ right: String) -> Ordering {
         switch (left.hasPrefix("-"), right.hasPrefix("-")) {
         case (true, false): .less
@@ -65,7 +67,9 @@ extension ReferenceValue {
         if case .longInteger = self { true } else { false }
     }
 
-    /// The order of `sort`: by type, then by value; types without an order are equal among themselves.
+    /// Compares as `sort` does: by type, then by value.
+    ///
+    /// Values of an unordered type compare as equal.
     static func compareForSorting(_ left: ReferenceValue, _ right: ReferenceValue) -> Ordering {
         guard left.typeRank == right.typeRank else { return Ordering(left.typeRank, right.typeRank) }
         switch (left, right) {
@@ -73,7 +77,7 @@ extension ReferenceValue {
             return Ordering(left ? 1 : 0, right ? 1 : 0)
         case (.integer, _), (.longInteger, _), (.float, _):
             let order = Self.compareNumbers(left, right) ?? Ordering(left.isNaN ? 1 : 0, right.isNaN ? 1 : 0)
-            // Equal ones that are different keys have an order too.
+            // Equal numbers that are different keys are ordered too.
             return order == .equal ? Ordering(left.isLongInteger ? 1 : 0, right.isLongInteger ? 1 : 0) : order
         case (.list(let left), .list(let right)):
             return Self.compareLists(left, right)
@@ -88,7 +92,9 @@ extension ReferenceValue {
         }
     }
 
-    /// Element by element; where one list is the beginning of the other, the shorter comes first.
+    /// Compares lexicographically.
+    ///
+    /// If one list is a prefix of the other, the shorter comes first.
     private static func compareLists(_ left: [ReferenceValue], _ right: [ReferenceValue]) -> Ordering {
         for (first, second) in zip(left, right) {
             let order = Self.compareForSorting(first, second)
@@ -102,7 +108,7 @@ extension ReferenceValue {
         return left.bytes.lexicographicallyPrecedes(right.bytes) ? .less : .greater
     }
 
-    /// Sorted stably.
+    /// Returns the elements in stable sorted order.
     static func sorted<Element>(_ elements: [Element], by key: (Element) -> ReferenceValue) -> [Element] {
         let keyed = elements.enumerated().map { (index: $0.offset, key: key($0.element), element: $0.element) }
         let ordered = keyed.sorted { left, right in

@@ -1,5 +1,7 @@
 extension ReferenceValue {
-    /// As `str` prints it: text is itself, nil is empty.
+    /// The value as `str` prints it.
+    ///
+    /// A string has no quotes, and nil is empty.
     package var printed: Text {
         switch self {
         case .nil: Text("")
@@ -8,7 +10,7 @@ extension ReferenceValue {
         }
     }
 
-    /// As it would be written in a program, which is how it looks inside a collection.
+    /// The value in source syntax, which is also how it is printed inside a collection.
     package var written: Text {
         switch self {
         case .nil: Text("nil")
@@ -27,7 +29,7 @@ extension ReferenceValue {
         }
     }
 
-    /// With a point also before an exponent, as numbers are written in programs.
+    /// Formats a float as in source code, with a decimal point even before an exponent.
     private static func digits(_ float: Double) -> String {
         let digits = float.description
         return digits.contains(".") ? digits : digits.replacing("e", with: ".0e")

@@ -5,16 +5,16 @@ package indirect enum ReferenceValue {
     case `nil`
     case boolean(Bool)
     case integer(Int64)
-    /// Beyond 64 bits: its digits, behind a minus or none, without zeros in front.
+    /// An integer beyond 64 bits, as decimal digits with an optional minus sign and no leading zeros.
     case longInteger(String)
     case float(Double)
     case string(Text)
     case symbol(Text)
     case keyword(Text)
     case list([ReferenceValue])
-    /// Insertion order; keys are distinct and normalised.
+    /// Entries in insertion order, with distinct, normalised keys.
     case map([ReferenceEntry])
-    /// Insertion order; elements are distinct and normalised.
+    /// Distinct, normalised elements in insertion order.
     case set([ReferenceValue])
     case function(ReferenceFunction)
     case builtin(Builtin)
@@ -31,17 +31,17 @@ package struct ReferenceEntry {
     }
 }
 
-/// A lambda and the scope it was written in.
+/// A lambda and the scope in which it was defined.
 package final class ReferenceFunction {
-    /// How the function is evaluated once its arguments are there.
+    /// The way in which the function is evaluated for its arguments.
     enum Body {
         case forms(parameters: [SyntaxNode], ArraySlice<SyntaxNode>, Scope)
-        /// For those who evaluate bodies themselves and only borrow calls and builtins.
+        /// A Swift closure, for clients that evaluate bodies themselves and reuse only calls and builtins.
         case native(([ReferenceValue]) throws(EvaluationError) -> ReferenceValue)
     }
 
     let name: String
-    /// Nil if it accepts any number of arguments.
+    /// The number of parameters, or nil if the function accepts any number of arguments.
     let parameterCount: Int?
     let body: Body
 
@@ -62,7 +62,7 @@ package final class ReferenceFunction {
     }
 }
 
-/// Names and what they are bound to, inside an enclosing scope.
+/// A set of name bindings with an optional enclosing scope.
 final class Scope {
     private var values: [String: ReferenceValue] = [:]
     private let parent: Scope?
@@ -83,7 +83,9 @@ final class Scope {
 extension ReferenceValue {
     package static func string(_ string: String) -> ReferenceValue { .string(Text(string)) }
 
-    /// Only nil and false are false.
+    /// Whether the value is truthy.
+    ///
+    /// Only nil and false are not.
     package var isTrue: Bool {
         switch self {
         case .nil, .boolean(false): false
@@ -91,7 +93,7 @@ extension ReferenceValue {
         }
     }
 
-    /// As ``TypeName`` writes it.
+    /// The name of the value's type, from ``TypeName``.
     package var typeName: String {
         switch self {
         case .nil: TypeName.nil
@@ -110,7 +112,9 @@ extension ReferenceValue {
         }
     }
 
-    /// The elements of what can be traversed: a map gives its entries as `[key value]`.
+    /// The elements of a traversable value.
+    ///
+    /// A map yields its entries as `[key value]`.
     package var elements: [ReferenceValue]? {
         switch self {
         case .nil: []

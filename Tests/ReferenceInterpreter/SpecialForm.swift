@@ -1,4 +1,4 @@
-/// The heads of lists that aren't calls.
+/// The list heads that denote special forms rather than calls.
 enum SpecialForm: String {
     case lambda
     case fn

@@ -10,10 +10,10 @@ package struct Text: Hashable, Sendable {
         self.bytes = Array(string.utf8)
     }
 
-    /// For messages: bytes that aren't UTF-8 are replaced.
+    /// The text for use in messages, with invalid UTF-8 replaced.
     package var string: String { String(decoding: self.bytes, as: UTF8.self) }
 
-    /// What the language counts: the bytes of each Unicode scalar, and each byte that belongs to none.
+    /// The characters as the language counts them: one unit for each Unicode scalar, and one for each invalid byte.
     package var units: [Text] {
         var units: [Text] = []
         var start = 0
@@ -25,7 +25,7 @@ package struct Text: Hashable, Sendable {
         return units
     }
 
-    /// The scalar that these bytes are, if they are exactly one.
+    /// The Unicode scalar that these bytes encode, if they encode exactly one.
     package var scalar: Unicode.Scalar? {
         guard let string = String(validating: self.bytes, as: UTF8.self) else { return nil }
         let scalars = string.unicodeScalars
@@ -36,7 +36,7 @@ package struct Text: Hashable, Sendable {
         self.bytes = parts.flatMap(\.bytes)
     }
 
-    /// Bytes of the unit that begins here; 1 at the end.
+    /// Returns the length in bytes of the unit at `start`, or 1 at the end of the text.
     func unitLength(at start: Int) -> Int {
         if start < self.bytes.count, self.bytes[start] < 0x80 { return 1 }
         for length in 1...4 where start + length <= self.bytes.count {
@@ -47,7 +47,7 @@ package struct Text: Hashable, Sendable {
 }
 
 extension Text {
-    /// The offsets at which `part`, which isn't empty, occurs, from left to right without overlaps.
+    /// Returns the offsets of the non-overlapping occurrences of `part`, which must not be empty, from left to right.
     func offsets(of part: Text) -> [Int] {
         var offsets: [Int] = []
         var start = 0
@@ -70,7 +70,7 @@ extension Text {
         Text(bytes: Array(self.bytes[range]))
     }
 
-    /// Without ASCII white space at both ends.
+    /// The text without leading and trailing ASCII whitespace.
     var trimmed: Text {
         guard let first = self.bytes.firstIndex(where: { !Self.isSpace($0) }),
             let last = self.bytes.lastIndex(where: { !Self.isSpace($0) })
@@ -92,7 +92,7 @@ extension Text {
 }
 
 extension Text {
-    /// Each stretch of UTF-8 as `change` makes it; other bytes stay.
+    /// Applies `change` to each run of valid UTF-8, and keeps the other bytes.
     func normalised(_ change: (String) -> String) -> Text {
         var bytes: [UInt8] = []
         var stretch: [UInt8] = []

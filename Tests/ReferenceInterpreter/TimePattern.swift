@@ -1,12 +1,16 @@
 import Foundation
 
-/// A pattern of `parse-time` and `format-time`: letters for fields, anything else stands for itself.
+/// A pattern for `parse-time` and `format-time`.
+///
+/// Letters denote fields, and other characters are literal.
 struct TimePattern {
     private var fields: [(letter: Character, count: Int)] = []
     private static let literal: Character = "'"
     private var literals: [Character] = []
 
-    /// Nil for letters that mean nothing: the checker has refused them where it could.
+    /// Parses a pattern.
+    ///
+    /// Returns nil for unknown letters, which the checker rejects earlier if it can.
     init?(_ pattern: String) {
         var rest = pattern[...]
         while let character = rest.first {
@@ -14,7 +18,7 @@ struct TimePattern {
             if character == "'" {
                 let quoted = rest.dropFirst().prefix { $0 != "'" }
                 guard rest.count > quoted.count + 1 else { return nil }
-                // Two quotes in a row are one quote.
+                // Two consecutive quotes denote one quote.
                 for quoted in quoted.isEmpty ? "'" : quoted { self.add(quoted) }
                 rest = rest.dropFirst(quoted.count + 2)
                 continue
@@ -42,7 +46,9 @@ struct TimePattern {
 
     // MARK: Writing
 
-    /// Nil outside the years 0 to 9999.
+    /// Formats a time.
+    ///
+    /// Returns nil outside the years 0 to 9999.
     func text(of milliseconds: Int64, in zone: ReferenceZone) -> String? {
         guard milliseconds.magnitude < 1 << 50 else { return nil }
         let offset = zone.offset(at: milliseconds)
@@ -93,7 +99,7 @@ struct TimePattern {
 
     // MARK: Reading
 
-    /// Whether a field is the separator in `ss.SSS`, and no number follows the fraction directly.
+    /// Returns whether a field is the separator in `ss.SSS`, with no number directly after the fraction.
     private func startsDecimals(_ index: Int) -> Bool {
         guard index > 0, index + 1 < self.fields.count, self.fields[index].letter == Self.literal else { return false }
         let isBeforeNumber = index + 2 < self.fields.count && "yuMdHhmsS".contains(self.fields[index + 2].letter)
@@ -101,7 +107,9 @@ struct TimePattern {
             && ".,".contains(self.literals[self.fields[index].count])
     }
 
-    /// Nil when the text doesn't fit the pattern or names a time that doesn't exist.
+    /// Parses a time.
+    ///
+    /// Returns nil if the text does not match the pattern or names a time that does not exist.
     func milliseconds(of text: String, in zone: ReferenceZone) -> Int64? {
         var reader = MomentReader(text)
         var weekday: String?
@@ -141,7 +149,7 @@ struct TimePattern {
                 guard reader.zoneOffset() || reader.take(zone.name) || reader.zoneName() else { return nil }
             default:
                 let literal = String(self.literals[count])
-                // A space stands for any number of them.
+                // A space matches one or more spaces.
                 if literal == " ", reader.rest.first != " " { return nil }
                 guard literal == " " ? reader.skipSpaces() : reader.take(literal) else { return nil }
             }
@@ -155,7 +163,7 @@ struct TimePattern {
     }
 }
 
-/// A time zone as Foundation knows it, which has its own copy of the rules.
+/// A time zone from Foundation, which has its own copy of the rules.
 struct ReferenceZone {
     let name: String
     private let zone: TimeZone
@@ -177,7 +185,7 @@ struct ReferenceZone {
         self.init(name: name, zone: zone)
     }
 
-    /// What the machine reads of it.
+    /// Returns the contents of the zone's file, which the machine reads.
     static func data(of name: String) -> [UInt8] {
         Array(FileManager.default.contents(atPath: "/usr/share/zoneinfo/\(name)") ?? Data())
     }
@@ -186,12 +194,16 @@ struct ReferenceZone {
         self.zone.secondsFromGMT(for: Date(timeIntervalSince1970: Double(milliseconds) / 1_000))
     }
 
-    /// Only where one name says it all: Foundation has others for the rest.
+    /// Returns the zone's abbreviation.
+    ///
+    /// Only Europe/Berlin is handled, because Foundation uses different abbreviations for other zones.
     func abbreviation(_ offset: Int) -> String {
         self.name == "Europe/Berlin" ? (offset == 7_200 ? "CEST" : "CET") : self.name
     }
 
-    /// The first moment at which its clocks show a time; a time that they skip is as far behind the change.
+    /// Returns the first instant with the given local time.
+    ///
+    /// A skipped local time maps to the same distance after the transition.
     func moment(ofLocal local: Int64) -> Int64 {
         let before = local - Int64(self.offset(at: local - 86_400_000)) * 1_000
         let after = local - Int64(self.offset(at: local + 86_400_000)) * 1_000

@@ -29,7 +29,7 @@ import Testing
     }
 
     @Test(arguments: [("^b", "ab", 1), ("x", "abc", 0), ("\\s", "a\u{a0}b", 0), ("\\w", "\u{e9}", 0)])
-    func `what doesn't match isn't found`(_ row: (String, String, Int)) throws {
+    func `a pattern that does not match finds nothing`(_ row: (String, String, Int)) throws {
         let expression = try RegularExpression(pattern: Array(row.0.utf8))
 
         let groups = Self.groups(of: expression, in: Array(row.1.utf8), from: row.2)
@@ -37,7 +37,7 @@ import Testing
         #expect(groups == nil)
     }
 
-    @Test func `groups that took no part are nil`() throws {
+    @Test func `groups that did not participate are nil`() throws {
         let expression = try RegularExpression(pattern: Array("(a)|(b)".utf8))
 
         let groups = Self.groups(of: expression, in: Array("b".utf8), from: 0)
@@ -45,7 +45,7 @@ import Testing
         #expect(groups == [0..<1, nil, 0..<1])
     }
 
-    @Test func `bytes that aren't UTF-8 are passed over`() throws {
+    @Test func `invalid UTF-8 bytes are skipped`() throws {
         let expression = try RegularExpression(pattern: Array("b".utf8))
 
         let groups = Self.groups(of: expression, in: [0xFF, 0xC3, 0x62, 0xFE], from: 0)
@@ -58,7 +58,7 @@ import Testing
         ("(?s).*error", "caf\u{0}: di\u{0}sk error", 9..<17), ("error", "caf\u{0} error", 5..<10),
         ("^error", "\u{0}error", nil), (".*warning", "caf\u{0}: disk error", nil),
     ])
-    func `a match may begin behind a byte that isn't UTF-8`(_ row: (String, String, Range<Int>?)) throws {
+    func `a match may start after an invalid UTF-8 byte`(_ row: (String, String, Range<Int>?)) throws {
         let expression = try RegularExpression(pattern: Array(row.0.utf8))
         let text = row.1.utf8.map { $0 == 0 ? 0xE9 : $0 }
 
@@ -77,7 +77,7 @@ import Testing
     }
 
     @Test(arguments: ["(a+)+$", "(a|aa)+$", "(a*)*$"])
-    func `catastrophic backtracking is given up`(_ pattern: String) throws {
+    func `catastrophic backtracking is aborted`(_ pattern: String) throws {
         let expression = try RegularExpression(pattern: Array(pattern.utf8))
         let text = [UInt8](repeating: 0x61, count: 40) + [0x62]
         var matcher = RegularExpressionMatcher()
@@ -87,7 +87,7 @@ import Testing
         #expect(outcome == .tooMuchWork)
     }
 
-    @Test func `a pattern that isn't one says where`() {
+    @Test func `an invalid pattern reports the offset of the error`() {
         let error = #expect(throws: RegularExpressionError.self) {
             try RegularExpression(pattern: Array("a(b".utf8))
         }

@@ -3,7 +3,7 @@ import NIOPosix
 
 @testable import SecureChannels
 
-/// What one end of a connection saw until it was closed.
+/// The events that one end of a connection observed until it was closed.
 struct Conversation: Sendable {
     var peer: AuthenticatedPeer?
     var received = ""
@@ -11,11 +11,11 @@ struct Conversation: Sendable {
     var otherErrors: [String] = []
 }
 
-/// A real connection over the loopback device, on which the client says its word and the server repeats it.
+/// A real loopback connection on which the client sends a word and the server echoes it.
 enum Loopback {
     typealias Securing = @Sendable (any Channel) throws -> Void
 
-    /// Connects, talks if both ends allow it, closes, and tells what each saw.
+    /// Connects, exchanges the word if both ends allow it, closes, and returns what each end observed.
     static func connect(
         server: @escaping Securing,
         client: @escaping Securing
@@ -46,7 +46,9 @@ enum Loopback {
     }
 }
 
-/// Says its word once it knows its peer; repeats what it hears if it has none; closes when it heard its own word.
+/// A handler that sends its word once the peer is authenticated and closes after the echo.
+///
+/// Without a word, it echoes what it receives.
 private final class Talker: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer

@@ -6,7 +6,7 @@ import Testing
 
 @testable import SecureChannels
 
-/// Connections between nodes, over real sockets.
+/// Tests of connections between nodes over real sockets.
 @Suite struct NodeTLSTests {
     private let authority: Authority
     private let alpha: NodeCredentials
@@ -30,7 +30,7 @@ import Testing
         )
     }
 
-    @Test func `two nodes of a cluster talk, and each knows the other`() async throws {
+    @Test func `two nodes of a cluster authenticate each other and exchange data`() async throws {
         let tls = try NodeTLS(self.beta, clock: FixedClock())
 
         let ends = try await self.connect { try tls.secureClient($0, expecting: ReplicaID(node: 1)) }
@@ -61,7 +61,7 @@ import Testing
         #expect(ends.server.peer == nil)
     }
 
-    @Test func `an expired certificate is refused by both, each by its own clock`() async throws {
+    @Test func `both ends refuse an expired certificate, each by its own clock`() async throws {
         let tls = try NodeTLS(self.beta, clock: FixedClock())
         let late = try NodeTLS(self.beta, clock: FixedClock(days: 366))
 
@@ -81,7 +81,7 @@ import Testing
         #expect(ends.server.peer == nil)
     }
 
-    @Test func `TLS 1.2 is refused, with or without a good certificate`() async throws {
+    @Test func `TLS 1.2 is refused, with or without a valid certificate`() async throws {
         for credentials in [nil, self.beta] {
             let ends = try await self.connect { try Self.secure($0, with: credentials, version: .tls12) }
 
@@ -90,7 +90,7 @@ import Testing
         }
     }
 
-    @Test func `something else than TLS is refused`() async throws {
+    @Test func `a protocol other than TLS is refused`() async throws {
         let ends = try await self.connect { channel in
             try channel.pipeline.syncOperations.addHandler(Greeting("GET / HTTP/1.1\r\n\r\n"))
         }
@@ -98,7 +98,7 @@ import Testing
         #expect(ends.server.refusal == .notTLS13)
     }
 
-    @Test func `a client finds out that another node answers`() async throws {
+    @Test func `a client detects that it reached a different node than expected`() async throws {
         let tls = try NodeTLS(self.beta, clock: FixedClock())
 
         let ends = try await self.connect { try tls.secureClient($0, expecting: ReplicaID(node: 3)) }
@@ -108,7 +108,7 @@ import Testing
 
     // MARK: Joining
 
-    @Test func `a newcomer knows the cluster by its token, and is known as one`() async throws {
+    @Test func `a joining node verifies the cluster by its token, and is identified as a newcomer`() async throws {
         let tls = try JoiningTLS(.random(for: self.authority.certificate.fingerprint), clock: FixedClock())
 
         let ends = try await self.connect(admitsNewcomers: true) { try tls.secureClient($0) }
@@ -118,7 +118,7 @@ import Testing
         #expect(ends.server.received == "hello")
     }
 
-    @Test func `a newcomer with a token of another cluster says nothing`() async throws {
+    @Test func `a joining node with the token of another cluster sends nothing`() async throws {
         let tls = try JoiningTLS(.random(for: try Authority.make().certificate.fingerprint), clock: FixedClock())
 
         let ends = try await self.connect(admitsNewcomers: true) { try tls.secureClient($0) }
@@ -128,7 +128,7 @@ import Testing
         #expect(ends.server.received.isEmpty)
     }
 
-    @Test func `a newcomer gets nowhere where only nodes may come`() async throws {
+    @Test func `a joining node is refused by a server that admits only nodes`() async throws {
         let tls = try JoiningTLS(.random(for: self.authority.certificate.fingerprint), clock: FixedClock())
 
         let ends = try await self.connect { try tls.secureClient($0) }
@@ -138,7 +138,7 @@ import Testing
         #expect(ends.client.refusal == .refusedByPeer)
     }
 
-    @Test func `where newcomers may come, a bad certificate is still refused, and a good one known`() async throws {
+    @Test func `a server that admits newcomers still refuses bad certificates and accepts good ones`() async throws {
         let stranger = try Authority.make().credentials()
         let tls = try NodeTLS(self.beta, clock: FixedClock())
 
@@ -150,7 +150,8 @@ import Testing
         #expect(good.server.peer == .node(self.beta.certificate))
     }
 
-    /// A client that believes any server, shows a node's certificate where it has one, and speaks the given version.
+    /// Sets up a client that trusts any server, presents a node certificate if it has one, and uses the given TLS
+    /// version.
     private static func secure(
         _ channel: any Channel,
         with credentials: NodeCredentials?,
@@ -162,7 +163,7 @@ import Testing
     }
 }
 
-/// Says something as soon as it is connected.
+/// A handler that sends a string as soon as it is connected.
 private final class Greeting: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer

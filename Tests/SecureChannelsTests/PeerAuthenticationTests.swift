@@ -6,7 +6,7 @@ import Testing
 
 @testable import SecureChannels
 
-/// What happens to a channel around the handshake, in virtual time.
+/// Tests of a channel before and after the handshake, in virtual time.
 @Suite struct PeerAuthenticationTests {
     private static func channel(_ authentication: PeerAuthentication) throws -> EmbeddedChannel {
         let channel = EmbeddedChannel()
@@ -19,7 +19,7 @@ import Testing
         PeerAuthentication { _ throws(PeerRefusal) in throw .otherCluster }
     }
 
-    @Test func `a peer that says nothing is given up after ten seconds`() throws {
+    @Test func `a silent peer is disconnected after ten seconds`() throws {
         let channel = try Self.channel(Self.refusing())
 
         channel.embeddedEventLoop.advanceTime(by: .seconds(9))
@@ -30,8 +30,8 @@ import Testing
         #expect(throws: PeerRefusal.silent) { try channel.throwIfErrorCaught() }
     }
 
-    /// As with a session that was resumed, or a pipeline from which TLS was left out.
-    @Test func `a handshake without a certificate ends the channel, whatever came before`() throws {
+    /// This can happen with a resumed session, or with a pipeline that lacks TLS.
+    @Test func `a handshake that completes without a certificate closes the channel`() throws {
         let channel = try Self.channel(Self.refusing())
 
         channel.pipeline.fireUserInboundEventTriggered(TLSHandshakeCompleted())

@@ -7,7 +7,7 @@ import Testing
 
 @testable import SecureChannels
 
-/// Two codecs that are connected in memory, so that a test decides how their bytes arrive.
+/// Tests of two codecs that are connected in memory, so that each test controls how the bytes arrive.
 @Suite struct TLSChannelCodecTests {
     private let client = EmbeddedChannel()
     private let server = EmbeddedChannel()
@@ -23,7 +23,7 @@ import Testing
         }
     }
 
-    /// Moves ciphertext in both directions until there is none, in pieces of the given sizes.
+    /// Moves ciphertext in both directions, in chunks of the given sizes, until none is left.
     private func exchange(pieceBytes: () -> Int = { .max }) throws {
         var hasMoved = true
         while Swift.exchange(&hasMoved, with: false) {
@@ -47,7 +47,7 @@ import Testing
     }
 
     @Test(arguments: [1, 2, 3, 4] as [UInt64])
-    func `bytes arrive whole and in order, however the ciphertext is split`(seed: UInt64) throws {
+    func `bytes arrive complete and in order, however the ciphertext is split`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var sent: [UInt8] = []
         try self.connect()

@@ -56,7 +56,7 @@ import Testing
         #expect(self.router.step(.announced(Self.announcement(.healthy), by: 2), at: 500).nodes == [2])
     }
 
-    @Test mutating func `a restart of a node fails its calls at once`() {
+    @Test mutating func `a restart of a node fails its calls immediately`() {
         self.announce(.healthy)
         _ = self.call("write")
 
@@ -65,7 +65,7 @@ import Testing
         #expect(effects.failures == [.unavailable])
     }
 
-    @Test mutating func `a call that every instance refuses as overloaded fails at once`() throws {
+    @Test mutating func `a call that every instance refuses as overloaded fails immediately`() throws {
         self.announce(.healthy)
         let attempt = try #require(self.call("write").attempts.first)
 

@@ -76,7 +76,7 @@ import Testing
     }
 
     @Test(arguments: UInt64(0)..<20)
-    mutating func `after any history no two trials overlap and successes close it`(seed: UInt64) throws {
+    mutating func `after any history, trials never overlap and successes close the circuit`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var (now, held, trial): (Int64, [BreakerPermit], BreakerPermit?) = (0, [], nil)
         for _ in 0..<2_000 {

@@ -39,7 +39,7 @@ import Testing
         return input
     }
 
-    /// What NIOHTTP1 reads, as text.
+    /// Returns the request as NIOHTTP1 decodes it, as strings.
     private static func decoded(_ input: [UInt8]) throws -> [String] {
         let channel = EmbeddedChannel(handler: ByteToMessageHandler(HTTPRequestDecoder()))
         defer { _ = try? channel.finish() }
@@ -56,7 +56,7 @@ import Testing
         return parts
     }
 
-    @Test func `usual requests are simple`() {
+    @Test func `typical requests are simple`() {
         for sample in Self.samples { #expect(Self.read(Array(sample.utf8))?.byteCount == sample.utf8.count) }
     }
 

@@ -3,14 +3,16 @@ import Linearizability
 import RaftCore
 import Simulation
 
-/// Runs seeds of the simulated cluster, for `scripts/simulate`, which runs many of these: a precondition that fails ends the
-/// process, and the last line says which seed it was.
+/// The program that runs seeds of the simulated cluster.
 ///
-/// usage: simulate seeds FIRST COUNT [WHAT], simulate show SEED [WHAT], simulate shrink SEED [WHAT], simulate replay FILE,
-/// simulate mutants FIRST COUNT [SERVICE]
+/// `scripts/simulate` runs many instances of it. A failed precondition ends the process, and the last line of output
+/// names the seed.
 ///
-/// A violation is printed with the schedule that replays it, and ends with status 1. WHAT is a service (`registers`, `data`), or
-/// one of the planted bugs, whose names `simulate mutants` tells.
+/// usage: simulate seeds FIRST COUNT [WHAT], simulate show SEED [WHAT], simulate shrink SEED [WHAT], simulate replay
+/// FILE, simulate mutants FIRST COUNT [SERVICE]
+///
+/// A violation is printed with the schedule that replays it, and the exit status is 1. WHAT is a service (`registers`,
+/// `data`), or one of the planted bugs, which `simulate mutants` lists.
 @main
 enum SimulateCommand {
     private static let usage = """
@@ -18,15 +20,15 @@ enum SimulateCommand {
                simulate replay FILE, simulate mutants FIRST COUNT [SERVICE]
         """
 
-    /// Seeds of which one is run twice: both runs must come to the same.
+    /// One in this many seeds is run twice, to check that both runs are identical.
     private static let repeatEvery: UInt64 = 16
 
-    /// Lines of the log that `show` prints.
+    /// The number of log lines that `show` prints.
     private static let shownLines = 400
 
     private static let services = [SimulatedService.registers, .data]
 
-    /// What is simulated.
+    /// The service to simulate, with its planted bugs.
     private struct Subject {
         var service = SimulatedService.registers
         var bugs: [String] = []
@@ -59,7 +61,9 @@ enum SimulateCommand {
         return Subject(service: service, bugs: [name])
     }
 
-    /// Those of Raft are found with registers.
+    /// Returns the planted bugs of a service.
+    ///
+    /// Raft's bugs are tested with the registers service.
     private static func bugs(of service: SimulatedService) -> [String] {
         service.name == SimulatedService.registers.name ? PlantedBugs.catalogue.map(\.name) : service.bugs
     }
@@ -132,7 +136,7 @@ enum SimulateCommand {
 
     // MARK: Input and output
 
-    /// Bytes of a schedule at most.
+    /// The maximum size of a schedule in bytes.
     private static let scheduleLimit = 1 << 20
 
     private static func contents(of path: String) -> String? {

@@ -4,10 +4,10 @@ import Testing
 
 @testable import Simulation
 
-/// Whole groups in a world that a seed draws.
+/// Tests of whole Raft groups in a simulation that is generated from a seed.
 @Suite struct RaftSimulationTests {
     @Test(arguments: 0..<UInt64(24))
-    func `safe while faults last, and going on when they end`(seed: UInt64) {
+    func `a group is safe during faults and makes progress after them`(seed: UInt64) {
         let run = RaftSimulationResult.run(seed: seed)
 
         #expect(run.violation == nil, "replay with: make simulate SEED=\(seed)")
@@ -29,8 +29,8 @@ import Testing
         #expect(digests.count == 6)
     }
 
-    /// A path that no seed reaches isn't tested by any of them.
-    @Test func `the rare things happen`() {
+    /// A code path that no seed reaches is not tested.
+    @Test func `the seeds cover every rare event`() {
         var counts: [String: Int] = [:]
         for seed in 360..<UInt64(480) {
             for (name, count) in RaftSimulationResult.run(seed: seed).coverage.all { counts[name, default: 0] += count }
@@ -39,8 +39,9 @@ import Testing
         for (name, count) in counts { #expect(count > 0, "\(name) never happened") }
     }
 
-    /// Three bugs that fall to a few seeds: that the checkers bite is seen on every run of the tests, and for all bugs by
-    /// the hunt.
+    /// A few seeds find these three bugs, so every test run shows that the checkers work.
+    ///
+    /// The mutant hunt covers all bugs.
     @Test(arguments: ["quorum-of-unsorted", "probe-counts-as-match", "fresh-leader-reads"])
     func `a planted bug is found by random simulation`(name: String) {
         let hunt = MutantHunt.hunt(name, seeds: 0..<60)
@@ -51,7 +52,7 @@ import Testing
 
 @Suite struct FaultScheduleTests {
     @Test(arguments: 0..<UInt64(20))
-    func `a schedule is what it was after it was written and read`(seed: UInt64) throws {
+    func `a schedule round-trips through its text`(seed: UInt64) throws {
         let schedule = FaultSchedule(drawnFrom: seed, for: Swarm(seed: seed), bugs: ["quorum-of-unsorted"])
 
         #expect(try FaultSchedule(parsing: schedule.text) == schedule)
@@ -61,13 +62,13 @@ import Testing
         ("", 1), ("weir fault schedule 1\n12 crash 1 5", 2), ("weir fault schedule 1\nseed 1\n12 explode 1", 3),
         ("weir fault schedule 1\nseed 1\n-3 ring", 3), ("weir fault schedule 1\nseed 1\nelection-x+3 ring", 3),
     ])
-    func `what isn't a schedule is refused with its line`(text: String, line: Int) {
+    func `an invalid schedule is rejected with the line number`(text: String, line: Int) {
         let error = #expect(throws: FaultScheduleError.self) { try FaultSchedule(parsing: text) }
 
         #expect(error?.line == line)
     }
 
-    @Test func `a schedule that is read replays the run`() throws {
+    @Test func `a parsed schedule replays the run`() throws {
         let run = RaftSimulationResult.run(seed: 5)
 
         let replayed = RaftSimulationResult.run(try FaultSchedule(parsing: run.schedule.text))
@@ -75,7 +76,7 @@ import Testing
         #expect(replayed.digest == run.digest)
     }
 
-    @Test func `a failing schedule is made smaller, and fails in the same way`() throws {
+    @Test func `a failing schedule shrinks and still violates the same invariant`() throws {
         let failed = try #require(MutantHunt.hunt("probe-counts-as-match", seeds: 0..<60).run)
         var shrinker = ScheduleShrinker()
         shrinker.runLimit = 40

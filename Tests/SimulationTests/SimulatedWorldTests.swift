@@ -5,7 +5,7 @@ import Testing
 @testable import Simulation
 
 @Suite struct EventQueueTests {
-    @Test func `events come in the order of time, and of planning at the same time`() {
+    @Test func `events are ordered by time, and then by when they were scheduled`() {
         var queue = EventQueue<Int>()
         for (event, time) in [(1, 30), (2, 10), (3, 20), (4, 10), (5, 10)] as [(Int, Int64)] {
             queue.schedule(event, at: time)
@@ -18,7 +18,7 @@ import Testing
         #expect(queue.now == 30)
     }
 
-    @Test func `an event of the past happens now`() {
+    @Test func `an event scheduled in the past happens now`() {
         var queue = EventQueue<Int>()
         queue.schedule(1, at: 50)
         _ = queue.next()
@@ -29,7 +29,7 @@ import Testing
         #expect(queue.now == 50)
     }
 
-    @Test func `thousands of events come sorted`() {
+    @Test func `thousands of events are returned in order`() {
         var queue = EventQueue<Int64>()
         var random = SplitMix64(seed: 1)
         for _ in 0..<5_000 {
@@ -65,7 +65,7 @@ import Testing
         return disk
     }
 
-    @Test func `what is durable survives, and what isn't may`() throws {
+    @Test func `durable writes survive a crash, and other writes may or may not`() throws {
         var counts: [Int: Int] = [:]
         for seed in 0..<400 as Range<UInt64> {
             var random = SplitMix64(seed: seed)
@@ -86,7 +86,7 @@ import Testing
         #expect(counts[2] ?? 0 > 20 && counts[39] ?? 0 > 0 && counts.count > 4, "\(counts)")
     }
 
-    @Test func `a hard state is durable before the entries that were written behind it`() throws {
+    @Test func `a hard state is durable before the entries that were written after it`() throws {
         for seed in 0..<200 as Range<UInt64> {
             var random = SplitMix64(seed: seed)
             var disk = Self.makeDisk()
@@ -100,7 +100,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(40))
-    func `damage cuts the log off, and its end is remembered`(seed: UInt64) throws {
+    func `damage truncates the log, and its former end is remembered`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var disk = Self.makeDisk()
         _ = disk.submit(Self.write(1, entries: [(1, 1), (1, 2), (2, 3)]), now: 0, syncTime: 10)
@@ -112,12 +112,12 @@ import Testing
 
         let end = LogPosition(term: Term(rawValue: 2), index: LogIndex(rawValue: 3))
         #expect(isDamaged)
-        // The bit may be one that nothing depends on.
+        // The flipped bit may be an unused one.
         #expect(state.entries.count == 3 || state.damagedEnd == end)
         #expect(state.entries.count == 3 || disk.hardState.repairFloor == end)
     }
 
-    @Test func `whichever read is the first to fail, everything is there when the disk reads again`() throws {
+    @Test func `nothing is lost when recovery is retried after any read has failed`() throws {
         let position = LogPosition(term: Term(rawValue: 1), index: LogIndex(rawValue: 2))
         let metadata = SnapshotMetadata(
             position: position,
@@ -144,7 +144,7 @@ import Testing
         #expect(4..<12 ~= failureCount)
     }
 
-    @Test func `writes that come during a sync share the next one`() {
+    @Test func `writes that arrive during a sync share the next sync`() {
         var disk = Self.makeDisk()
 
         let ends = (1...3).map { disk.submit(Self.write(UInt64($0)), now: Int64($0), syncTime: 100) }
@@ -154,7 +154,7 @@ import Testing
 }
 
 @Suite struct KeyValueMachineTests {
-    @Test func `a command that comes twice takes effect once`() {
+    @Test func `a duplicate command takes effect once`() {
         var machine = KeyValueMachine(keyCount: 1, clientCount: 2)
         let first = KeyValueCommand(client: 0, sequence: 1, key: 0, operation: .write(5))
         let other = KeyValueCommand(client: 1, sequence: 1, key: 0, operation: .write(6))
@@ -164,7 +164,7 @@ import Testing
         #expect(machine.values == [6])
     }
 
-    @Test func `a snapshot restores what it was taken of`() {
+    @Test func `a snapshot restores the original state`() {
         var machine = KeyValueMachine(keyCount: 2, clientCount: 2)
         let command = KeyValueCommand(client: 1, sequence: 3, key: 1, operation: .compareAndSet(expected: 0, new: 9))
         machine.apply(command)
@@ -177,7 +177,7 @@ import Testing
         #expect(other == machine)
     }
 
-    @Test func `a command is what it was after it was encoded`() {
+    @Test func `a command round-trips through its encoding`() {
         let command = KeyValueCommand(client: 3, sequence: 70_000, key: 2, operation: .write(4_000_000_000))
 
         #expect(KeyValueCommand(command.encoded) == command)

@@ -6,7 +6,7 @@ import Testing
 
 @Suite struct CheckpointAdoptionTests {
     @Test(arguments: 0..<UInt64(50))
-    func `a copy is whole, and shares what it has with the one before`(seed: UInt64) throws {
+    func `an adopted checkpoint is intact, and shares blobs with the previous one`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let states = TestState.series(3, &random)
         let source = try StoreWorld(states)
@@ -23,7 +23,7 @@ import Testing
         #expect(try target.disk.list("state/job/blobs") == source.disk.list("state/job/blobs"))
     }
 
-    @Test func `output that isn't delivered comes along, and what is known of deliveries`() throws {
+    @Test func `adopting a checkpoint copies the delivery records and the lineage`() throws {
         var random = SplitMix64(seed: 1)
         let source = try StoreWorld([TestState.random(1, &random)])
         try source.store.recordDelivery(of: 7, to: "output")
@@ -36,9 +36,9 @@ import Testing
         #expect(try target.store.lineage { "second" } == "first")
     }
 
-    /// Every moment at which the machine that takes the copy may end.
+    /// Crashes the adopting machine at every disk operation.
     @Test(arguments: 0..<UInt64(8))
-    func `a copy that was cut off doesn't exist, and can be made again`(seed: UInt64) throws {
+    func `an interrupted copy leaves no partial checkpoint, and can be repeated`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let states = TestState.series(2, &random)
         let source = try StoreWorld(states)
@@ -62,7 +62,7 @@ import Testing
         #expect(operation > 5)
     }
 
-    @Test func `of two checkpoints of one number that of the log stays`() throws {
+    @Test func `of two checkpoints with the same number, the one whose digest is in the log is kept`() throws {
         var random = SplitMix64(seed: 2)
         let given = try StoreWorld([TestState.random(1, &random)])
         let other = try StoreWorld([TestState.random(1, &random)])

@@ -4,7 +4,7 @@ import Testing
 @testable import Storage
 
 @Suite struct CheckpointManifestTests {
-    @Test func `a manifest reads as plain facts`() {
+    @Test func `a manifest is written as plain lines of text`() {
         var manifest = CheckpointManifest(number: 7, job: "clicks", parallelism: 2, createdAt: 1_000, watermark: -1)
         manifest.operators = ["window": "window 10 every 5"]
         manifest.splits = [
@@ -29,18 +29,18 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(300))
-    func `whatever it holds comes back`(seed: UInt64) throws {
+    func `any manifest round-trips`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let manifest = CheckpointManifest.random(&random)
 
         let parsed = try CheckpointManifest(parsing: Array(manifest.text.utf8))
 
         #expect(parsed == manifest, "seed \(seed)")
-        // Texts that are equal may differ in their bytes.
+        // Equal strings may still differ in their bytes.
         #expect(Array(parsed.text.utf8) == Array(manifest.text.utf8), "seed \(seed)")
     }
 
-    @Test func `a manifest that is cut anywhere is refused`() {
+    @Test func `a manifest that is truncated anywhere is rejected`() {
         let bytes = Self.makeBytes()
 
         for count in 0..<bytes.count {
@@ -50,7 +50,7 @@ import Testing
         }
     }
 
-    @Test func `a manifest in which any byte is another is refused`() {
+    @Test func `a manifest with any changed byte is rejected`() {
         var bytes = Self.makeBytes()
 
         for index in bytes.indices {
@@ -77,7 +77,7 @@ import Testing
         ("job %zz", "makes no sense"),
         ("job %C3", "makes no sense"), ("future 1", "makes no sense"), ("", "makes no sense"),
     ])
-    func `facts that can't be are refused, also under a hash that matches`(line: String, reason: String) {
+    func `invalid entries are rejected even if the hash matches`(line: String, reason: String) {
         let error = #expect(throws: ManifestError.self) {
             try CheckpointManifest(parsing: Self.signed(["number 1", "parallelism 1", line]))
         }
@@ -85,7 +85,7 @@ import Testing
         #expect(error?.description.contains(reason) == true)
     }
 
-    @Test func `the manifest of another version is refused`() {
+    @Test func `a manifest of another version is rejected`() {
         let body = "weir-checkpoint 1\nnumber 1\nparallelism 1\n"
 
         let error = #expect(throws: ManifestError.self) { try CheckpointManifest(parsing: Self.signed(body)) }
@@ -110,7 +110,7 @@ extension CheckpointManifestTests {
 }
 
 extension CheckpointManifest {
-    /// Names that somebody might have made up to break the format.
+    /// Names that are designed to break the format.
     private static let names = [
         "", " ", "%", "%20", "%%", "a b", "a\nb", "a\r\nb", "\r", "\u{0}", "\u{7F}", "end 0", "\nend 0\n", "blob x 0 y",
         "é", "e\u{301}", "日本/3", "\u{1F600}", "clicks/3", "../up", "a\tb", "number 5", "\u{FEFF}", "\u{85}\u{2028}",

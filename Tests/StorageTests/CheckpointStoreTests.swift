@@ -8,7 +8,7 @@ import Testing
 
 @Suite struct CheckpointStoreTests {
     @Test(arguments: 0..<UInt64(20))
-    func `state comes back from a disk of this machine as it was`(seed: UInt64) throws {
+    func `state round-trips through a local disk`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let directory = "/tmp/weir-checkpoints-\(SystemEntropy().next())"
         let store = DiskCheckpointStore(disk: LocalDisk(), directory: directory + "/a/job")
@@ -27,9 +27,9 @@ import Testing
         #expect(((try? LocalDisk().list(directory + "/a/job/blobs")) ?? []).isEmpty)
     }
 
-    /// Every moment at which the process or the machine may end while a checkpoint is written.
+    /// Crashes the process or the machine at every operation while a checkpoint is written.
     @Test(arguments: 0..<UInt64(12))
-    func `a crash leaves the checkpoint or none, and those before it`(seed: UInt64) throws {
+    func `a crash leaves the new checkpoint complete or absent, and earlier ones intact`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let states = TestState.series(3, &random)
         var operation = 1
@@ -54,8 +54,8 @@ import Testing
         #expect(operation > 10)
     }
 
-    /// The next attempt has another number, whatever the last one left.
-    @Test func `behind any failure a later checkpoint can be written`() throws {
+    /// The next attempt has a new number, whatever the previous attempt left on disk.
+    @Test func `a later checkpoint can be written after any failure`() throws {
         var random = SplitMix64(seed: 4)
         let first = TestState.random(1, &random)
         let (second, third) = (TestState.random(2, &random), TestState.random(3, &random))
@@ -73,7 +73,7 @@ import Testing
         }
     }
 
-    @Test func `chunks of several frames come back`() throws {
+    @Test func `chunks that span several frames round-trip`() throws {
         let chunks = [2_500_000, 1, 1 << 20].map { count in (0..<count).map { UInt8(truncatingIfNeeded: $0 / 3) } }
         let state = TestState.single(chunks)
 
@@ -81,7 +81,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(8))
-    func `a crash while one is removed leaves no half of it, and takes nothing from others`(seed: UInt64) throws {
+    func `a crash during removal leaves no partial checkpoint, and does not damage others`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let states = TestState.series(4, &random)
         var isDone = false
@@ -107,7 +107,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(20))
-    func `only what some checkpoint names stays when others are removed`(seed: UInt64) throws {
+    func `removing checkpoints keeps only the blobs that a remaining checkpoint references`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let states = TestState.series(8, &random)
         let world = try StoreWorld([])
@@ -129,7 +129,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(20))
-    func `a savepoint needs nothing beside it`(seed: UInt64) throws {
+    func `a savepoint is self-contained`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var states = TestState.series(3, &random)
         for index in states.indices { states[index].isSavepoint = false }
@@ -145,7 +145,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(20))
-    func `a checkpoint is copied as a savepoint, whatever becomes of it then`(seed: UInt64) throws {
+    func `a checkpoint that is exported as a savepoint survives removal of the original`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let states = TestState.series(3, &random)
         let world = try StoreWorld(states)
@@ -161,7 +161,7 @@ import Testing
         #expect(throws: CheckpointError.self) { try world.store.export(3, to: copies) }
     }
 
-    @Test func `a second copy into the same place is refused, and the first stays whole`() throws {
+    @Test func `a second export to the same directory is refused, and the first stays intact`() throws {
         var random = SplitMix64(seed: 31)
         let states = TestState.series(2, &random)
         let world = try StoreWorld(states)
@@ -174,7 +174,7 @@ import Testing
         try copies.verify(manifest)
     }
 
-    @Test func `a copy that lacks a blob isn't a checkpoint, and another attempt is`() throws {
+    @Test func `an export with a damaged blob leaves no checkpoint, and can be retried`() throws {
         var random = SplitMix64(seed: 12)
         let states = TestState.series(2, &random)
         let world = try StoreWorld(states)
@@ -195,7 +195,7 @@ import Testing
         try copies.verify(manifest)
     }
 
-    @Test func `a savepoint that shares blobs of equal content, also with its own, is whole`() throws {
+    @Test func `a savepoint is intact when it has several blobs with equal content`() throws {
         let chunks = [Array("what all subtasks keep, and keep on keeping".utf8)]
         let first = TestState.Piece(checkpoint: 1, index: 0, chunks: chunks)
         let second = TestState.Piece(checkpoint: 2, index: 0, chunks: chunks)
@@ -208,7 +208,7 @@ import Testing
         #expect(try savepoint.isWhole(in: world.store))
     }
 
-    @Test func `what is left of attempts is removed, but for those behind the newest checkpoint`() throws {
+    @Test func `leftovers of failed attempts are removed, unless they are newer than the last checkpoint`() throws {
         var random = SplitMix64(seed: 21)
         let states = [Int64(2), 4].map { TestState.random($0, &random) }
         let world = try StoreWorld(states)
@@ -225,7 +225,7 @@ import Testing
         for state in states { #expect(try state.isWhole(in: world.store)) }
     }
 
-    @Test func `what somebody put into directories of checkpoints stays when those are removed`() throws {
+    @Test func `unrelated files in a checkpoint's directory are kept when it is removed`() throws {
         var random = SplitMix64(seed: 6)
         let world = try StoreWorld([.random(2, &random), .random(3, &random)])
         try world.disk.createDirectory("state/job/checkpoint-1")
@@ -241,7 +241,7 @@ import Testing
         #expect(try world.store.list().numbers == [3])
     }
 
-    @Test func `files that no checkpoint made stay among the blobs`() throws {
+    @Test func `unrelated files in the blob directory are kept`() throws {
         var random = SplitMix64(seed: 6)
         let world = try StoreWorld([.random(1, &random), .random(2, &random)])
         _ = try world.disk.createFile("state/job/blobs/holidays.jpg")
@@ -253,7 +253,7 @@ import Testing
         #expect(names == ["holidays.jpg"])
     }
 
-    @Test func `nothing is removed while nobody knows what a checkpoint names`() throws {
+    @Test func `no blobs are removed while a manifest is unreadable`() throws {
         var random = SplitMix64(seed: 6)
         let world = try StoreWorld([.random(1, &random), .random(2, &random)])
         let manifest = try #require(world.disk.content("state/job/checkpoint-2/manifest"))
@@ -265,7 +265,7 @@ import Testing
         try world.store.verify(try world.store.manifest(2))
     }
 
-    @Test func `a full disk is reported, harms nothing, and is used again when it has room`() throws {
+    @Test func `a full disk is reported, damages nothing, and is usable again once it has space`() throws {
         var random = SplitMix64(seed: 9)
         let first = TestState.random(1, &random)
         let (second, third) = (TestState.random(2, &random), TestState.random(3, &random))
@@ -288,7 +288,7 @@ import Testing
         }
     }
 
-    @Test func `a file that nobody here wrote is no checkpoint`() throws {
+    @Test func `a directory with a malformed name is not a checkpoint`() throws {
         var random = SplitMix64(seed: 2)
         let world = try StoreWorld([TestState.random(1, &random)])
         for name in ["-", "-x", "-+7", "-08", "--9", "-0", "s-5"] {
@@ -298,7 +298,7 @@ import Testing
         #expect(try world.store.list() == ([1], 1))
     }
 
-    @Test func `the manifest of another checkpoint is refused`() throws {
+    @Test func `the manifest of another checkpoint is rejected`() throws {
         var random = SplitMix64(seed: 2)
         let world = try StoreWorld([TestState.random(1, &random), TestState.random(2, &random)])
         let other = try #require(world.disk.content("state/job/checkpoint-1/manifest"))
@@ -309,7 +309,7 @@ import Testing
         #expect(error?.description.contains("it is that of another one") == true)
     }
 
-    @Test func `a damaged manifest is refused and says what to do`() throws {
+    @Test func `a damaged manifest is rejected with advice`() throws {
         var random = SplitMix64(seed: 2)
         let world = try StoreWorld([TestState.random(1, &random)])
         world.disk.change("state/job/checkpoint-1/manifest") { $0[$0.count / 2] ^= 4 }
@@ -319,7 +319,7 @@ import Testing
         #expect(error?.description.contains("an older checkpoint may still be whole") == true)
     }
 
-    @Test func `a blob that is cut or lengthened is refused`() throws {
+    @Test func `a truncated or extended blob is rejected`() throws {
         let chunk = Array("a state of some length, and of another one".utf8)
         let world = try StoreWorld([.single([chunk])])
         let path = try world.onlyBlob()
@@ -334,8 +334,8 @@ import Testing
         #expect(throws: CheckpointError.self) { try world.store.verify(manifest) }
     }
 
-    /// A bit of a frame's header that has no meaning may change.
-    @Test func `a blob with another byte is refused, or gives the state all the same`() throws {
+    /// Unused bits in a frame header may change without effect.
+    @Test func `a blob with a flipped bit is rejected or still yields the correct state`() throws {
         let chunk = Array("a state of some length, and of another one, and of another one".utf8)
         let state = TestState.single([chunk, chunk])
         let world = try StoreWorld([state])
@@ -361,7 +361,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(30))
-    func `some pieces can be read alone, and blobs without any of them may be gone`(seed: UInt64) throws {
+    func `selected pieces can be read even if the blobs of other pieces are missing`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let states = TestState.series(4, &random)
         let world = try StoreWorld(states)
@@ -386,7 +386,7 @@ import Testing
         #expect(found == needed.flatMap(\.chunks), "seed \(seed)")
     }
 
-    @Test func `a blob of another length than its manifest says, or of other pieces, is refused`() throws {
+    @Test func `a blob whose length or pieces differ from its manifest is rejected`() throws {
         for other in [TestState.single([[1, 2, 3, 4]]), .single([[1, 2, 3]], index: 1)] {
             let world = try StoreWorld([.single([[1, 2, 3]])])
             let content = try #require(try StoreWorld([other]).content())
@@ -399,7 +399,7 @@ import Testing
 
 extension CheckpointStoreTests {
     private static func removeAll(_ directory: String) {
-        // What stays behind lies among temporary files anyway.
+        // Ignore errors, because any leftovers are in the temporary directory.
         try? FileManager.default.removeItem(atPath: directory)
     }
 }

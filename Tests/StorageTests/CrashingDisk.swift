@@ -2,16 +2,16 @@ import CoreTypes
 import Environment
 import Synchronization
 
-/// A disk in memory that knows what would be left of it behind a crash.
+/// An in-memory disk that models what survives a crash.
 ///
-/// Every call is an operation and counted from 1; one of them may be made to fail, alone or with all that follow. Content
-/// that wasn't made durable, and names that weren't, survive a loss of power or don't, each for itself.
+/// Every call is an operation, numbered from 1. One operation can be made to fail, alone or with all later ones. Each
+/// file's unsynced content and each unsynced name independently survives a power loss or is lost.
 final class CrashingDisk: Disk {
     enum Fault: Hashable, Sendable {
         case none
-        /// This one fails, and nothing works until the disk is started again.
+        /// This operation and all later ones fail until the disk is restarted.
         case crash(operation: Int)
-        /// This one fails.
+        /// Only this operation fails.
         case failure(operation: Int)
     }
 
@@ -24,17 +24,19 @@ final class CrashingDisk: Disk {
         var fault = Fault.none
         var operationCount = 0
         var bytesLimit = Int.max
-        /// By number, which a file keeps whatever it is called.
+        /// The files by number.
+        ///
+        /// A file keeps its number when it is renamed.
         var files: [Int: File] = [:]
         var names: [String: Int] = [:]
         var durableNames: [String: Int] = [:]
-        /// Directories are names too, of this number.
+        /// The number that the names of directories map to.
         static let directory = -1
     }
 
     fileprivate let state: Mutex<State>
 
-    /// A disk on which these directories exist for good.
+    /// Creates a disk on which the given directories exist durably.
     init(_ directories: [String]) {
         var state = State()
         for directory in directories { state.names[directory] = State.directory }
@@ -44,12 +46,12 @@ final class CrashingDisk: Disk {
 
     var operationCount: Int { self.state.withLock { $0.operationCount } }
 
-    /// Room for the content of all files.
+    /// Limits the total size of all files.
     func limit(_ bytes: Int) { self.state.withLock { $0.bytesLimit = bytes } }
 
     var usedBytes: Int { self.state.withLock { $0.files.values.reduce(0) { $0 + $1.content.count } } }
 
-    /// Counts operations from here on, of which one fails.
+    /// Sets the fault and restarts the operation count.
     func arm(_ fault: Fault) {
         self.state.withLock { state in
             state.fault = fault
@@ -57,10 +59,10 @@ final class CrashingDisk: Disk {
         }
     }
 
-    /// Starts again, with everything as the process left it.
+    /// Restarts after a process crash, which loses nothing.
     func restart() { self.arm(.none) }
 
-    /// Starts again behind a loss of power: what wasn't made durable is there or not, as chance has it.
+    /// Restarts after a power loss, which loses a random part of the unsynced changes.
     func restart(losing random: inout SplitMix64) {
         self.arm(.none)
         self.state.withLock { state in
@@ -68,14 +70,14 @@ final class CrashingDisk: Disk {
                 guard state.names[name] != state.durableNames[name], random.chance(percent: 50) else { continue }
                 state.names[name] = state.durableNames[name]
             }
-            // What lies in a directory that is gone is gone.
+            // The contents of a lost directory are lost too.
             for name in state.names.keys.sorted() where name.contains("/") {
                 let parent = name.split(separator: "/").dropLast().joined(separator: "/")
                 if state.names[parent] == nil { state.names[name] = nil }
             }
             for number in state.files.keys.sorted() {
                 guard let file = state.files[number], file.content != file.durableContent else { continue }
-                // Some of what was written behind, and zeros where blocks didn't come so far.
+                // Keep a prefix of the unsynced bytes, with zeros where blocks did not reach the disk.
                 let kept = random.next(in: file.durableContent.count..<(file.content.count + 1))
                 var content = Array(file.content[..<kept])
                 for index in file.durableContent.count..<kept where random.chance(percent: 20) { content[index] = 0 }
@@ -86,7 +88,7 @@ final class CrashingDisk: Disk {
         }
     }
 
-    /// Changes a file behind everybody's back.
+    /// Changes a file directly, bypassing the disk's operations.
     func change(_ path: String, _ body: (inout [UInt8]) -> Void) {
         self.state.withLock { state in
             guard let number = state.names[path], var file = state.files[number] else { return }
@@ -225,7 +227,7 @@ private final class CrashingFile: DiskFile {
         let copy = unsafe Array(bytes)
         try self.disk.perform("write to '\(self.path)'") { state throws(EnvironmentError) in
             let used = state.files.values.reduce(0) { $0 + $1.content.count }
-            // What fits is written all the same.
+            // The bytes that fit are still written.
             state.files[self.number]?.content += copy.prefix(max(state.bytesLimit - used, 0))
             guard used + copy.count <= state.bytesLimit else {
                 throw EnvironmentError("write to '\(self.path)'", reason: .noSpace, detail: "disk full (ENOSPC)")

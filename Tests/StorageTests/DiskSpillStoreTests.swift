@@ -10,9 +10,9 @@ import Testing
 @testable import Storage
 
 @Suite struct DiskSpillStoreTests {
-    /// Runs written and read in turn, so that their blocks lie mixed in the file.
+    /// Writes and reads the runs in turn, so that their blocks are interleaved in the file.
     @Test(arguments: 0..<UInt64(12))
-    func `every run gives back its blocks in order`(seed: UInt64) throws {
+    func `every run returns its blocks in order`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let store = DiskSpillStore(disk: LocalDisk(), directory: "/tmp")
         let blocks = (0..<random.next(in: 1..<12)).map { _ in
@@ -33,7 +33,7 @@ import Testing
         }
     }
 
-    @Test func `a run is read twice at once`() throws {
+    @Test func `a run can have two readers at the same time`() throws {
         let store = DiskSpillStore(disk: LocalDisk(), directory: "/tmp")
         let run = try Self.write([[[1, 2, 3], [4]]], to: store)[0]
 
@@ -47,7 +47,7 @@ import Testing
         #expect(run.storedBytes > 0)
     }
 
-    @Test func `nothing is visible while runs lie on disk`() throws {
+    @Test func `spilled runs create no visible files`() throws {
         let disk = LocalDisk()
         let directory = "/tmp/weir-spill-test-\(SystemEntropy().next())"
         defer { try? disk.remove(directory) }
@@ -59,7 +59,7 @@ import Testing
         #expect(try disk.list(directory) == [])
     }
 
-    @Test func `the space of a run that is gone is used again`() throws {
+    @Test func `the space of a released run is reused`() throws {
         let disk = MemoryDisk()
         let store = DiskSpillStore(disk: disk, directory: "spill")
         var random = SplitMix64(seed: 1)
@@ -72,7 +72,7 @@ import Testing
         #expect(try disk.file.size < 4 * 1_024 * 1_024)
     }
 
-    @Test func `a writer that is given up gives its space back`() throws {
+    @Test func `an abandoned writer releases its space`() throws {
         let disk = MemoryDisk()
         let store = DiskSpillStore(disk: disk, directory: "spill")
 
@@ -111,7 +111,7 @@ import Testing
         #expect(block.count == 0)
     }
 
-    @Test func `a file that ends too early is reported`() throws {
+    @Test func `a truncated file is reported`() throws {
         let disk = MemoryDisk()
         let store = DiskSpillStore(disk: disk, directory: "spill")
         let reader = try Self.write([[[1, 2, 3]]], to: store)[0].makeReader()

@@ -1,9 +1,11 @@
 import Environment
 import Synchronization
 
-/// A disk whose n-th call of one kind fails, in front of another one.
+/// A wrapper around another disk that fails the n-th call of one kind.
 final class FaultyDisk: Disk {
-    /// Calls are counted from 1 over all files.
+    /// The call to fail.
+    ///
+    /// Calls are counted from 1 across all files.
     enum Fault: Hashable, Sendable {
         case creating
         case writing(call: Int)

@@ -14,7 +14,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(6))
-    func `a table holds what was committed, in the order of keys`(seed: UInt64) throws {
+    func `a table holds the committed entries in key order`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let table = try self.tier.makeTable(memoryBytes: 1)
         var model: [[UInt8]: [UInt8]] = [:]
@@ -43,7 +43,7 @@ import Testing
         #expect(try Self.content(try table.makeCursor(range)) == expected, "seed \(seed)")
     }
 
-    @Test func `what isn't committed yet isn't there`() throws {
+    @Test func `uncommitted writes are not visible`() throws {
         let table = try self.tier.makeTable(memoryBytes: 1 << 20)
         Self.withBytes([1]) { table.put($0, $0) }
 
@@ -53,7 +53,7 @@ import Testing
         #expect(try Self.read([1], of: table) == [1])
     }
 
-    @Test func `a snapshot stays as it was, and keeps the database when the table is gone`() throws {
+    @Test func `a snapshot does not change, and keeps the database open after the table is released`() throws {
         var table: (any ColdTable)? = try self.tier.makeTable(memoryBytes: 1 << 20)
         for number in 0..<100 as Range<UInt8> { Self.withBytes([number]) { table?.put($0, $0) } }
         try table?.commit()
@@ -67,7 +67,7 @@ import Testing
         #expect(content == (0..<100 as Range<UInt8>).map { [[$0], [$0]] })
     }
 
-    @Test func `nothing is left when a table goes away`() throws {
+    @Test func `releasing a table removes its files`() throws {
         var table: (any ColdTable)? = try self.tier.makeTable(memoryBytes: 1 << 20)
         Self.withBytes([1]) { table?.put($0, $0) }
         try table?.commit()
@@ -78,7 +78,7 @@ import Testing
         #expect(try LocalDisk().list(self.scratch.path) == [])
     }
 
-    @Test func `a directory that can't be made is named, with what to do`() throws {
+    @Test func `a directory that cannot be created is reported with advice`() throws {
         let tier = RocksTier(scratch: LocalScratchSpace(), directory: "/proc/no-such-directory")
 
         let error = #expect(throws: SpillError.self) { try tier.makeTable(memoryBytes: 1 << 20) }
@@ -87,12 +87,12 @@ import Testing
         #expect(error?.message.contains("check") == true)
     }
 
-    @Test func `files that were damaged are reported, and never read`() throws {
+    @Test func `damaged files are reported, and their data is never returned`() throws {
         let table = try self.tier.makeTable(memoryBytes: 1)
         try Self.fill(table, count: 6_000)
         let directory = try #require(try self.databases().first)
         var found: SpillError?
-        // Files are put together in the background: what was read before it was damaged is in a new one.
+        // Background compaction may have copied the data to a new file before the damage, so repeat.
         for _ in 0..<100 where found == nil {
             for file in try LocalDisk().list(directory) where file.hasSuffix(".sst") {
                 try Self.damage("\(directory)/\(file)")
@@ -109,11 +109,11 @@ import Testing
         #expect(found?.message.contains("check the disk") == true)
     }
 
-    @Test func `a disk that refuses is reported by a later write`() throws {
+    @Test func `a disk error is reported by a later write`() throws {
         let table = try self.tier.makeTable(memoryBytes: 1)
         try Self.fill(table, count: 100)
         let directory = try #require(try self.databases().first)
-        // No file can be made in it any more.
+        // After the rename, no file can be created in the directory.
         try LocalDisk().rename(directory, to: self.scratch.path + "/elsewhere")
 
         let error = #expect(throws: SpillError.self) {
@@ -140,7 +140,7 @@ import Testing
         try table.commit()
     }
 
-    /// Writes zeros over a file, which stays the same one, if it is still there.
+    /// Overwrites a file in place with zeros, if it still exists.
     private static func damage(_ path: String) throws {
         guard let file = FileHandle(forWritingAtPath: path) else { return }
         let size = try file.seekToEnd()
@@ -183,12 +183,12 @@ import Testing
     }
 }
 
-/// A directory of its own for one test, removed when the test ends.
+/// A temporary directory for one test, which is removed when the test ends.
 private final class RocksFolder: Sendable {
     let path = FileManager.default.temporaryDirectory.path + "/weir-rocks-\(UUID().uuidString)"
 
     deinit {
-        // What stays behind lies among temporary files anyway.
+        // Ignore errors, because any leftovers are in the temporary directory.
         try? FileManager.default.removeItem(atPath: self.path)
     }
 }

@@ -4,7 +4,7 @@ import Testing
 @testable import Storage
 
 @Suite struct SHA256Tests {
-    /// Source: FIPS 180-4's examples, by NIST.
+    /// Source: NIST's examples for FIPS 180-4.
     @Test(arguments: [
         ("", "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"),
         ("abc", "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"),
@@ -13,7 +13,7 @@ import Testing
             "248d6a61d20638b8e5c026930c3e6039a33ce45964ff2167f6ecedd419db06c1"
         ),
     ])
-    func `texts have the hashes of the standard`(text: String, expected: String) {
+    func `the standard's test vectors have the expected hashes`(text: String, expected: String) {
         var hash = SHA256()
 
         hash.update(Array(text.utf8))
@@ -21,7 +21,7 @@ import Testing
         #expect(hash.finish() == expected)
     }
 
-    @Test func `a million times the same byte has the hash of the standard`() {
+    @Test func `a million equal bytes have the hash that the standard specifies`() {
         var hash = SHA256()
 
         for _ in 0..<1_000 { hash.update(Array(repeating: UInt8(ascii: "a"), count: 1_000)) }
@@ -30,7 +30,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(50))
-    func `it doesn't matter how bytes are cut`(seed: UInt64) {
+    func `the hash does not depend on how the input is split`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let bytes = (0..<random.next(in: 0..<400)).map { _ in UInt8(random.next(in: 0..<256)) }
         var whole = SHA256()

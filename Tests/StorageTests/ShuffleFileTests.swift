@@ -18,7 +18,7 @@ import WireFormat
     private var path: String { "\(self.scratch.path)/file" }
 
     @Test(arguments: [1, 1 << 12, 1 << 30], [false, true])
-    func `every channel gets its batches back, in their order`(bufferBytes: Int, compresses: Bool) throws {
+    func `every channel gets its batches back in order`(bufferBytes: Int, compresses: Bool) throws {
         let batches = try self.write(seed: 1, bufferBytes: bufferBytes, compresses: compresses)
 
         let file = try ShuffleFile(disk: self.disk, path: self.path)
@@ -32,7 +32,7 @@ import WireFormat
         #expect(try self.disk.list(self.scratch.path) == ["file"])
     }
 
-    @Test func `a full disk is waited for, and then has everything`() throws {
+    @Test func `a writer waits while the disk is full, and then writes everything`() throws {
         let disk = FaultyDisk(self.disk, fault: .writing(call: 1))
         var waitCount = 0
         let writer = try ShuffleFileWriter(
@@ -56,7 +56,7 @@ import WireFormat
         #expect(try self.read(0, of: file) == [content])
     }
 
-    @Test func `a writer that goes away leaves nothing`() throws {
+    @Test func `an abandoned writer leaves no file`() throws {
         let writer = try ShuffleFileWriter(disk: self.disk, path: self.path, bufferBytes: 1, compresses: true)
         try writer.append(Self.makeBatch(1, rowCount: 3), to: 0)
         _ = consume writer
@@ -65,7 +65,7 @@ import WireFormat
     }
 
     @Test(arguments: 0..<UInt64(8))
-    func `a file that was damaged or cut anywhere is refused, or gives what was written`(seed: UInt64) throws {
+    func `a damaged or truncated file is rejected or still returns what was written`(seed: UInt64) throws {
         let batches = try self.write(seed: seed, bufferBytes: 1 << 12, compresses: seed % 2 == 0)
         let whole = try self.bytes()
         var random = SplitMix64(seed: seed)

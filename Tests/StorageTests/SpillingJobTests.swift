@@ -7,31 +7,31 @@ import Platform
 import Storage
 import Testing
 
-/// Every store keeps the promises of ``SpillStore``.
+/// Tests that every store satisfies the contract of ``SpillStore``.
 @Suite struct SpillStoreLawTests {
     @Test(arguments: 0..<UInt64(4))
-    func `a store on a real disk gives back what it was given`(seed: UInt64) throws {
+    func `a store on a real disk returns what was written`(seed: UInt64) throws {
         try checkSpillStore(DiskSpillStore(disk: LocalDisk(), directory: "/tmp"), seed: seed)
     }
 
     @Test(arguments: 0..<UInt64(4))
-    func `a store on a disk in memory gives back what it was given`(seed: UInt64) throws {
+    func `a store on an in-memory disk returns what was written`(seed: UInt64) throws {
         try checkSpillStore(DiskSpillStore(disk: MemoryDisk(), directory: "spill"), seed: seed)
     }
 
     @Test(arguments: 0..<UInt64(4))
-    func `the store of the tests gives back what it was given`(seed: UInt64) throws {
+    func `the in-memory test store returns what was written`(seed: UInt64) throws {
         try checkSpillStore(InMemorySpillStore(), seed: seed)
     }
 }
 
-/// Whole stages that spill to a disk.
+/// Tests of whole stages that spill to disk.
 @Suite struct SpillingJobTests {
     private static let reductions = ["[(count values) (sum values)]", #"(join "," values)"#]
     private static let text = (0..<2_000).map { "a-key-of-some-length-\($0 % 700) \($0 % 90)\n" }.joined()
 
     @Test(arguments: reductions)
-    func `tables that spill to a real disk merge to the same output, and nothing is visible`(
+    func `tables that spill to a real disk produce the same output, and leave no visible files`(
         reduction: String
     ) throws {
         let scratch = try ScratchDirectory()
@@ -50,7 +50,7 @@ import Testing
         (FaultyDisk.Fault.creating, SpillError.Reason.failed), (.writing(call: 1), .noSpace),
         (.writing(call: 20), .noSpace), (.reading(call: 1), .failed), (.reading(call: 30), .failed),
     ])
-    func `a disk that refuses is named, and no file is left`(fault: FaultyDisk.Fault, reason: SpillError.Reason) throws
+    func `a disk error is reported, and no file is left`(fault: FaultyDisk.Fault, reason: SpillError.Reason) throws
     {
         let scratch = try ScratchDirectory()
         for reduction in Self.reductions {
@@ -70,13 +70,13 @@ import Testing
         }
     }
 
-    @Test func `the space of a stage that fails is used by the next one`() throws {
+    @Test func `the next stage reuses the space of a failed stage`() throws {
         let memory = MemoryDisk()
         let store = DiskSpillStore(disk: FaultyDisk(memory, fault: .reading(call: 3)), directory: "spill")
         var sizes: [Int64] = []
 
         for _ in 0..<3 {
-            // The first one fails, and the others must not find less room than it did.
+            // The first run fails, and must not leave the later runs with less space.
             _ = try? Self.run(Self.reductions[0], store: store, tableBytes: 8 << 10)
             sizes.append(try memory.file.size)
         }
@@ -102,7 +102,7 @@ import Testing
     }
 }
 
-/// A folder that goes away with its owner.
+/// A directory that is removed when this object is released.
 private final class ScratchDirectory {
     let path = "/tmp/weir-spill-test-\(SystemEntropy().next())"
 
@@ -111,7 +111,7 @@ private final class ScratchDirectory {
     }
 
     deinit {
-        // What stays is the machine's to clean up.
+        // Ignore errors, because any leftovers are in the temporary directory.
         try? LocalDisk().remove(self.path)
     }
 }

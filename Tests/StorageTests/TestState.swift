@@ -4,7 +4,7 @@ import Testing
 
 @testable import Storage
 
-/// A disk with some checkpoints that are there for good, numbered from 1.
+/// A disk with some durable checkpoints, numbered from 1.
 struct StoreWorld {
     let disk = CrashingDisk(["state", "state/job"])
     let store: DiskCheckpointStore
@@ -14,7 +14,9 @@ struct StoreWorld {
         for state in states { try state.write(to: self.store) }
     }
 
-    /// Where the only blob of a checkpoint without others lies, of which there is one alone.
+    /// Returns the path of the only blob.
+    ///
+    /// The store must have exactly one.
     func onlyBlob() throws -> String {
         let names = try self.disk.list("state/job/blobs")
         #expect(names.count == 1)
@@ -24,7 +26,9 @@ struct StoreWorld {
     func content() throws -> [UInt8]? { self.disk.content(try self.onlyBlob()) }
 }
 
-/// A checkpoint: the pieces of some subtasks, each of some chunks, which it wrote itself or those before it did.
+/// The content of a checkpoint: a list of pieces for each subtask.
+///
+/// Each piece consists of chunks, and was written by this checkpoint or an earlier one.
 struct TestState {
     struct Piece {
         let checkpoint: Int64
@@ -38,7 +42,7 @@ struct TestState {
     var isSavepoint = false
     var parts: [[Piece]]
 
-    /// One piece of these chunks.
+    /// Returns a state with one piece that consists of these chunks.
     static func single(_ chunks: [[UInt8]], index: Int = 0) -> TestState {
         TestState(number: 1, parts: [[Piece(checkpoint: 1, index: index, chunks: chunks)]])
     }
@@ -52,13 +56,13 @@ struct TestState {
                 let chunks = (0..<random.next(in: 1..<3)).map { _ in Self.chunk(&random) }
                 return Piece(checkpoint: number, index: index, chunks: chunks)
             }
-            // The first is always new, and those of one checkpoint stay in their order.
+            // The first piece is always new, and the pieces of one checkpoint keep their order.
             state.parts.append([new[0]] + kept + new.dropFirst())
         }
         return state
     }
 
-    /// Some checkpoints, each of which shares with the one before.
+    /// Returns a series of checkpoints, each of which shares pieces with the previous one.
     static func series(_ count: Int, _ random: inout SplitMix64) -> [TestState] {
         var states: [TestState] = []
         for number in 1...Int64(count) {
@@ -108,7 +112,7 @@ struct TestState {
         try store.commit(manifest)
     }
 
-    /// Whether the checkpoint is this state and nothing else.
+    /// Returns whether the stored checkpoint contains exactly this state.
     func isWhole(in store: DiskCheckpointStore) throws -> Bool {
         let manifest = try store.manifest(self.number)
         for (subtask, pieces) in self.parts.enumerated() {

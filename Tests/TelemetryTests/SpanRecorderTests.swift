@@ -6,7 +6,7 @@ import Testing
 import Tracing
 
 @Suite struct SpanRecorderTests {
-    /// Counts: the first id is 1.
+    /// An entropy source that returns consecutive numbers, starting at 1.
     private final class Numbers: Entropy {
         private let last = Atomic<UInt64>(0)
         func next() -> UInt64 { self.last.add(1, ordering: .relaxed).newValue }
@@ -27,7 +27,7 @@ import Tracing
         }
     }
 
-    @Test func `a part belongs to the trace of the whole, wherever that was begun`() throws {
+    @Test func `a child span belongs to its parent's trace, wherever that trace started`() throws {
         let client = try #require(
             TraceContext(traceparent: "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-00")
         )
@@ -51,7 +51,7 @@ import Tracing
         #expect(self.taken.ended.map(\.failure) == [nil])
     }
 
-    @Test func `code that traces itself with swift-distributed-tracing finds its place`() throws {
+    @Test func `spans from swift-distributed-tracing get the right parent`() throws {
         struct Failure: Error {}
         let whole = self.recorder.begin("run")
         try? self.recorder.withSpan("read", context: whole.context) { span in
@@ -67,7 +67,7 @@ import Tracing
         #expect(half.parent == read.context.span && half.startedAt == half.endedAt)
     }
 
-    @Test func `what another process had open ends when it is lost`() {
+    @Test func `the open spans of another process end when that process is lost`() {
         let (first, second) = (self.recorder.begin("read 0"), self.recorder.begin("read 1"))
         first.end()
         var open = OpenSpans()
@@ -80,7 +80,7 @@ import Tracing
         #expect(open.end(failure: "again") == [])
     }
 
-    @Test func `spans are read as they were written, and nothing else is`() throws {
+    @Test func `spans round-trip, and truncated messages are rejected`() throws {
         self.recorder.begin("läuft", ["a": .text("ä"), "b": .number(-1)]).end(
             failure: String(repeating: "ü", count: 1_000)
         )

@@ -24,7 +24,7 @@ import Testing
         return span
     }
 
-    @Test func `of a long trace the beginning and the newest are kept`() throws {
+    @Test func `a long trace keeps its first spans and its newest spans`() throws {
         let store = TraceStore()
         let count = 5 * TraceStore.newestSpansLimit
         for number in 0..<count { store.add(try Self.span(number)) }
@@ -38,7 +38,7 @@ import Testing
         #expect(names.count <= TraceStore.firstSpansLimit + TraceStore.newestSpansLimit)
     }
 
-    @Test func `a span that has ended takes the place of itself`() throws {
+    @Test func `an ended span replaces its open version`() throws {
         let store = TraceStore()
         store.add(try Self.span(0, ended: false))
         store.add(try Self.span(1))
@@ -47,7 +47,7 @@ import Testing
         #expect(store.spans(of: try Self.span(0).context.trace) == [try Self.span(0), try Self.span(1)])
     }
 
-    @Test func `the trace that nobody added to for longest goes first`() throws {
+    @Test func `the least recently updated trace is evicted first`() throws {
         let store = TraceStore()
         for trace in 1...UInt64(TraceStore.tracesLimit) { store.add(try Self.span(0, of: trace)) }
         store.add(try Self.span(1, of: 1))
@@ -57,7 +57,7 @@ import Testing
         #expect(store.spans(of: try Self.span(0, of: 2).context.trace) == [])
     }
 
-    @Test func `a collector gets what has ended and is wanted`() throws {
+    @Test func `a collector gets only ended, sampled spans`() throws {
         let names = Mutex<[String]>([])
         let store = TraceStore { span in names.withLock { $0.append(span.name) } }
         store.add(try Self.span(0, ended: false))
@@ -67,7 +67,7 @@ import Testing
         #expect(names.withLock { $0 } == ["span 1"])
     }
 
-    @Test func `a collector reads ids as hexadecimal and times as texts`() throws {
+    @Test func `the export has hexadecimal IDs and times as strings`() throws {
         var span = try Self.span(1)
         span.failure = "why"
         span.attributes = ["weir.bytes": .number(12)]

@@ -1,28 +1,28 @@
-/// A text that may not stand in the code of some folders.
+/// A pattern that must not appear in the code of certain folders.
 ///
 /// To allow one exception, add `tidy:allow` and the reason to the line. To change a rule, change this table and
 /// CONTRIBUTING.md in the same commit.
 struct Ban: Sendable, CustomStringConvertible {
-    /// What a line must contain for the pattern to be tried: searching for text is much faster.
+    /// A substring that a line must contain before the pattern is tried, because substring search is much faster.
     let text: String
 
-    /// A regular expression over the code of a line, without comments and contents of strings.
+    /// A regular expression that is matched against a line without its comments and string contents.
     let pattern: String
     let instead: String
     let folders: [String]
 
-    /// Paths that begin with one of these are free of the rule.
+    /// The path prefixes that are exempt from the rule.
     var except: [String] = []
 
     var description: String { "\(self.pattern) in \(self.folders.count) folders" }
 
-    /// Decisions and data: the same result on every run, no input or output, no waiting.
+    /// The pure targets, which are deterministic, perform no I/O and never wait.
     static let pure = ((try? SourceFile.text(of: "Sources/pure-targets.txt")) ?? "").split(separator: "\n")
         .filter { !$0.hasPrefix("#") }.map { "Sources/\($0)" }
 
     static let everywhere = ["Sources", "connectors"]
 
-    /// Targets whose declarations other people's code sees.
+    /// The targets with a public API.
     static let published = [
         "Sources/Base/CoreTypes", "Sources/Base/WireFormat", "Sources/Language/ConnectorKit", "Sources/Simulation",
         "Sources/Program/WeirTool",

@@ -1,6 +1,6 @@
 import Testing
 
-/// House rules about text that the compiler and swift-format can't check.
+/// Checks of project rules that the compiler and swift-format cannot enforce.
 @Suite struct BanTests {
     @Test(arguments: Ban.all)
     func `banned text is absent`(ban: Ban) throws {
@@ -13,13 +13,13 @@ import Testing
         }
     }
 
-    /// So that a typing error in a pattern doesn't switch its rule off.
+    /// Ensures that a typo in a pattern does not disable its rule.
     @Test(arguments: [
         ("let x = values.shuffled()", 2), ("Int.random(in: 0..<3)", 1), ("public struct Open {", 18),
         ("    let answer = await ask()", 11), ("print(answer)", 17), ("Task { run() }", 12),
         ("guard unsafe unlink(path) == 0", 20),
     ])
-    func `each ban finds what it bans`(planted: String, ban: Int) throws {
+    func `each ban matches the code that it forbids`(planted: String, ban: Int) throws {
         let line = try #require(SourceFile(path: "planted.swift", text: planted).lines.first)
 
         #expect(line.code.contains(Ban.all[ban].text))
@@ -30,7 +30,7 @@ import Testing
         "let x = values.shuffled(using: &random)", "Int.random(in: 0..<3, using: &random)", "case await",
         "case .await: 1", "// print(answer)", #"let text = "print(answer)""#, "public import CoreTypes",
     ])
-    func `no ban finds what is allowed`(allowed: String) throws {
+    func `no ban matches allowed code`(allowed: String) throws {
         let line = try #require(SourceFile(path: "allowed.swift", text: allowed).lines.first)
 
         for ban in Ban.all {
@@ -38,7 +38,7 @@ import Testing
         }
     }
 
-    @Test func `unchecked concurrency says why it is safe`() throws {
+    @Test func `unchecked concurrency has a comment that explains why it is safe`() throws {
         for file in try SourceFile.swift(in: Ban.everywhere) {
             for (index, line) in file.lines.enumerated()
             where Self.isUnchecked(line.code) {

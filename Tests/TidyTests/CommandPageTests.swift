@@ -1,8 +1,8 @@
 import Testing
 
-/// The page of commands beside the help that is recorded for the tests of the command line.
+/// Compares the command reference with the help output that is recorded for the command-line tests.
 @Suite struct CommandPageTests {
-    @Test func `the page of commands names every command and option of the recorded help`() throws {
+    @Test func `the command reference lists every command and option in the recorded help`() throws {
         let page = try #require(try SourceFile.text(of: "docs/reference/commands.md"))
         let help = try SourceFile.paths(in: ["Tests/CommandLineToolTests/Golden"])
             .filter { $0.contains("/help") }

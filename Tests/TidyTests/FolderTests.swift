@@ -1,10 +1,10 @@
 import Foundation
 import Testing
 
-/// Rules about folders that are one thing each.
+/// Checks that each connector, job and decision record is complete.
 @Suite struct FolderTests {
     @Test(arguments: SourceFile.names(in: "connectors"))
-    func `a connector has its page, its settings, its sources and its tests`(name: String) throws {
+    func `a connector has a README, settings, sources and tests`(name: String) throws {
         let folder = "connectors/\(name)"
 
         #expect(SourceFile.exists("\(folder)/README.md"))
@@ -15,21 +15,21 @@ import Testing
     }
 
     @Test(arguments: SourceFile.names(in: "jobs"))
-    func `a job has its page, its program, its input and what is expected`(name: String) throws {
+    func `a job has a README, a program, input and expected output`(name: String) throws {
         let folder = "jobs/\(name)"
 
         #expect(SourceFile.exists("\(folder)/README.md"))
         let program = try #require(try SourceFile.text(of: "\(folder)/job.fl"))
-        // A service has no result to compare; a script of its own checks it.
+        // A service has no result to compare, so a separate script checks it.
         guard !program.contains("(define-service") else { return }
-        // Actors get messages, and read no files.
+        // Actors receive messages instead of reading files.
         let hasInput = try SourceFile.paths(in: ["\(folder)/input"]).isEmpty == false
         #expect(hasInput || program.contains("define-distributed-actor"))
         #expect(try SourceFile.paths(in: ["\(folder)/expected"]).isEmpty == false)
     }
 
     @Test(arguments: SourceFile.names(in: "docs/decisions").filter { $0 != "README.md" })
-    func `a decision is numbered and complete`(name: String) throws {
+    func `a decision record is numbered and complete`(name: String) throws {
         let text = try #require(try SourceFile.text(of: "docs/decisions/\(name)"))
 
         #expect(name.contains(/^[0-9]{4}-[a-z0-9-]+\.md$/))

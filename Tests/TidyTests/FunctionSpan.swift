@@ -1,10 +1,12 @@
-/// A function with a body, found by the layout that swift-format gives: its closing brace is indented as it is.
+/// The extent of a function with a body.
+///
+/// It is found from swift-format's layout, in which the closing brace has the same indentation as the declaration.
 struct FunctionSpan: Equatable {
     let name: String
     let firstLine: Int
     let lineCount: Int
 
-    /// The functions and initialisers of a file, inner ones too.
+    /// Returns the functions and initialisers of a file, including nested ones.
     static func all(in file: SourceFile) -> [FunctionSpan] {
         let declaration =
             /\ *(?:(?:@\w+(?:\([^)]*\))?|[a-z]+(?:\(\w+\))?) +)*(?:func +(`[^`]+`|[^ (<]+)|(init)\b|(deinit)\b)/
@@ -24,7 +26,7 @@ struct FunctionSpan: Equatable {
         return (match.1 ?? match.2 ?? match.3).map(String.init)
     }
 
-    /// Nil for a requirement of a protocol, which has no body.
+    /// Returns the last line of a function, or nil for a protocol requirement, which has no body.
     private static func lastLine(of first: Int, in lines: [SourceLine]) -> Int? {
         guard let opening = self.openingLine(of: first, in: lines) else { return nil }
         let braces = lines[opening].code.reduce(0) { $0 + ($1 == "{" ? 1 : $1 == "}" ? -1 : 0) }
@@ -35,7 +37,7 @@ struct FunctionSpan: Equatable {
         }
     }
 
-    /// The line on which the signature ends and the body begins.
+    /// Returns the line on which the signature ends and the body starts.
     private static func openingLine(of first: Int, in lines: [SourceLine]) -> Int? {
         var parentheses = 0
         for index in first..<lines.count {

@@ -1,13 +1,13 @@
 import Testing
 
-/// What is meant to be gone before a change is finished.
+/// Checks for leftovers that must be removed before a change is finished.
 @Suite struct LeftoverTests {
     static let folders = ["Sources", "Tests", "connectors"]
 
-    /// Everything that is written by people.
+    /// The folders with source files, as opposed to generated files.
     static let written = folders + ["Benchmarks", "Fuzz", "docs", "jobs", "scripts"]
 
-    /// Comments that read like statements.
+    /// Patterns for comments that look like statements.
     static let statements = [
         #"^// *(let|var) +\w+ *(:|=)"#,
         #"^// *(func|struct|class|enum|extension|protocol|import|case \.) *[\w.]+ *([({:<=]|$)"#,
@@ -39,20 +39,20 @@ import Testing
     }
 
     @Test(arguments: ["// let x = 1", "// func run() {", "// return x;", "// }", "// self.count += 1", "// if ready {"])
-    func `commented code is recognised`(comment: String) throws {
+    func `commented-out code is recognised`(comment: String) throws {
         let found = try Self.statements.contains { comment.contains(try Regex($0)) }
 
         #expect(found)
     }
 
     @Test(arguments: ["// let the caller decide", "// returns to the pool", "// MARK: - Reading", "// case by case"])
-    func `prose isn't taken for code`(comment: String) throws {
+    func `prose is not mistaken for code`(comment: String) throws {
         let found = try Self.statements.contains { comment.contains(try Regex($0)) }
 
         #expect(!found)
     }
 
-    @Test func `no file knows the machine it was written on`() throws {
+    @Test func `no file contains a machine-specific path`() throws {
         let pattern = /(?:^|[^\w.\/])\/(?:home|root|Users|work|tmp\/wt)\/\w/
         let folders = ["home", "root", "Users", "work", "tmp/wt"].map { "/\($0)/" }
         let single = ["Package.swift", "Makefile", "README.md", "CONTRIBUTING.md", "ARCHITECTURE.md", ".ci/run"]

@@ -1,15 +1,16 @@
 import Testing
 
-/// Limits on how much a reader must hold at once.
+/// Checks the length limits for files and functions.
 @Suite struct LengthTests {
     static let sourceLimit = 500
     static let testLimit = 800
     static let functionLimit = 60
 
-    /// Functions that were longer when the rule came, as `path name`, and how long they may be: a number here may only
-    /// become smaller.
+    /// The line limits of functions that were already too long when the rule was introduced, keyed by `path name`.
+    ///
+    /// These numbers may only decrease.
     static let longFunctions: [String: Int] = [
-        // One case for each instruction: a call per instruction would cost more than the instruction.
+        // It has one case per instruction, because a call would cost more than the instruction itself.
         "Sources/Engine/Runtime/Machine/Machine+Run.swift run": 128
     ]
 

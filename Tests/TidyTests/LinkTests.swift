@@ -1,15 +1,15 @@
 import Testing
 
-/// Links between pages lead somewhere, and every page can be found.
+/// Checks that links between pages resolve, and that every page is listed in an index.
 @Suite struct LinkTests {
-    /// Pages that people write.
+    /// Returns the paths of the Markdown pages.
     private static func pages() throws -> [String] {
         let below = try SourceFile.paths(in: ["docs", "jobs", "connectors", "Benchmarks", "Sources", "packaging"])
         let atRoot = SourceFile.names(in: ".")
         return (below + atRoot).filter { $0.hasSuffix(".md") }
     }
 
-    @Test func `every link leads to a file, and to a heading where it names one`() throws {
+    @Test func `every link points to an existing file and heading`() throws {
         var headings: [String: Set<String>] = [:]
         for path in try Self.pages() {
             for link in MarkdownPage(path: path, text: try SourceFile.text(of: path) ?? "").links {
@@ -26,7 +26,7 @@ import Testing
     }
 
     @Test(arguments: ["docs", "docs/decisions"])
-    func `an index names every page below it`(folder: String) throws {
+    func `an index lists every page in its folder`(folder: String) throws {
         let index = MarkdownPage(
             path: "\(folder)/README.md",
             text: try SourceFile.text(of: "\(folder)/README.md") ?? ""
@@ -40,7 +40,7 @@ import Testing
         #expect(pages.filter { !linked.contains($0) } == [])
     }
 
-    @Test func `links and headings are read as GitHub reads them`() {
+    @Test func `links and headings are parsed as GitHub parses them`() {
         let text = """
             # What's `--state DIR`?
             ## Twice

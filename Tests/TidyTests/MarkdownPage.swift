@@ -1,8 +1,8 @@
-/// A page of the documentation: where it leads, and where in it one can arrive.
+/// The links and anchors of a documentation page.
 struct MarkdownPage {
     struct Link {
         let line: Int
-        /// From the repository's root.
+        /// The target path, relative to the repository root.
         let path: String
         let anchor: String?
     }
@@ -22,7 +22,9 @@ struct MarkdownPage {
         }
     }
 
-    /// GitHub's rule: small letters, digits, `-` and `_`; a repeated heading gets a number.
+    /// Adds a heading's anchor by GitHub's rule.
+    ///
+    /// It keeps lowercase letters, digits, `-` and `_`, and numbers repeated headings.
     private mutating func addHeading(_ title: Substring) {
         let kept = title.lowercased().filter { $0.isLetter || $0.isNumber || " -_".contains($0) }
         let anchor = kept.replacing(" ", with: "-")

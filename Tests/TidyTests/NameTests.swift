@@ -1,6 +1,6 @@
 import Testing
 
-/// Rules about names.
+/// Checks the naming rules.
 @Suite struct NameTests {
     static let suffixes = [
         "Manager", "Helper", "Helpers", "Util", "Utils", "Utility", "Handler", "Impl", "Base", "Data", "Info",
@@ -9,10 +9,10 @@ import Testing
 
     static let declarations = ["struct ", "class ", "enum ", "actor ", "protocol ", "typealias "]
 
-    /// Terms of the product.
+    /// Product terms that are exempt from the suffix rule.
     static let terms = ["JobManager"]
 
-    @Test func `no type's name ends in a word that says nothing`() throws {
+    @Test func `no type name ends in a meaningless suffix`() throws {
         let declaration = /\b(?:struct|class|enum|actor|protocol|typealias) +([A-Z]\w*)/
 
         for line in try SourceFile.swift(in: ["Sources", "connectors", "Tests"]).flatMap(\.lines) {
@@ -37,7 +37,7 @@ import Testing
         }
     }
 
-    @Test func `no library has a file that SwiftPM takes for a program`() throws {
+    @Test func `no library has a file that makes SwiftPM treat it as an executable`() throws {
         for path in try SourceFile.paths(in: ["Sources", "connectors"]) {
             #expect(!path.lowercased().hasSuffix("/main.swift"), "\(path): name it after its type")
         }

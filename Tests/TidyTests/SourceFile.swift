@@ -3,23 +3,24 @@ import Synchronization
 
 /// A text file of the repository.
 struct SourceFile: Sendable, CustomStringConvertible {
-    /// From the repository's root.
+    /// The path relative to the repository root.
     let path: String
     let lines: [SourceLine]
 
     var description: String { self.path }
 
-    /// The repository.
+    /// The repository root.
     static let root = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
         .deletingLastPathComponent()
 
-    /// The Swift files below some folders that people write, in the order of their paths; a folder that isn't there holds
-    /// none.
+    /// Returns the non-generated Swift files under the folders, sorted by path.
+    ///
+    /// A missing folder has no files.
     static func swift(in folders: [String]) throws -> [SourceFile] {
         try self.paths(in: folders).filter { $0.hasSuffix(".swift") && !$0.hasSuffix(".pb.swift") }.map(self.read)
     }
 
-    /// Files that were read before, by path: many rules look at the same ones.
+    /// A cache of files by path, because many rules read the same files.
     private static let known = Mutex<[String: SourceFile]>([:])
 
     private static func read(_ path: String) throws -> SourceFile {
@@ -29,7 +30,7 @@ struct SourceFile: Sendable, CustomStringConvertible {
         return file
     }
 
-    /// Every file below some folders.
+    /// Returns the path of every file under the folders.
     static func paths(in folders: [String]) throws -> [String] {
         try folders.flatMap { folder -> [String] in
             let below = FileManager.default.enumerator(atPath: self.root.appending(path: folder).path)
@@ -39,10 +40,10 @@ struct SourceFile: Sendable, CustomStringConvertible {
         .sorted()
     }
 
-    /// The names in a folder that don't begin with a dot; none where there is no folder.
+    /// Returns the names in a folder that do not start with a dot, or an empty list if the folder does not exist.
     static func names(in folder: String) -> [String] {
         let path = self.root.appending(path: folder).path
-        // A folder that isn't there has no names, which is what its tests complain about.
+        // A missing folder has no names, and its own tests report that.
         let names = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
         return names.filter { !$0.hasPrefix(".") }.sorted()
     }
@@ -51,7 +52,7 @@ struct SourceFile: Sendable, CustomStringConvertible {
         FileManager.default.fileExists(atPath: self.root.appending(path: path).path)
     }
 
-    /// The whole text, or nil where the bytes aren't UTF-8.
+    /// Returns the contents of a file, or nil if it is not valid UTF-8.
     static func text(of path: String) throws -> String? {
         String(data: try Data(contentsOf: self.root.appending(path: path)), encoding: .utf8)
     }
@@ -78,29 +79,29 @@ struct SourceFile: Sendable, CustomStringConvertible {
         }
     }
 
-    /// Lines as an editor counts them: nothing behind the last newline.
+    /// The number of lines, not counting the empty string after the last newline.
     var lineCount: Int {
         self.lines.last?.text.isEmpty == true ? self.lines.count - 1 : self.lines.count
     }
 }
 
-/// A line of a file, and what of it is code.
+/// A line of a file, separated into code and comment.
 struct SourceLine: Sendable, CustomStringConvertible {
     let path: String
     let number: Int
     let text: String
 
-    /// Without comments and without what stands in strings.
+    /// The line without comments and string contents.
     let code: String
 
-    /// With its slashes.
+    /// The comment, including its slashes.
     let comment: String
 
     var description: String { "\(self.path):\(self.number)" }
 
-    /// Whether the line asks for an exception; the reason stands behind the marker.
+    /// Whether the line has an exception marker, which is followed by the reason.
     var isAllowed: Bool { self.text.has("tidy:allow ") }
 
-    /// Spaces in front.
+    /// The number of leading spaces.
     var indentation: Int { self.text.prefix { $0 == " " }.count }
 }

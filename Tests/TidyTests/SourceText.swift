@@ -1,8 +1,8 @@
-/// Tells code, comments and the contents of strings apart, which a search through lines can't.
+/// A lexer that separates code, comments and string contents, which a line-based search cannot do.
 ///
-/// Enough of Swift's lexical structure for house rules: strings with escapes, interpolation and raw delimiters, nested
-/// block comments, names in backticks. A string on one line ends with it whatever came before, so that a literal it
-/// doesn't know, such as a regular expression with a quote, spoils no more than its line.
+/// It covers enough of Swift's lexical structure for the project rules: strings with escapes, interpolation and raw
+/// delimiters, nested block comments, and names in backticks. A single-line string always ends with its line, so an
+/// unsupported literal, such as a regular expression with a quote, affects only that line.
 struct SourceText {
     private enum Mode {
         case code(parentheses: Int)
@@ -10,10 +10,10 @@ struct SourceText {
         case blockComment(depth: Int)
     }
 
-    /// For each line what is left without comments and contents of strings.
+    /// The code of each line, without comments and string contents.
     private(set) var code: [String] = []
 
-    /// For each line its comment, with the slashes.
+    /// The comment of each line, including the slashes.
     private(set) var comments: [String] = []
 
     private var characters: [Character] = []
@@ -60,7 +60,7 @@ struct SourceText {
         }
     }
 
-    /// Follows parentheses, to find the one that ends an interpolation.
+    /// Tracks parentheses to find the one that ends an interpolation.
     private mutating func count(_ parentheses: Int) {
         switch self.characters[self.index] {
         case "(":
@@ -116,7 +116,7 @@ struct SourceText {
         self.takeComment()
     }
 
-    /// How many `#` stand before the quote that opens a string here, or nil where none does.
+    /// The number of `#` characters before the quote of a string that starts here, or nil if no string starts here.
     private var hashesBeforeQuote: Int? {
         var hashes = 0
         while self.index + hashes < self.characters.count, self.characters[self.index + hashes] == "#" { hashes += 1 }

@@ -9,14 +9,14 @@ import Testing
         ("x /* one /* two */ */ + y", "x  + y", "/* one /* two */ */"),
         (#"let d = "escaped \" quote" // end"#, #"let d = "" "#, "// end"),
     ])
-    func `code and comments are told apart`(text: String, code: String, comment: String) {
+    func `code and comments are separated`(text: String, code: String, comment: String) {
         let source = SourceText(text)
 
         #expect(source.code == [code])
         #expect(source.comments == [comment])
     }
 
-    @Test func `the lines of a long string aren't code`() {
+    @Test func `the lines of a multi-line string are not code`() {
         let quotes = "\"\"\""
         let source = SourceText("let a = \(quotes)\n  // text {\n  \(quotes)\nlet b = 1")
 

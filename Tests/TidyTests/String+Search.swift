@@ -1,6 +1,6 @@
 import Glibc
 
-/// Searches by the C library, because the rules read every line of the repository in unoptimised code.
+/// Searches that use the C library for speed, because the rules read every line of the repository in unoptimised code.
 extension String {
     func has(_ text: String) -> Bool { unsafe strstr(self, text) != nil }
 

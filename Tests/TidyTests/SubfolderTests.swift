@@ -1,8 +1,10 @@
 import Testing
 
-/// The rooms of large targets: folders between which the compiler holds no arrows.
+/// Checks the dependencies between the subfolders of large targets, which the compiler does not enforce.
 @Suite struct SubfolderTests {
-    /// A target and its rooms, from the ground up: a room uses itself and those before it.
+    /// A target and its subfolders, lowest layer first.
+    ///
+    /// A subfolder may use only itself and those before it.
     struct Floor: Sendable, CustomTestStringConvertible {
         let folder: String
         let buffers: [String]
@@ -19,12 +21,12 @@ import Testing
     ]
 
     @Test(arguments: Self.floors)
-    func `a target has these rooms and no others`(floor: Floor) {
+    func `a target has exactly the listed subfolders`(floor: Floor) {
         #expect(SourceFile.names(in: floor.folder).sorted() == floor.buffers.sorted())
     }
 
     @Test(arguments: Self.floors)
-    func `a room uses no room above it`(floor: Floor) throws {
+    func `a subfolder does not use a higher layer`(floor: Floor) throws {
         let files = try floor.buffers.map { try SourceFile.swift(in: ["\(floor.folder)/\($0)"]) }
         let homes = files.enumerated().reduce(into: [Substring: Int]()) { homes, space in
             for file in space.element { for name in Self.declaredTypes(in: file) { homes[name] = space.offset } }
@@ -39,7 +41,7 @@ import Testing
         }
     }
 
-    @Test func `declared types are found, and private ones are their file's`() {
+    @Test func `top-level types are found, except private ones`() {
         let text = """
             package struct Table: Sendable {
                 enum State { case open }
@@ -52,7 +54,7 @@ import Testing
         #expect(names == ["Table"])
     }
 
-    /// The types at the top of a file that others see.
+    /// Returns the top-level types of a file that other files can use.
     static func declaredTypes(in file: SourceFile) -> [Substring] {
         let kinds: Set<Substring> = ["struct", "class", "enum", "protocol", "actor", "typealias"]
         return file.lines.compactMap { line in
@@ -65,7 +67,7 @@ import Testing
         }
     }
 
-    /// Words of code that begin with a capital letter.
+    /// Returns the identifiers in the code that start with a capital letter.
     static func typeNames(in code: String) -> [Substring] {
         code.split { !$0.isLetter && !$0.isNumber && $0 != "_" }.filter { $0.first?.isUppercase ?? false }
     }

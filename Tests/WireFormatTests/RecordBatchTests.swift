@@ -3,7 +3,7 @@ import Testing
 import WireFormat
 
 @Suite struct RecordBatchTests {
-    /// A row as a test writes and finds it.
+    /// A row as a test writes and reads it.
     private struct Row: Hashable {
         let a: UInt64
         let b: UInt64
@@ -12,7 +12,7 @@ import WireFormat
     }
 
     @Test(arguments: 0..<UInt64(40))
-    func `rows come back as they were appended`(seed: UInt64) {
+    func `rows read back as they were appended`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let batch = RecordBatch(form: .value, capacity: random.next(in: 24..<4_096))
         let rows = (0..<random.next(in: 0..<200)).map { _ in Self.makeRow(&random) }
@@ -24,7 +24,7 @@ import WireFormat
     }
 
     @Test(arguments: 0..<UInt64(10))
-    func `rows and payloads begin at multiples of eight`(seed: UInt64) {
+    func `rows and payloads are aligned to eight bytes`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let batch = RecordBatch(form: .states, capacity: 256)
         for _ in 0..<50 { Self.append(Self.makeRow(&random), to: batch) }
@@ -41,11 +41,11 @@ import WireFormat
     }
 
     @Test(arguments: [(0, 0, 24), (1, 0, 32), (8, 0, 32), (9, 0, 40), (0, 8, 32), (0, 9, 40), (17, 1, 56)])
-    func `a row takes its header and both parts padded`(keyBytes: Int, payloadBytes: Int, rowBytes: Int) {
+    func `the size of a row is its header plus its padded key and payload`(keyBytes: Int, payloadBytes: Int, rowBytes: Int) {
         #expect(RecordBatch.rowBytes(keyBytes: keyBytes, payloadBytes: payloadBytes) == rowBytes)
     }
 
-    @Test func `there is room up to the last byte`() {
+    @Test func `the capacity can be used up to the last byte`() {
         let batch = RecordBatch(form: .integers, capacity: 64)
 
         _ = unsafe batch.append(1, 2, key: nil, keyBytes: 0, payloadBytes: 8)
@@ -54,7 +54,7 @@ import WireFormat
         #expect(!batch.hasCapacity(33))
     }
 
-    @Test func `a row that is too large for the batch enlarges it and keeps the others`() {
+    @Test func `an oversized row grows the batch and preserves the other rows`() {
         let batch = RecordBatch(form: .value, capacity: 24)
         let small = Row(a: 1, b: 2, key: [], payload: [])
         let large = Row(a: 3, b: 4, key: Array(repeating: 7, count: 3_000), payload: Array(repeating: 9, count: 5_001))
@@ -67,7 +67,7 @@ import WireFormat
         #expect(batch.capacity >= batch.count)
     }
 
-    @Test func `an emptied batch takes rows as a new one does`() {
+    @Test func `an emptied batch behaves like a new one`() {
         let batch = RecordBatch(form: .value, capacity: 200)
         let row = Row(a: 3, b: 4, key: [1, 2, 3], payload: [4])
         Self.append(Row(a: 9, b: 9, key: [9], payload: [9, 9, 9]), to: batch)
@@ -79,7 +79,7 @@ import WireFormat
         #expect(batch.rowCount == 1)
     }
 
-    @Test func `a batch without room for a row is a bug`() async {
+    @Test func `creating a batch that is too small for any row traps`() async {
         await #expect(processExitsWith: .failure) {
             _ = RecordBatch(form: .value, capacity: RecordBatch.headerBytes - 1)
         }

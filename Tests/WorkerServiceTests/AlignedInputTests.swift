@@ -5,7 +5,7 @@ import Testing
 
 @testable import WorkerService
 
-/// Checkpoints of a subtask with several channels: those that wait for all barriers, and those that don't.
+/// Tests of aligned and unaligned checkpoints of a subtask with several input channels.
 @Suite struct AlignedInputTests {
     private static func makeInbox(channelCount: Int = 2) -> StreamInbox {
         StreamInbox(
@@ -16,7 +16,7 @@ import Testing
         )
     }
 
-    @Test func `what lies before the barriers is what a checkpoint overtakes`() throws {
+    @Test func `an unaligned checkpoint captures the elements that precede the barriers`() throws {
         let inbox = Self.makeInbox()
         var input = AlignedInput(inbox)
         inbox.push([.watermark(1), .idle, .barrier(7), .watermark(2)], channel: 0)
@@ -34,8 +34,8 @@ import Testing
         #expect(waiting.watermark == 4)
     }
 
-    /// Behind a restart the channel of who was at the end may be somebody's who isn't.
-    @Test func `no channel says that time has come further than it has in all`() throws {
+    /// After a restart, the channel of a finished producer may belong to one that has not finished.
+    @Test func `no captured channel has a watermark beyond the combined watermark`() throws {
         let inbox = Self.makeInbox()
         var input = AlignedInput(inbox)
         inbox.push([.watermark(WatermarkTracker.end), .end], channel: 0)
@@ -51,7 +51,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(300))
-    func `what was overtaken brings time as far as it came without the restart`(seed: UInt64) throws {
+    func `replaying captured elements reaches the same watermark as a run without a restart`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let count = random.next(in: 1..<4)
         let inbox = Self.makeInbox(channelCount: count)
@@ -82,13 +82,13 @@ import Testing
         #expect(!again.isIdle, "seed \(seed)")
     }
 
-    @Test func `the barriers of a checkpoint that overtook what came before them are passed over`() {
+    @Test func `the barriers of a completed unaligned checkpoint are skipped`() {
         let inbox = Self.makeInbox()
         var input = AlignedInput(inbox)
         inbox.push([.watermark(1), .barrier(7), .watermark(2), .barrier(8)], channel: 0)
         inbox.push([.watermark(0), .watermark(3), .barrier(7), .watermark(5)], channel: 1)
         while input.checkpoint == nil { _ = input.next() }
-        // What is left of the second channel, how far time had come in both, and how far it comes.
+        // The chunks are the rest of the second channel, and the current and final watermarks of both channels.
         #expect(input.waiting(before: 7)?.chunks.count == 5)
 
         input.release(7)
@@ -100,7 +100,7 @@ import Testing
         #expect(!input.isAligned)
     }
 
-    @Test func `a channel that has ended holds no checkpoint up`() {
+    @Test func `an ended channel does not delay a checkpoint`() {
         let inbox = Self.makeInbox(channelCount: 3)
         var input = AlignedInput(inbox)
         inbox.push([.watermark(30), .end], channel: 0)
@@ -108,12 +108,12 @@ import Testing
         inbox.push([.watermark(9), .end], channel: 1)
         inbox.push([.barrier(2), .end], channel: 2)
 
-        // Nobody has said how far the third is.
+        // The third channel has no watermark yet.
         #expect(input.waiting(before: 2)?.chunks.isEmpty == true)
         #expect(input.waiting(before: 2)?.watermark == WatermarkTracker.none)
     }
 
-    @Test func `elements that are put back come before all others, and a full channel takes a barrier`() {
+    @Test func `restored elements come first, and a barrier can be pushed into a full channel`() {
         let inbox = Self.makeInbox(channelCount: 1)
         for time in 10..<14 { #expect(inbox.offer(.watermark(Int64(time)), channel: 0)) }
         #expect(!inbox.offer(.barrier(1), channel: 0))

@@ -4,16 +4,16 @@ import WireFormat
 
 @testable import WorkerService
 
-/// When batches are compressed on their way.
+/// Tests of when batches are compressed for sending.
 @Suite struct BatchCompressorTests {
-    /// A choice that has compressed 64 KiB in 100 µs, which is 1.5 ns for each byte.
+    /// Returns a choice that has compressed 64 KiB in 100 µs, which is 1.5 ns per byte.
     private static func choice(rest: Int) -> CompressionChoice {
         var choice = CompressionChoice()
         choice.note(65_536, to: rest, .microseconds(100))
         return choice
     }
 
-    @Test func `a fast link gets batches as they are`() {
+    @Test func `batches on a fast link are not compressed`() {
         var choice = CompressionChoice()
 
         let isCompressed = [0.3, 1, 2].map { choice.compressesNext($0) }
@@ -21,7 +21,7 @@ import WireFormat
         #expect(isCompressed == [false, false, false])
     }
 
-    @Test func `a slow link gets them compressed where enough is saved`() {
+    @Test func `batches on a slow link are compressed if that saves enough`() {
         // 100 MB/s.
         let link = 10.0
         var (good, bad) = (Self.choice(rest: 20_000), Self.choice(rest: 60_000))
@@ -33,7 +33,7 @@ import WireFormat
         #expect(badOnes == 1, "one is tried, as others may compress better")
     }
 
-    @Test func `a link costs what it did when something waited for it, for ten seconds`() {
+    @Test func `the cost that was measured on a congested link is valid for ten seconds`() {
         var link = LinkGauge()
 
         #expect(link.note(nil, at: .seconds(1)) == nil)
@@ -42,7 +42,7 @@ import WireFormat
         #expect(link.note(nil, at: .seconds(12)) == nil)
     }
 
-    @Test func `the kernel is asked how fast a link is a hundred times a second at most`() {
+    @Test func `the kernel is queried for a link's speed at most 100 times per second`() {
         var link = LinkGauge()
         var askedCount = 0
 
@@ -56,9 +56,9 @@ import WireFormat
         #expect(askedCount == 100)
     }
 
-    /// The second link is slower than any machine compresses, however busy it is.
+    /// The second link is slower than compression on any machine, however busy.
     @Test(arguments: [0.0, 1e9])
-    func `what is compressed on its way comes as it was sent`(linkCost: Double) throws {
+    func `batches arrive unchanged, whether or not they are compressed`(linkCost: Double) throws {
         let connection = RecordedConnection(linkCost: linkCost)
         let token = LoopbackExchange.token
         let sender = ExchangeSender(connection, region: RegionNumber(rawValue: 1), place: 0, token: token)

@@ -4,7 +4,7 @@ import Testing
 @testable import WorkerService
 
 @Suite struct ChunkQueueTests {
-    /// Bytes that the sender was told of.
+    /// The number of bytes that were credited back to the sender.
     private final class Returned: Sendable {
         private let bytes = Mutex(0)
 
@@ -20,7 +20,7 @@ import Testing
         return ChunkQueue { returned.add($0) }
     }
 
-    @Test func `a chunk that came in parts is taken as a whole`() throws {
+    @Test func `a chunk that arrives in parts is returned whole`() throws {
         let queue = self.makeQueue()
         queue.add([1, 2, 3], isLast: false)
         queue.add([4], isLast: true)
@@ -32,7 +32,7 @@ import Testing
         #expect(try queue.next() == nil)
     }
 
-    @Test func `room for the rest of a chunk is given before the chunk is taken`() throws {
+    @Test func `credit for the rest of a chunk is granted before the chunk is consumed`() throws {
         let queue = self.makeQueue()
 
         queue.add([1, 2, 3], isLast: false)
@@ -43,7 +43,7 @@ import Testing
         #expect(self.returned.count == 5)
     }
 
-    @Test func `all room is given back when nobody takes anything any more`() {
+    @Test func `all credit is returned when the queue is closed`() {
         let queue = self.makeQueue()
 
         queue.add([1, 2], isLast: true)

@@ -8,7 +8,7 @@ struct CompiledJobText {
     private let definition: JobDefinition
     private let source: SourceFile
 
-    /// Reads a job with these options besides input and output.
+    /// Parses a job with these options in addition to its input and output.
     init(_ options: String) throws {
         let endpoints = #":input (distributed-files "in") :output (distributed-path "out")"#
         let text = "(define-mapreduce job \(endpoints) \(options))"

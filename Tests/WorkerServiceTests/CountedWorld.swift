@@ -7,7 +7,7 @@ import Synchronization
 
 @testable import WorkerService
 
-/// What a worker works with, and what it did.
+/// The endpoints of a worker, which record what it did.
 struct CountedWorld {
     let report = CountedReport()
     let sink = CountedSink()
@@ -32,7 +32,7 @@ struct CountedWorld {
     }
 }
 
-/// Collects what subtasks report, and answers requests for splits: there are none.
+/// A report that collects the events of subtasks, and replies to split requests that there are no splits.
 final class CountedReport: WorkerReport {
     private struct State {
         var inputs: [BatchCoordinator.Input] = []
@@ -79,7 +79,7 @@ final class CountedReport: WorkerReport {
     }
 }
 
-/// Counts its writers.
+/// A sink that counts its writers.
 final class CountedSink: Sink {
     private let counts = Mutex((made: 0, open: 0))
 
@@ -126,7 +126,7 @@ private final class CountedWriter: SinkWriter {
     func discard() { self.sink.end() }
 }
 
-/// A sink that can't be written.
+/// A sink that cannot create writers.
 struct RefusingSink: Sink {
     var summary: String { "a wall" }
 

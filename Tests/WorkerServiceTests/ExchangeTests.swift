@@ -11,9 +11,9 @@ import WireFormat
 
 @Suite struct ExchangeTests {
     @Test(arguments: 0..<UInt64(5))
-    func `batches come whole and in their order, however large they are`(seed: UInt64) throws {
+    func `batches of any size arrive complete and in order`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
-        // Half of them over TLS, which takes another way.
+        // Half of the seeds use TLS, which takes a different code path.
         let security = seed % 2 == 0 ? nil : try NodeTLS(Authority.make().credentials(), clock: FixedClock())
         let exchange = try LoopbackExchange(windowBytes: 1 << 16, security: security)
         defer { exchange.transport.close() }
@@ -40,7 +40,7 @@ import WireFormat
         #expect(exchange.inbox.failure == nil)
     }
 
-    @Test func `a consumer that takes nothing stops its producer at the window`() throws {
+    @Test func `a stalled consumer blocks its producer when the window is full`() throws {
         let exchange = try LoopbackExchange(windowBytes: 10_000)
         defer { exchange.transport.close() }
         let batch = RecordBatch.make(key: 1, rowCount: 10, payloadBytes: 276)
@@ -59,7 +59,7 @@ import WireFormat
         #expect(first?.rowCount == 10)
     }
 
-    @Test func `a subtask learns that a worker which sends to it never connected`() throws {
+    @Test func `a subtask fails if a sending worker never connects`() throws {
         let exchange = try LoopbackExchange(windowBytes: 1_000)
         defer { exchange.transport.close() }
 
@@ -69,7 +69,7 @@ import WireFormat
         #expect(exchange.inbox.failure?.message.hasPrefix("worker 0 didn't connect to worker 1 in time") == true)
     }
 
-    @Test func `a batch that is larger than the window goes alone`() throws {
+    @Test func `a batch that is larger than the window is sent alone`() throws {
         let exchange = try LoopbackExchange(windowBytes: 100)
         defer { exchange.transport.close() }
         exchange.connect()
@@ -82,7 +82,7 @@ import WireFormat
         #expect(received?.count == 100_024)
     }
 
-    @Test func `a producer learns that the other side has gone`() throws {
+    @Test func `a producer detects that the receiver has closed`() throws {
         let exchange = try LoopbackExchange(windowBytes: 100)
         defer { exchange.transport.close() }
         exchange.connect()
@@ -95,7 +95,7 @@ import WireFormat
         #expect(exchange.outlet.failure?.message.hasPrefix("the connection to worker 1 broke") == true)
     }
 
-    @Test func `a consumer doesn't take the end of a connection for the end of the records`() throws {
+    @Test func `a consumer does not mistake a closed connection for the end of the records`() throws {
         let exchange = try LoopbackExchange(windowBytes: 1_000)
         defer { exchange.transport.close() }
         exchange.connect()
@@ -110,7 +110,7 @@ import WireFormat
         #expect(exchange.inbox.failure?.cause == .transient)
     }
 
-    @Test func `what an older attempt sends is refused`() throws {
+    @Test func `data from an older attempt is rejected`() throws {
         let exchange = try LoopbackExchange(windowBytes: 1_000, sentRun: 9)
         defer { exchange.transport.close() }
         exchange.connect()
@@ -121,7 +121,7 @@ import WireFormat
         #expect(exchange.notes.first().contains("attempt 9, which doesn't run here"))
     }
 
-    @Test func `a batch beyond the limit is refused before there is room for it`() throws {
+    @Test func `an oversized batch is rejected before memory is allocated for it`() throws {
         let exchange = try LoopbackExchange(windowBytes: 1 << 20, batchBytesLimit: 1_000)
         defer { exchange.transport.close() }
         exchange.connect()
@@ -133,10 +133,10 @@ import WireFormat
     }
 
     @Test(arguments: 0..<UInt64(50))
-    func `garbage is refused without a trap`(seed: UInt64) throws {
+    func `garbage is rejected without a trap`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var bytes: [UInt8] = []
-        // A right beginning now and then, so that what follows is looked at too.
+        // Sometimes start with a valid header, so that the rest is parsed too.
         if random.chance(percent: 70) {
             var frame = ExchangeFrame(
                 .batch,
@@ -159,7 +159,7 @@ import WireFormat
     }
 }
 
-// SAFETY: one thread makes them, another one sends them.
+// SAFETY: one thread creates the batches, and then another thread sends them.
 /// Batches that another thread sends.
 private struct UncheckedBatches: @unchecked Sendable {
     let batches: [RecordBatch]

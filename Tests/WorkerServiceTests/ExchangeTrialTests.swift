@@ -4,7 +4,7 @@ import Testing
 import WorkerService
 
 @Suite struct ExchangeTrialTests {
-    @Test func `what is measured is what was sent`() throws {
+    @Test func `the measured byte count matches what was sent`() throws {
         let byteCount = 3 << 20
         let sender = Mutex<PinnedThreads?>(nil)
 
@@ -21,7 +21,7 @@ import WorkerService
         }
         sender.withLock { $0.take()?.join() }
 
-        // Batches are sent as a whole.
+        // Only whole batches are sent.
         #expect((byteCount..<byteCount + 65_536).contains(metrics.byteCount))
         #expect(metrics.duration > .zero)
     }

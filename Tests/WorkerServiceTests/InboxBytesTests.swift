@@ -5,7 +5,7 @@ import WireFormat
 @testable import WorkerService
 
 @Suite struct InboxBytesTests {
-    @Test func `large batches wait one at a time`() {
+    @Test func `only one large batch is queued at a time`() {
         let inbox = Self.makeInbox()
 
         let first = inbox.offer(Self.makeBatch(bytes: 5_000), producer: Wakeup())
@@ -17,7 +17,7 @@ import WireFormat
         #expect(taken?.count == 5_024)
     }
 
-    @Test func `small batches wait up to their number`() {
+    @Test func `small batches are queued up to the count limit`() {
         let inbox = Self.makeInbox()
 
         let offers = (0..<4).map { _ in inbox.offer(Self.makeBatch(bytes: 8), producer: Wakeup()) }
@@ -25,7 +25,7 @@ import WireFormat
         #expect(offers == [true, true, true, false])
     }
 
-    @Test func `a batch that was taken isn't held any longer`() throws {
+    @Test func `the inbox releases a batch that was taken`() throws {
         let inbox = Self.makeInbox()
         weak var batch: RecordBatch?
         do {

@@ -7,7 +7,7 @@ import WireFormat
 @testable import WorkerService
 
 @Suite struct InboxTests {
-    @Test func `a full inbox refuses and rings when there is room again`() throws {
+    @Test func `a full inbox refuses a batch and wakes the producer when it has capacity again`() throws {
         let producer = Wakeup()
         let inbox = Inbox(producerCount: 1, countLimit: 2, bytesLimit: 1 << 30, consumer: Wakeup())
         let batches = Self.makeBatches(3)
@@ -19,7 +19,7 @@ import WireFormat
 
         #expect(!isTaken)
         #expect(first === batches[0])
-        // Returns at once, because the bell was rung.
+        // This returns immediately, because the wakeup was signalled.
         producer.wait()
         #expect(inbox.offer(batches[2], producer: producer))
     }
@@ -36,7 +36,7 @@ import WireFormat
         #expect(!inbox.isExhausted)
     }
 
-    @Test func `an inbox is exhausted when all producers have closed and all is taken`() {
+    @Test func `an inbox is exhausted when all producers have closed and all batches are taken`() {
         let inbox = Inbox(producerCount: 2, countLimit: 4, bytesLimit: 1 << 30, consumer: Wakeup())
         _ = inbox.offer(Self.makeBatches(1)[0], producer: Wakeup())
 
@@ -51,7 +51,7 @@ import WireFormat
     }
 
     @Test(arguments: 0..<UInt64(30))
-    func `batches come in the order they went in, and never more than the limit wait`(seed: UInt64) {
+    func `batches are returned in order, and the queue never exceeds its limit`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let limit = random.next(in: 1..<100)
         let inbox = Inbox(producerCount: 1, countLimit: limit, bytesLimit: 1 << 30, consumer: Wakeup())
@@ -85,7 +85,7 @@ import WireFormat
 }
 
 @Suite struct MailboxTests {
-    @Test func `messages come once, in the order they were posted`() {
+    @Test func `messages are delivered once, in the order in which they were posted`() {
         let wakeup = Wakeup()
         let mailbox = Mailbox(wakeup: wakeup)
 
@@ -100,7 +100,7 @@ import WireFormat
 }
 
 @Suite struct WorkerCountersTests {
-    @Test func `figures of all subtasks are added up`() {
+    @Test func `the metrics of all subtasks are summed`() {
         let counters = WorkerCounters()
 
         counters.addInput(bytes: 10, records: 2, pairs: 3, rejected: 1)

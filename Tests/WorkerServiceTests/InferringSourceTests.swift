@@ -6,10 +6,10 @@ import Testing
 @testable import Engine
 @testable import WorkerService
 
-/// Generates tables from values whose types are known, and reads them divided into files, splits and threads.
+/// Tests that generate tables from values of known types, and read them divided among files, splits and threads.
 @Suite struct InferringSourceTests {
     @Test(arguments: 0..<UInt64(200))
-    func `every cell is read as the model says, however the table is divided`(seed: UInt64) throws {
+    func `every cell matches the model, however the table is divided`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let model = Model(&random)
         let source = model.source(&random)
@@ -38,7 +38,7 @@ import Testing
         }
     }
 
-    /// The cells of each row, by the names of their columns.
+    /// Returns the cells of each row, by column name.
     private static func read(_ source: InferringSource, _ step: DecodeStep) throws -> [[String: Cell]] {
         var rows: [[String: Cell]] = []
         var arena = Arena(limitBytes: 1 << 24)

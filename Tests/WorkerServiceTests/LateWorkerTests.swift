@@ -7,8 +7,8 @@ import Testing
 @testable import WorkerService
 
 @Suite struct LateWorkerTests {
-    /// The order that a cancellation and a start race for: whoever cancels must find somebody to tell.
-    @Test func `a worker that was cancelled before it starts ends every subtask at once`() throws {
+    /// Covers the race between a cancellation and a start, in which the cancellation must not be lost.
+    @Test func `a worker that is cancelled before it starts ends every subtask immediately`() throws {
         let world = CountedWorld()
         let worker = try world.makeWorker(parallelism: 3)
         world.report.worker = worker
@@ -22,7 +22,7 @@ import Testing
         #expect(world.sink.openCount == 0)
     }
 
-    @Test func `a worker that isn't cancelled reads, shuffles and writes`() throws {
+    @Test func `a worker that is not cancelled reads, shuffles and writes`() throws {
         let world = CountedWorld()
         let worker = try world.makeWorker(parallelism: 2)
         world.report.worker = worker
@@ -34,7 +34,7 @@ import Testing
         #expect(world.sink.openCount == 0)
     }
 
-    @Test func `where dead letters can't be written, the output that was opened is given up`() throws {
+    @Test func `the output writer is discarded if the dead-letter writer cannot be opened`() throws {
         let world = CountedWorld()
         let job = try CompiledJobText(":map (lambda (line) (emit line 1)) :on-error 'skip").compiled(parallelism: 1)
 
@@ -47,7 +47,7 @@ import Testing
         #expect(world.sink.openCount == 0)
     }
 
-    @Test func `where the output can't be written, nothing is left open for dead letters`() throws {
+    @Test func `no dead-letter writer is left open if the output writer cannot be opened`() throws {
         let world = CountedWorld()
         let job = try CompiledJobText(":map (lambda (line) (emit line 1)) :on-error 'skip").compiled(parallelism: 1)
 

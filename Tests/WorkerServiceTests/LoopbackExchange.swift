@@ -6,7 +6,9 @@ import WireFormat
 
 @testable import WorkerService
 
-/// Two workers in one process: the first sends batches to a subtask of the second over a real connection.
+/// Two workers in one process.
+///
+/// The first sends batches to a subtask of the second over a real connection.
 final class LoopbackExchange: Sendable {
     static let token = JobToken(high: 17, low: 4)
 
@@ -20,7 +22,9 @@ final class LoopbackExchange: Sendable {
     private let sender: Exchange
     private let receiver: Exchange
 
-    /// `sentRun` is what the first worker calls the region; the second knows it as 1.
+    /// Creates the workers.
+    ///
+    /// `sentRun` is the region number that the first worker uses; the second expects 1.
     init(windowBytes: Int, batchBytesLimit: Int = 1 << 20, sentRun: Int = 1, security: NodeTLS? = nil) throws {
         self.transport = Transport(security)
         self.inbox = Inbox(producerCount: 1, countLimit: 2, bytesLimit: 1 << 20, consumer: self.consumer)
@@ -62,19 +66,21 @@ final class LoopbackExchange: Sendable {
 
     func connect() { self.sender.connect(self.transport) }
 
-    /// Gives up what hasn't connected.
+    /// Fails the senders that have not connected.
     func expectAll() { self.receiver.expectAll() }
 
     func closeSender() { self.sender.close() }
 
     func closeReceiver() { self.receiver.close() }
 
-    /// Offers a batch until it is taken.
+    /// Offers a batch until it is accepted.
     func send(_ batch: RecordBatch) {
         while !self.outlet.offer(batch, producer: self.producer), self.outlet.failure == nil { self.producer.wait() }
     }
 
-    /// Waits for the next batch; nil when there is none any more.
+    /// Waits for the next batch.
+    ///
+    /// Returns nil if there are no more.
     func receive() -> RecordBatch? {
         while true {
             if let batch = self.inbox.take() { return batch }
@@ -84,7 +90,7 @@ final class LoopbackExchange: Sendable {
     }
 }
 
-/// Texts that any thread adds to, and one waits for.
+/// A list of strings that any thread can append to, and one thread can wait for.
 final class LockedTexts: Sendable {
     private let texts = Mutex<[String]>([])
     private let wakeup = Wakeup()
@@ -103,7 +109,7 @@ final class LockedTexts: Sendable {
 }
 
 extension RecordBatch {
-    /// A batch of rows with this key and payloads of so many bytes.
+    /// Returns a batch of rows with the given key and payload size.
     static func make(key: UInt64, rowCount: Int, payloadBytes: Int) -> RecordBatch {
         let rowBytes = Self.rowBytes(keyBytes: 0, payloadBytes: payloadBytes)
         let batch = RecordBatch(form: .value, capacity: max(rowBytes * rowCount, Self.headerBytes))
@@ -118,6 +124,6 @@ extension RecordBatch {
         return batch
     }
 
-    /// Its bytes, to compare them.
+    /// The bytes of the batch, for comparison.
     var content: [UInt8] { unsafe Array(UnsafeRawBufferPointer(start: self.base, count: self.count)) }
 }

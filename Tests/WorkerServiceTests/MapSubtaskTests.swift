@@ -14,7 +14,7 @@ import WireFormat
 @Suite struct MapSubtaskTests {
     private static let attempt = SubtaskAttempt.first(stage: 0, index: 0)
 
-    @Test func `a subtask starts, asks once for splits and waits`() throws {
+    @Test func `a subtask starts, requests splits once and waits`() throws {
         let world = try World(texts: ["a b\n"])
 
         let steps = [world.subtask.step(), world.subtask.step(), world.subtask.step()]
@@ -23,7 +23,7 @@ import WireFormat
         #expect(world.report.inputs == [.subtaskStarted(Self.attempt), .splitsRequested(Self.attempt)])
     }
 
-    @Test func `assigned splits are read to their ends before more are asked for`() throws {
+    @Test func `assigned splits are read completely before more are requested`() throws {
         let world = try World(texts: ["a b\nc\n", "d\n"])
         world.mailbox.post(.assign([SplitID(rawValue: 1), SplitID(rawValue: 0)]))
 
@@ -42,7 +42,7 @@ import WireFormat
         #expect(world.counters.inputBytes == 8)
     }
 
-    @Test func `the end of the splits ships what is left and closes every inbox`() throws {
+    @Test func `after the last split, a subtask sends its remaining rows and closes every inbox`() throws {
         let world = try World(texts: ["a b\nc\n"])
         world.mailbox.post(.assign([SplitID(rawValue: 0)]))
         world.stepUntilWaiting()
@@ -92,7 +92,7 @@ import WireFormat
         #expect(rows == 400)
     }
 
-    @Test func `what is stored covers the splits that were read since the last time`() throws {
+    @Test func `each stored output covers the splits that were read since the previous one`() throws {
         let scratch = try LocalScratchSpace().makeDirectory(in: "/tmp")
         let store = OutputStore(disk: LocalDisk(), directory: scratch.path, key: "job", entropy: SystemEntropy())
         let world = try World(texts: ["a b\n", "c\n", "d\n"], store: store)
@@ -113,7 +113,7 @@ import WireFormat
     }
 
     @Test(arguments: [InMemorySource.Fault.opening(call: 1), .polling(call: 1), .polling(call: 2)])
-    func `a source that breaks ends the subtask as failed`(fault: InMemorySource.Fault) throws {
+    func `a source error fails the subtask`(fault: InMemorySource.Fault) throws {
         let world = try World(texts: ["a b\nc\n"], fault: fault)
         world.mailbox.post(.assign([SplitID(rawValue: 0)]))
 
@@ -199,10 +199,10 @@ import WireFormat
             )
         }
 
-        /// Whether no inbox has got a batch or been closed.
+        /// Whether no inbox has received a batch or been closed.
         var hasSentNothing: Bool { self.inboxes.allSatisfy { $0.take() == nil && !$0.isExhausted } }
 
-        /// Far more steps than any of these tests needs.
+        /// A step limit that is far above what any of these tests needs.
         private static let stepLimit = 10_000
 
         func stepUntilWaiting() {

@@ -23,7 +23,7 @@ import WireFormat
         )
     }
 
-    @Test func `every subtask gets what all outputs have for it, and then the end`() throws {
+    @Test func `every subtask gets its batches from all outputs, and then the end of input`() throws {
         let outputs = try [self.makeOutput(key: 1, batchCount: 3), self.makeOutput(key: 2, batchCount: 2)]
         let inboxes = self.makeInboxes(countLimit: 100)
         let server = self.makeServer(outputs, inboxes)
@@ -37,7 +37,7 @@ import WireFormat
         }
     }
 
-    @Test func `a subtask that takes nothing keeps the other one waiting for nothing`() throws {
+    @Test func `a stalled subtask does not block another one`() throws {
         let inboxes = self.makeInboxes(countLimit: 1)
         let server = self.makeServer([try self.makeOutput(key: 1, batchCount: 5)], inboxes)
         var taken = 0
@@ -53,7 +53,7 @@ import WireFormat
         #expect(server.step() == .waiting)
     }
 
-    @Test func `an output that can't be read is reported, and nobody takes the rest for all`() throws {
+    @Test func `an unreadable output is reported, and the partial input is not treated as complete`() throws {
         let output = try self.makeOutput(key: 1, batchCount: 1)
         for name in try LocalDisk().list(self.scratch.path) { try LocalDisk().remove("\(self.scratch.path)/\(name)") }
         let inboxes = self.makeInboxes(countLimit: 100)
@@ -65,7 +65,7 @@ import WireFormat
         #expect(!inboxes[0].isExhausted && !inboxes[1].isExhausted)
     }
 
-    @Test func `a worker that comes later finds what was stored for its job, and nothing else`() throws {
+    @Test func `a later worker finds only the outputs that were stored for its job`() throws {
         let output = try self.makeOutput(key: 1, batchCount: 1)
         func found(_ key: String) -> [StoredOutput] {
             OutputStore(disk: LocalDisk(), directory: self.scratch.path, key: key, entropy: SystemEntropy()).find()
@@ -75,7 +75,9 @@ import WireFormat
         #expect(found("jo") == [] && found("other") == [])
     }
 
-    /// An output with batches for two channels, whose keys are ten times `key` and the channel.
+    /// Stores an output with batches for two channels.
+    ///
+    /// Their keys are ten times `key` plus the channel.
     private func makeOutput(key: UInt64, batchCount: Int) throws -> ShuffleOutput.ID {
         let writer = try self.store.makeWriter()
         for _ in 0..<batchCount {
@@ -107,7 +109,7 @@ import WireFormat
         )
     }
 
-    /// The key of each batch.
+    /// Drains the inbox and returns the key of each batch.
     private static func takeAll(of inbox: Inbox) -> [UInt64] {
         var keys: [UInt64] = []
         while let batch = inbox.take() { keys.append(unsafe RecordRow(batch.base).a) }

@@ -2,7 +2,7 @@ import Synchronization
 
 @testable import WorkerService
 
-/// Keeps what is sent over it; a byte costs as much as it says.
+/// A connection that records what is sent, with a configurable cost per byte.
 final class RecordedConnection: ExchangeConnection {
     let peer = "a test"
     let linkCost: Double?

@@ -8,7 +8,7 @@ import Synchronization
 
 @testable import WorkerService
 
-/// Keeps what subtasks report, and may answer it.
+/// A report that records the events of subtasks, and can reply to them.
 final class RecordedReport: WorkerReport {
     private struct State {
         var inputs: [BatchCoordinator.Input] = []
@@ -30,7 +30,7 @@ final class RecordedReport: WorkerReport {
     var stored: [StoredOutput] { self.state.withLock { $0.stored } }
     var lost: [ShuffleOutput.ID] { self.state.withLock { $0.lost } }
 
-    /// Calls `reply` with each report from now on, on the thread that reports.
+    /// Calls `reply` for each later report, on the reporting thread.
     func onReport(_ reply: @escaping @Sendable (BatchCoordinator.Input) -> Void) {
         self.state.withLock { $0.reply = reply }
     }
@@ -64,14 +64,14 @@ final class RecordedReport: WorkerReport {
 }
 
 extension SubtaskAttempt {
-    /// The first attempt at a subtask.
+    /// Returns the first attempt of a subtask.
     static func first(stage: Int, index: Int) -> SubtaskAttempt {
         SubtaskAttempt(subtask: SubtaskID(stage: StageIndex(rawValue: stage), index: index), attempt: .first)
     }
 }
 
 extension JobProgram {
-    /// Counts the words of lines.
+    /// Returns a word count job.
     static func makeWordCount() throws -> JobProgram {
         try .make(
             map: #"(lambda (line) (for (word (split line " ")) (emit word 1)))"#,

@@ -13,7 +13,7 @@ import WireFormat
 @Suite struct ReduceSubtaskTests {
     private static let attempt = SubtaskAttempt.first(stage: 1, index: 0)
 
-    @Test func `a subtask waits until there is a batch or no producer`() throws {
+    @Test func `a subtask waits until a batch arrives or all producers have closed`() throws {
         let world = try World()
 
         let waiting = [world.subtask.step(), world.subtask.step()]
@@ -50,7 +50,7 @@ import WireFormat
         InMemorySink.Fault.opening(call: 1), .opening(call: 2), .writing(call: 1), .finishing(call: 1),
         .finishing(call: 2),
     ])
-    func `a writer that refuses ends the subtask as failed, with nothing open`(fault: InMemorySink.Fault) throws {
+    func `a writer error fails the subtask and leaves no writer open`(fault: InMemorySink.Fault) throws {
         let world = try World(fault: fault)
         try world.send((0..<100).map { "word-\($0)\n" }.joined())
         world.inbox.close()
@@ -66,7 +66,7 @@ import WireFormat
         #expect(world.report.outputs.isEmpty)
     }
 
-    @Test func `spilled runs are counted and given back at the end`() throws {
+    @Test func `spilled runs are counted and released at the end`() throws {
         let world = try World(options: PlanOptions(parallelism: 1, tableBytes: 1 << 10))
         for _ in 0..<5 { try world.send((0..<100).map { "word-\($0)\n" }.joined()) }
         world.inbox.close()
@@ -78,7 +78,7 @@ import WireFormat
         #expect(world.report.inputs.last == .subtaskFinished(Self.attempt))
     }
 
-    @Test func `a store that refuses ends the subtask as failed`() throws {
+    @Test func `a spill store error fails the subtask`() throws {
         let world = try World(
             options: PlanOptions(parallelism: 1, tableBytes: 1 << 10),
             spillFault: .appending(call: 2)
@@ -94,7 +94,7 @@ import WireFormat
         )
     }
 
-    @Test func `a cancelled subtask discards the partition that it writes`() throws {
+    @Test func `a cancelled subtask discards the partition that it is writing`() throws {
         let world = try World()
         try world.send((0..<20_000).map { "a-word-that-is-long-\($0)\n" }.joined())
         world.inbox.close()
@@ -143,7 +143,7 @@ import WireFormat
             )
         }
 
-        /// Puts what the job's map makes of a text into the inbox.
+        /// Runs the job's map over a text and puts the output into the inbox.
         func send(_ text: String) throws {
             var metrics = StageRun.Metrics()
             let source = InMemorySource([text])

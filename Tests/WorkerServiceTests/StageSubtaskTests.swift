@@ -6,14 +6,16 @@ import Testing
 
 @testable import WorkerService
 
-/// The life of a subtask behind the one that reads, whatever its stage does.
+/// Tests of the life cycle of a subtask downstream of the source, independent of its stage.
 @Suite struct StageSubtaskTests {
     private let calls = CallLog()
     private let outcomes = CheckpointOutcomes(wakeup: Wakeup())
     private let inbox = StreamInbox(producers: [Wakeup()], consumer: Wakeup(), countLimit: 4, bytesLimit: 1 << 20)
     private let unaligned = UnalignedBarrier()
 
-    /// `duringEpochEnd`: Happens while a writer ends what belongs to a checkpoint.
+    /// Creates a subtask.
+    ///
+    /// `duringEpochEnd` runs while a writer ends a checkpoint's epoch.
     private func makeSubtask(duringEpochEnd: @escaping @Sendable () -> Void = {}) throws -> any StreamSubtask {
         let stage = LoggedStage(calls: self.calls)
         var outlets = SinkWriters(Wakeup())
@@ -42,7 +44,7 @@ import Testing
         )
     }
 
-    @Test func `a stage knows what became of a checkpoint before it hands over the next`() throws {
+    @Test func `a stage learns the outcome of a checkpoint before it takes the next snapshot`() throws {
         let subtask = try self.makeSubtask { [outcomes] in outcomes.post(.init(checkpoint: 1, isStored: true)) }
         self.inbox.push([.barrier(2)], channel: 0)
 
@@ -51,7 +53,7 @@ import Testing
         #expect(self.calls.all == ["flush", "end epoch 2", "settle 1", "freeze 2", "snapshot 2"])
     }
 
-    @Test func `results of the step that finds nothing left to do are written before a subtask waits`() throws {
+    @Test func `the results of the last step are written before a subtask waits`() throws {
         let subtask = try self.makeSubtask()
         self.inbox.push([.watermark(5)], channel: 0)
 
@@ -60,7 +62,7 @@ import Testing
         #expect(self.calls.all == ["write 1"])
     }
 
-    @Test func `a checkpoint that overtakes waits until the stage is at a boundary`() throws {
+    @Test func `an unaligned checkpoint waits until the stage is at a boundary`() throws {
         let subtask = try self.makeSubtask()
         self.inbox.push([.watermark(5), .watermark(6), .barrier(3)], channel: 0)
         #expect(subtask.step() == .progressed)
@@ -71,7 +73,7 @@ import Testing
         #expect(self.calls.all == ["write 1", "flush", "flush", "end epoch 3", "freeze 3", "snapshot 3 overtook"])
     }
 
-    @Test func `what was written last belongs to the checkpoint behind the last one`() throws {
+    @Test func `output after the last barrier belongs to the following checkpoint`() throws {
         let subtask = try self.makeSubtask()
         self.inbox.push([.barrier(4), .watermark(5), .end], channel: 0)
 
@@ -84,7 +86,7 @@ import Testing
     }
 }
 
-/// The calls of a test, in their order.
+/// The calls that a test recorded, in order.
 private final class CallLog: Sendable {
     private let calls = Mutex<[String]>([])
 
@@ -93,7 +95,7 @@ private final class CallLog: Sendable {
     func add(_ call: String) { self.calls.withLock { $0.append(call) } }
 }
 
-/// Makes a result whenever time comes, in the step that finds nothing left to do.
+/// A stage that produces a result for each watermark, in the step that reports no further work.
 private struct LoggedStage: StageOperator {
     let calls: CallLog
     let results = OutputBlock()

@@ -7,8 +7,9 @@ import WireFormat
 
 @testable import WorkerService
 
-/// Two subtasks of a stream, each in a process of its own as far as they can tell: the first sends to the second over a real
-/// connection.
+/// Two subtasks of a stream that behave as if they were in separate processes.
+///
+/// The first sends to the second over a real connection.
 private final class LoopbackStream: Sendable {
     static let token = JobToken(high: 3, low: 5)
 
@@ -72,7 +73,7 @@ private final class LoopbackStream: Sendable {
     }
 
     @Test(arguments: 0..<UInt64(5))
-    func `elements come whole and in their order, whatever they are`(seed: UInt64) throws {
+    func `elements of every kind arrive complete and in order`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let elements: [StreamElement] = (0..<500).map { number in
             let batch = RecordBatch.make(
@@ -103,7 +104,7 @@ private final class LoopbackStream: Sendable {
         #expect(received == expected, "replay with seed \(seed)")
     }
 
-    @Test func `a consumer that takes nothing stops its producer, and a barrier that overtakes passes all the same`()
+    @Test func `a stalled consumer blocks its producer, but an unaligned barrier still passes`()
         throws
     {
         let stream = try LoopbackStream()
@@ -118,12 +119,12 @@ private final class LoopbackStream: Sendable {
         #expect(count == StreamChannels.bytesLimit / batch().exchangedByteCount)
         for _ in 0..<count + 1 { #expect(Self.describe(stream.receive()).hasPrefix("timed 100")) }
         #expect(Self.describe(stream.receive()) == "barrier(1)")
-        // What was taken is room again.
+        // Taking the elements has freed capacity.
         stream.send(batch())
         #expect(Self.describe(stream.receive()).hasPrefix("timed 100"))
     }
 
-    @Test func `what a checkpoint had of a channel comes first, and isn't given back to who never sent it`() throws {
+    @Test func `restored elements come first, and are not credited to the sender`() throws {
         let stream = try LoopbackStream()
         defer { stream.transport.close() }
         stream.send(.watermark(2))
@@ -134,7 +135,7 @@ private final class LoopbackStream: Sendable {
         #expect("\(stream.receive())" == "watermark(3)")
     }
 
-    @Test func `a connection that breaks is told on both sides`() throws {
+    @Test func `a broken connection is reported`() throws {
         let stream = try LoopbackStream()
         defer { stream.transport.close() }
         stream.send(.idle)
@@ -146,7 +147,7 @@ private final class LoopbackStream: Sendable {
     }
 
     @Test(arguments: [(7, 3), (2, 2), (1, 1), (128, 5)])
-    func `every subtask is in one process, and none has more than one more than another`(
+    func `every subtask is in exactly one process, and the counts differ by at most one`(
         parallelism: Int,
         processCount: Int
     ) {

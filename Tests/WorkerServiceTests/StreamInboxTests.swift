@@ -8,7 +8,7 @@ import WireFormat
 @testable import WorkerService
 
 @Suite struct StreamInboxTests {
-    @Test func `a full channel refuses, and rings its producer alone when there is room again`() {
+    @Test func `a full channel refuses an element, and wakes only its producer when it has capacity again`() {
         let producers = [Wakeup(), Wakeup()]
         let inbox = StreamInbox(producers: producers, consumer: Wakeup(), countLimit: 2, bytesLimit: 1 << 20)
         #expect(inbox.offer(.watermark(1), channel: 0))
@@ -21,7 +21,7 @@ import WireFormat
         #expect(!isTaken)
         #expect(isOtherTaken)
         #expect(first?.watermark == 1)
-        // Returns at once, because the bell was rung.
+        // This returns immediately, because the wakeup was signalled.
         producers[0].wait()
         #expect(inbox.offer(.watermark(3), channel: 0))
     }
@@ -32,13 +32,13 @@ import WireFormat
 
         _ = inbox.offer(.end, channel: 0)
 
-        // Returns at once, because the bell was rung.
+        // This returns immediately, because the wakeup was signalled.
         consumer.wait()
         #expect(inbox.take(from: 0) != nil)
         #expect(inbox.take(from: 0) == nil)
     }
 
-    @Test func `one element may be larger than all that may wait`() {
+    @Test func `a single element may exceed the byte limit`() {
         let inbox = StreamInbox(producers: [Wakeup()], consumer: Wakeup(), countLimit: 9, bytesLimit: 1_000)
 
         #expect(inbox.offer(.timed(Self.makeBatch(payloadBytes: 5_000)), channel: 0))
@@ -83,8 +83,8 @@ import WireFormat
         #expect(inbox.channelCount == channelCount)
     }
 
-    /// Whoever was refused is rung by the next element taken, also by several threads at once.
-    @Test func `nothing is lost and nobody sleeps on between threads`() throws {
+    /// A refused producer is woken when the next element is taken, even with concurrent threads.
+    @Test func `concurrent threads lose no elements and no wakeups`() throws {
         let bells = (0..<3).map { _ in Wakeup() }
         let inbox = StreamInbox(producers: Array(bells[..<2]), consumer: bells[2], countLimit: 3, bytesLimit: 1 << 20)
         let misplaced = Mutex<[Int64]>([])
@@ -129,7 +129,7 @@ extension StreamElement {
         if case .watermark(let watermark) = self { watermark } else { nil }
     }
 
-    /// Of a watermark or a slice.
+    /// The time of a watermark, or the start of a slice.
     fileprivate var number: Int64? {
         if case .slice(let start, _) = self { start } else { self.watermark }
     }

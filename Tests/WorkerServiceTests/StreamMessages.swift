@@ -5,7 +5,7 @@ import Engine
 
 @testable import WorkerService
 
-/// One of each message between the manager of a stream and those that run some of its subtasks.
+/// One example of each message between a stream's manager and the workers that run its subtasks.
 enum StreamMessages {
     static var commands: [StreamWorkerCommand] {
         var opening = StreamOpening(share: StreamShare(counts: [2, 1], place: 1))

@@ -4,11 +4,11 @@ import Testing
 
 @testable import WorkerService
 
-/// What the splits of a stream's sources are called, and where a job begins in them.
+/// Tests of the names and start positions of a stream's splits.
 @Suite struct StreamSourcesTests {
     private static let lines = Framing.lines(lengthLimit: 1_000)
 
-    @Test func `the splits of a source without a name are called as it calls them`() throws {
+    @Test func `the splits of an unnamed source keep their own names`() throws {
         let sources = StreamSources([
             .init(name: "", source: TopicSource(["clicks/0", "clicks/1"])),
             .init(name: "", source: InMemorySource(["a\n", "b\n"])),
@@ -21,7 +21,7 @@ import Testing
         #expect(!sources.areBounded)
     }
 
-    @Test func `the splits of a source with a name have it before their own`() throws {
+    @Test func `the splits of a named source are prefixed with its name`() throws {
         let sources = StreamSources([
             .init(name: "eu", source: TopicSource(["clicks/0"])), .init(name: "us", source: TopicSource(["clicks/0"])),
         ])
@@ -32,7 +32,7 @@ import Testing
         #expect(found.map(\.localName) == ["clicks/0", "clicks/0"])
     }
 
-    @Test func `two splits of one name are refused with advice`() throws {
+    @Test func `two splits with the same name are refused with advice`() throws {
         let sources = StreamSources([
             .init(name: "", source: TopicSource(["clicks/0"])), .init(name: "", source: TopicSource(["clicks/0"])),
         ])
@@ -46,7 +46,7 @@ import Testing
         #expect(throws: ConnectorError.self) { _ = try sources.findLaterSplits() }
     }
 
-    @Test func `a source that was added begins as in a new job, and what the others got since at its first record`()
+    @Test func `an added source starts as in a new job, and new splits of others at their first record`()
         throws
     {
         let sources = StreamSources([
@@ -60,7 +60,7 @@ import Testing
         #expect(found.map(\.position) == [TopicSource.first, TopicSource.first, TopicSource.start])
     }
 
-    @Test func `a source that can't be asked now is left out when others are asked for what is new`() throws {
+    @Test func `an unreachable source is skipped during the discovery of new splits`() throws {
         let sources = StreamSources([
             .init(name: "", source: TopicSource([], isAway: true)), .init(name: "", source: TopicSource(["clicks/0"])),
         ])
@@ -72,9 +72,11 @@ import Testing
     }
 }
 
-/// A source whose splits are told.
+/// A source with a given list of splits.
 private struct TopicSource: StreamSource {
-    /// Where a new job begins, and where a split that appeared since.
+    /// The start position of a new job.
+    ///
+    /// `first` is the start position of a split that appears later.
     static let start: Int64 = 500
     static let first: Int64 = 100
 

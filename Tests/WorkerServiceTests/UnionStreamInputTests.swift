@@ -8,9 +8,9 @@ import Testing
 
 @testable import WorkerService
 
-/// A file and messages that are read as one source.
+/// Tests of a file and a topic that are read as one source.
 @Suite struct UnionStreamInputTests {
-    @Test func `messages and lines are read in about the order of their times, and each counts in its own split`()
+    @Test func `messages and lines are read roughly in time order, and each advances its own split`()
         throws
     {
         let world = try UnionWorld(
@@ -20,7 +20,7 @@ import Testing
 
         try world.readAll()
 
-        // A split of which nothing is known, and then the one at 5, are furthest behind.
+        // A split without a known time lags furthest behind, followed by the split at time 5.
         let order = [
             "messages 5", "messages 15", "messages 35", "line 10", "line 20", "messages 45", "line 30", "line 40",
         ]
@@ -28,10 +28,10 @@ import Testing
         #expect(world.progress == ["file:text-0@0 40 true", "live:topic/0 35 false", "live:topic/1 45 false"])
     }
 
-    @Test func `one input is polled at most so many times in a row while another has something`() throws {
+    @Test func `consecutive polls of one input are limited while another input has data`() throws {
         let world = try UnionWorld(
             lines: ["{\"ts\":1000000}\n"],
-            // The second split stays silent, so that messages are behind for ever.
+            // The second split stays silent, so that the messages always lag behind.
             messages: (0..<40).map { [(0, Int64($0))] }
         )
 
@@ -41,7 +41,7 @@ import Testing
         #expect(world.order.count == 41)
     }
 
-    @Test func `a source is told the positions of its own splits, under its own names`() throws {
+    @Test func `a source receives the positions of its own splits, under its own names`() throws {
         let world = try UnionWorld(lines: ["{\"ts\":1}\n"], messages: [[(0, 5)], [(1, 25)]])
         try world.readAll()
 
@@ -50,7 +50,7 @@ import Testing
         #expect(world.published == ["topic/0 1", "topic/1 2"])
     }
 
-    @Test func `in the middle of a block its splits have come as far as the last record that was processed`() throws {
+    @Test func `in the middle of a block, split positions reflect the last processed record`() throws {
         let lines = (0..<100).map { "{\"ts\":\($0)}\n" }
         let messages = (0..<100).map { (split: $0 % 2, time: Int64(1_000 + $0)) }
         let world = try UnionWorld(lines: lines, messages: [messages], blockBytes: 1 << 20)
@@ -58,14 +58,14 @@ import Testing
         let paused = try world.readOneStep()
         let positions = world.positions
 
-        // The messages are read first: of their splits nothing is known yet.
+        // The messages are read first, because their splits have no known time yet.
         #expect(paused == 64)
         #expect(positions == [0, 63, 64])
         try world.readAll()
         #expect(world.positions == [Int64(lines.joined().utf8.count), 99, 100])
     }
 
-    @Test func `a file that is read on from the middle of a block gives each line once`() throws {
+    @Test func `resuming a file from the middle of a block yields each line once`() throws {
         let lines = (0..<100).map { "{\"ts\":\($0)}\n" }
         let world = try UnionWorld(lines: lines, messages: [], blockBytes: 1 << 20)
         let count = try world.readOneStep()
@@ -78,7 +78,7 @@ import Testing
     }
 }
 
-/// A union of one file, called `file`, and two splits of messages, called `live`.
+/// A union of one file, named `file`, and two message splits, named `live`.
 private final class UnionWorld {
     private final class Stage {
         var stage: StreamMapStage
@@ -90,7 +90,9 @@ private final class UnionWorld {
     private let reader: ScriptedReader
     private(set) var order: [String] = []
 
-    /// With `blockBytes` of 1 every block holds one line.
+    /// Creates the union.
+    ///
+    /// If `blockBytes` is 1, every block holds one line.
     init(
         lines: [String],
         messages: [[(split: Int, time: Int64)]],
@@ -121,9 +123,7 @@ private final class UnionWorld {
         try self.input.add(assigned, to: &self.held.stage)
     }
 
-    /// Begins to read a block.
-    ///
-    /// - Returns: How many records were read of it.
+    /// Starts reading a block, and returns the number of records that were read from it.
     func readOneStep() throws -> Int {
         guard case .block = try self.input.poll(&self.held.stage) else { return 0 }
         _ = try self.held.stage.step()
@@ -134,7 +134,7 @@ private final class UnionWorld {
 
     var positions: [Int64] { self.input.progress(self.held.stage).map(\.position) }
 
-    /// Reads until there is nothing more.
+    /// Reads all remaining input.
     func readAll() throws {
         if self.recordCount > 0 {
             while try self.held.stage.step() {}
@@ -199,7 +199,7 @@ private final class UnionWorld {
     }
 }
 
-/// Two splits of a topic.
+/// A source with two splits of a topic.
 private struct ScriptedSource: StreamSource {
     var summary: String { "a topic" }
 
@@ -218,14 +218,14 @@ private struct ScriptedSource: StreamSource {
     }
 }
 
-/// Hands over messages as they were told, a poll at a time.
+/// A reader that returns scripted messages, one group per poll.
 @safe
 private final class ScriptedReader: StreamReader {
     private var script: [[(split: Int, time: Int64)]]
     private var position: Int64 = 0
     private let memory: UnsafeMutableRawPointer
 
-    /// Polls that gave something.
+    /// The number of polls that returned messages.
     private(set) var polled = 0
     private(set) var lastTime: Int64 = 0
     private(set) var published: [String] = []

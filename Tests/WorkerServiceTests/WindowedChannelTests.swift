@@ -5,7 +5,7 @@ import WireFormat
 
 @testable import WorkerService
 
-/// What may be on its way on a channel to another process.
+/// Tests of the flow control window of a channel to another process.
 @Suite struct WindowedChannelTests {
     private let producer = Wakeup()
 
@@ -18,7 +18,7 @@ import WireFormat
         return channel
     }
 
-    @Test func `a producer waits until the other side has promised a window, and is rung once`() {
+    @Test func `a producer waits until the receiver grants a window, and is woken once`() {
         var channel = WindowedChannel()
 
         let senders = (0..<2).map { _ in channel.sender(for: 1, producer: self.producer) }
@@ -28,7 +28,7 @@ import WireFormat
         #expect(waiting == [1, 0])
     }
 
-    @Test func `what is larger than the window goes alone`() {
+    @Test func `a message that is larger than the window is sent alone`() {
         var channel = Self.open(windowBytes: 100)
 
         let large = channel.sender(for: 500, producer: self.producer)
@@ -40,7 +40,7 @@ import WireFormat
         #expect(isRight && next != nil)
     }
 
-    @Test func `nobody can have taken more than was sent`() {
+    @Test func `a receiver cannot acknowledge more bytes than were sent`() {
         var channel = Self.open(windowBytes: 100)
         channel.add(byteCount: 40)
 
@@ -49,7 +49,7 @@ import WireFormat
         #expect(areRight == [false, true])
     }
 
-    @Test func `a broken channel gives nobody room`() {
+    @Test func `a broken channel accepts nothing`() {
         var channel = Self.open(windowBytes: 100)
 
         channel.detach()

@@ -84,12 +84,12 @@ import WireFormat
         return result
     }
 
-    @Test func `messages are read as they were written`() throws {
+    @Test func `messages round-trip`() throws {
         for message in Self.managerMessages { #expect(try ManagerMessage(message.bytes) == message) }
         for message in Self.workerMessages { #expect(try WorkerMessage(message.bytes) == message) }
     }
 
-    @Test func `a message that was cut anywhere is refused`() {
+    @Test func `a message that is truncated anywhere is rejected`() {
         for bytes in Self.managerMessages.map(\.bytes) {
             for count in bytes.indices {
                 #expect(throws: MessageError.self) { try ManagerMessage(Array(bytes[..<count])) }
@@ -97,7 +97,7 @@ import WireFormat
         }
         for bytes in Self.workerMessages.map(\.bytes) {
             for count in bytes.indices {
-                // Earlier releases end their counters before the findings.
+                // In earlier releases, the counters end before the findings.
                 if case .stream(.metrics(let report))? = try? WorkerMessage(Array(bytes[..<count])),
                     report.findings.isEmpty
                 {
@@ -109,7 +109,7 @@ import WireFormat
     }
 
     @Test(arguments: 0..<UInt64(20))
-    func `a message that was damaged is read as another one or refused, and nothing traps`(seed: UInt64) {
+    func `a corrupt message decodes as another message or is rejected, without a trap`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let messages = (Self.managerMessages.map(\.bytes) + Self.workerMessages.map(\.bytes))
 
@@ -118,7 +118,7 @@ import WireFormat
             for _ in 0..<random.next(in: 1..<4) {
                 bytes[random.next(in: 0..<bytes.count)] = UInt8(random.next(in: 0..<256))
             }
-            // What is understood can be written again.
+            // A message that decodes must also round-trip.
             if let message = try? ManagerMessage(bytes) { #expect((try? ManagerMessage(message.bytes)) == message) }
             if let message = try? WorkerMessage(bytes) { #expect((try? WorkerMessage(message.bytes)) == message) }
         }

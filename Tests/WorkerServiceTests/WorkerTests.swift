@@ -51,7 +51,7 @@ import Testing
         #expect(world.source.calls.opened == 0)
     }
 
-    @Test func `a subtask that can't be made is reported as failed and the others run`() throws {
+    @Test func `a subtask that cannot be created is reported as failed, and the others run`() throws {
         let world = try World(
             program: .make(map: "(lambda (offset line) (emit offset line))"),
             texts: ["a\n", "b\n"],
@@ -69,7 +69,7 @@ import Testing
         #expect(world.finished.count == 1)
     }
 
-    /// A worker that nobody coordinates but the test.
+    /// A worker that only the test coordinates.
     private struct World {
         let worker: Worker
         let source: InMemorySource
@@ -101,7 +101,7 @@ import Testing
             )
         }
 
-        /// Gives all splits to whoever asks first, and tells everybody else that there are none.
+        /// Assigns all splits to the first subtask that requests some, and none to later requests.
         func replyToRequests() {
             let turn = FirstTurn()
             let splits = self.source.splits.map(\.id)
@@ -135,7 +135,7 @@ extension BatchCoordinator.Input {
     }
 }
 
-/// True for whoever asks first.
+/// A flag that only the first caller can take.
 private final class FirstTurn: Sendable {
     private let isTaken = Mutex(false)
 

@@ -1,7 +1,9 @@
 import CoreTypes
 import DataCore
 
-/// Transfers between accounts, and audits that read all of them: the sum is always 0.
+/// A scenario of transfers between accounts, and audits that read all accounts.
+///
+/// The sum is always 0.
 struct AccountScenario: DataScenario {
     private enum Task {
         case transfer(from: Int, to: Int, amount: Int64)

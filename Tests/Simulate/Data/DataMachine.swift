@@ -4,40 +4,42 @@ import Simulation
 
 @testable import DataCore
 
-/// Mistakes that a ``DataStore`` could have, planted around it on purpose.
+/// Bugs that a ``DataStore`` could have, which the simulation injects deliberately.
 enum DataBug: String, CaseIterable {
-    /// A request that is repeated takes effect again.
+    /// A repeated request takes effect again.
     case forgetsOutcomes = "forgets-outcomes"
-    /// What a transaction has read may have changed.
+    /// A transaction commits even if the values that it read have changed.
     case ignoresReads = "ignores-reads"
-    /// All of a transaction counts but its last change.
+    /// A transaction commits without its last operation.
     case halvesTransactions = "halves-transactions"
-    /// Whoever leads again counts the time in which others led, and which they have counted.
+    /// A node that becomes leader again adds the time that other leaders have already added.
     case countsTimeTwice = "counts-time-twice"
-    /// Time is what the clock of the leader shows, and not what it has measured.
+    /// The store clock follows the leader's clock reading instead of measured elapsed time.
     case trustsClocks = "trusts-clocks"
-    /// Items that somebody holds are free at the next tick.
+    /// Leased items become available at the next tick.
     case endsLeases = "ends-leases"
-    /// Whoever has held an item is done with it, also when somebody else got it since.
+    /// A former holder can acknowledge an item even after it was leased to another client.
     case ignoresAttempts = "ignores-attempts"
-    /// Others change the keys that a transaction has reserved.
+    /// Other transactions can change the keys that a transaction has reserved.
     case ignoresReservations = "ignores-reservations"
     /// A snapshot lacks a part.
     case halvesSnapshots = "halves-snapshots"
-    /// A snapshot lacks what clients have asked for.
+    /// A snapshot lacks the client sessions.
     case dropsSessions = "drops-sessions"
 }
 
-/// A ``DataStore`` as a node hosts it, with what lets its time pass.
+/// A ``DataStore`` as a node hosts it, with the tick policy that advances its clock.
 struct DataMachine: SimulatedMachine {
     private(set) var store = DataStore()
     private var time = TickPolicy()
 
-    /// When this node made its last tick, for ``DataBug/countsTimeTwice``.
+    /// The time of this node's last tick, for ``DataBug/countsTimeTwice``.
     private var tickedAt: Int64?
     private let bugs: Set<DataBug>
 
-    /// False for a cluster that still has a node of an older version.
+    /// Whether ticks use the voters' clocks.
+    ///
+    /// This is false for a cluster that still has a node of an older version.
     private let usesClocks: Bool
     private var voters: TickPolicy.Voters?
     private var clocks: [UInt32: Int64] = [:]
@@ -87,7 +89,7 @@ struct DataMachine: SimulatedMachine {
 
     // MARK: Snapshots
 
-    /// The parts that have anything, each behind its length.
+    /// The non-empty parts, each prefixed with its length.
     var encoded: [UInt8] {
         var parts = [0] + self.store.buckets.indices.filter { !self.store.buckets[$0].shards.isEmpty }.map { $0 + 1 }
         if self.bugs.contains(.halvesSnapshots), parts.count > 2 { parts.removeLast() }
@@ -111,7 +113,7 @@ struct DataMachine: SimulatedMachine {
         return rest.isEmpty
     }
 
-    /// Everything in a queue, whoever has it.
+    /// Returns all items in a queue, including leased ones.
     func contents(of queue: DataKey) -> [[UInt8]] {
         self.store.buckets[queue.bucket].shards[queue.space]?.queues[queue]?.contents ?? []
     }

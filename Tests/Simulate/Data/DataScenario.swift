@@ -1,34 +1,40 @@
 import CoreTypes
 import DataCore
 
-/// What a client does next.
+/// The next action of a client.
 enum DataStep {
-    /// Looks at what some node has, which may be old.
+    /// Reads the possibly stale state of some node.
     case inspect(DataQuery)
-    /// Reads what is committed.
+    /// Reads the committed state.
     case read(DataQuery)
     case commit(DataTransaction)
     case end
 }
 
-/// What a client finds or is told.
+/// The result of a client's read or commit.
 enum DataReply {
     case found([UInt8])
     case outcome(DataOutcome)
 }
 
-/// Something that clients do with exact data, and what must be true of it.
+/// A client workload for the transactional store, with the invariants that must hold for it.
 ///
-/// Times are microseconds of the simulated world.
+/// Times are in simulated microseconds.
 protocol DataScenario: Sendable {
-    /// A client begins; never with ``DataStep/end``.
+    /// Starts an operation for a client.
+    ///
+    /// The result is never ``DataStep/end``.
     mutating func begin(_ client: Int, at now: Int64, _ random: inout SplitMix64) -> DataStep
     mutating func take(_ reply: DataReply, by client: Int, at now: Int64) -> DataStep
 
-    /// Nobody knows whether the last commit of a client has happened, or will.
+    /// Records that the outcome of the client's last commit is unknown.
+    ///
+    /// It may still take effect.
     mutating func giveUp(_ client: Int, at now: Int64)
 
-    /// What can't be; `machine` has everything that was committed.
+    /// Returns a violated invariant, if there is one.
+    ///
+    /// `machine` has applied everything that was committed.
     func problem(_ machine: DataMachine) -> String?
 
     var coverage: [(name: String, count: Int)] { get }
@@ -36,14 +42,14 @@ protocol DataScenario: Sendable {
 }
 
 extension DataKey {
-    /// A key that surely is one.
+    /// Returns a key that is known to be valid.
     static func of(_ space: String, _ key: [UInt8] = []) -> DataKey {
         guard let key = DataKey(space, key) else { preconditionFailure("\(space) is too long") }
         return key
     }
 }
 
-/// Small numbers as rows and items have them.
+/// The encoding of small numbers in rows and items.
 extension [UInt8] {
     init(numbers: [Int64]) {
         self = numbers.flatMap { number in
@@ -59,13 +65,13 @@ extension [UInt8] {
 }
 
 extension DataStore {
-    /// The rows that a client has found, by key.
+    /// Decodes the rows of a reply, by key.
     static func found(_ reply: [UInt8]) -> [DataKey: Row] {
         guard let page = try? self.rows(from: reply), page.isLast else { preconditionFailure("a page has all rows") }
         return Dictionary(uniqueKeysWithValues: page.elements.map { ($0.key, $0.row) })
     }
 
-    /// The one row that a client has asked for.
+    /// Decodes the single row of a reply.
     static func foundRow(_ reply: [UInt8]) -> Row? {
         do { return try self.row(from: reply) } catch { preconditionFailure("a row is what was asked for: \(error)") }
     }

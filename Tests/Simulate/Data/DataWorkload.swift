@@ -4,13 +4,15 @@ import DataCore
 import Simulation
 
 extension SimulatedService {
-    /// The exact data of a cluster.
+    /// The transactional store of a cluster.
     static let data = SimulatedService(name: "data", bugs: DataBug.allCases.map(\.rawValue)) { swarm, bugs in
         DataWorkload(swarm, Set(bugs.compactMap { DataBug(rawValue: $0) }))
     }
 }
 
-/// Clients of exact data: each has a session, numbers its requests, and repeats them until it has an answer.
+/// The clients of the transactional store.
+///
+/// Each has a session, numbers its requests, and retries them until it gets a response.
 struct DataWorkload: SimulatedWorkload {
     private enum Stage {
         case looking
@@ -30,7 +32,9 @@ struct DataWorkload: SimulatedWorkload {
     private let bugs: Set<DataBug>
     private let sessionMilliseconds: Int64
 
-    /// Whether commands share their entries with others, as those of nodes do: versions then run ahead of the log.
+    /// Whether commands are batched into shared log entries, as on real nodes.
+    ///
+    /// Versions then run ahead of the log index.
     private let sendsBatches: Bool
     private let usesClocks: Bool
     private var random: SplitMix64
@@ -38,7 +42,7 @@ struct DataWorkload: SimulatedWorkload {
     private var scenarios: [any DataScenario]
     private var lostSessionCount = 0
 
-    /// The first answer that can't be.
+    /// The first impossible outcome.
     private var strangeOutcome: String?
 
     private static let renewalPercent = 8
@@ -104,7 +108,9 @@ struct DataWorkload: SimulatedWorkload {
         return self.request(.openSession(birth: birth, milliseconds: self.sessionMilliseconds))
     }
 
-    /// In a batch it comes last, behind copies of itself, which take effect once.
+    /// Returns the request for a command.
+    ///
+    /// In a batch, the command follows duplicates of itself, and must take effect only once.
     private mutating func request(_ command: DataCommand) -> SimulatedRequest {
         guard self.sendsBatches else { return .command(command.encoded) }
         var batch = DataBatch()
@@ -127,7 +133,7 @@ struct DataWorkload: SimulatedWorkload {
             return self.request(for: .commit(transaction), of: client)
         case (.renewing, .opened): return nil
         case (.committing, .noSession), (.renewing, .noSession):
-            // It may have happened before the session ended, where it was sent more than once.
+            // If the commit was sent more than once, it may have taken effect before the session ended.
             if case .committing = self.clients[client].stage { self.scenarios[scenario].giveUp(client, at: now) }
             self.clients[client].session = nil
             self.lostSessionCount += 1
@@ -146,7 +152,7 @@ struct DataWorkload: SimulatedWorkload {
         self.scenarios[self.clients[client].scenario].giveUp(client, at: now)
     }
 
-    // MARK: Judgement
+    // MARK: Verdict
 
     func verdict(_ machine: any SimulatedMachine) -> WorkloadVerdict {
         guard let machine = machine as? DataMachine else { preconditionFailure("this is what was made") }
@@ -161,14 +167,14 @@ struct DataWorkload: SimulatedWorkload {
     var digest: UInt64 { self.scenarios.reduce(0) { $0 &* 31 &+ $1.digest } }
 }
 
-/// How long a time surely lasts that was measured by other clocks, which may be fast.
+/// The guaranteed real duration of an interval that was measured by other clocks, which may run fast.
 struct ClockAllowance {
     let driftPercent: Int
 
-    /// Clocks show whole milliseconds.
+    /// The margin in microseconds, which allows for the millisecond resolution of clocks.
     private static let margin: Int64 = 5_000
 
-    /// In microseconds.
+    /// Returns the guaranteed duration in microseconds.
     func certain(milliseconds: Int64) -> Int64 {
         max(0, 100_000 * milliseconds / Int64(100 + self.driftPercent) - Self.margin)
     }

@@ -1,7 +1,9 @@
 import CoreTypes
 import DataCore
 
-/// Work that is lent to one client after the other until somebody is done with it: nothing is lost, lent to two, or done twice.
+/// A scenario in which jobs are leased to one client at a time until one completes them.
+///
+/// No job may be lost, leased to two clients at once, or completed twice.
 struct JobScenario: DataScenario {
     private struct Loan {
         let client: Int
@@ -9,7 +11,7 @@ struct JobScenario: DataScenario {
         let number: UInt64
         let attempt: UInt16
 
-        /// When the client knew of it.
+        /// The time at which the client learned of the lease.
         let from: Int64
         let until: Int64
     }
@@ -24,15 +26,17 @@ struct JobScenario: DataScenario {
     private var tasks: [Int: Task] = [:]
     private var jobCount: Int64 = 0
 
-    /// Jobs that are surely in the log.
+    /// The jobs that are known to be in the log.
     private var added: Set<Int64> = []
 
-    /// When somebody was told that a job is done, and jobs of which nobody knows.
+    /// The time at which each job's completion was acknowledged.
+    ///
+    /// `doubtful` holds the jobs whose outcome is unknown.
     private var done: [Int64: Int64] = [:]
     private var doubtful: Set<Int64> = []
     private var loans: [Loan] = []
 
-    /// The loan that each client has not given back.
+    /// The outstanding lease of each client.
     private var open: [Int: Loan] = [:]
     private var contradiction: String?
 

@@ -2,7 +2,9 @@ import CoreTypes
 import DataCore
 import Linearizability
 
-/// Transactions that append to lists and read them: ``SerializabilityChecker`` finds an order of them, or a contradiction.
+/// A scenario of transactions that append to lists and read them.
+///
+/// ``SerializabilityChecker`` finds a serial order or a violation.
 struct ListScenario: DataScenario {
     private struct Task {
         let number: Int
@@ -19,7 +21,7 @@ struct ListScenario: DataScenario {
     private static let keyCount = 3
     private static let tryLimit = 20
 
-    /// So many appends go to some lists, then others take their place: long ones only take time.
+    /// The number of appends after which new lists are used, because long lists only cost time.
     private static let appendsPerGeneration: Int64 = 60
 
     private func key(_ number: Int) -> DataKey {
@@ -69,7 +71,7 @@ struct ListScenario: DataScenario {
         }
     }
 
-    /// Does the operations to what was found, and notes what is read.
+    /// Applies the operations to the rows that were read, and records the results of the reads.
     private func transaction(_ task: inout Task, over rows: [DataKey: DataStore.Row]) -> DataTransaction {
         var lists: [Int: [Int64]] = [:]
         var changed: Set<Int> = []

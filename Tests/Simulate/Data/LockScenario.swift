@@ -1,14 +1,16 @@
 import CoreTypes
 import DataCore
 
-/// A lock that ends by itself: nobody gets it while somebody else may rely on it, and it ends in the end.
+/// A scenario with an expiring lock.
+///
+/// No client acquires it while another may rely on it, and it eventually expires.
 struct LockScenario: DataScenario {
-    /// A time for which a client relies on the lock.
+    /// A period during which a client relies on the lock.
     private struct Hold {
         let client: Int
         let version: UInt64
 
-        /// When the client knew of it.
+        /// The time at which the client learned that it holds the lock.
         var from: Int64
         var until: Int64
     }
@@ -31,7 +33,7 @@ struct LockScenario: DataScenario {
 
     init(_ clocks: ClockAllowance) { self.clocks = clocks }
 
-    /// The newest time that a client has, by its place.
+    /// Returns the index of a client's newest hold.
     private func hold(of client: Int) -> Int? { self.holds.lastIndex { $0.client == client } }
 
     private func isUnchanged(_ hold: Hold) -> [DataTransaction.Read] { [.init(Self.key, version: hold.version)] }
@@ -49,7 +51,7 @@ struct LockScenario: DataScenario {
             return .read(.row(Self.key))
         case 1:
             self.tasks[client] = .renew(milliseconds: span, askedAt: now)
-            // Until it is answered, the new time may be the shorter one.
+            // Until the response arrives, assume the shorter of the old and new leases.
             self.holds[place].until = min(hold.until, now + self.clocks.certain(milliseconds: span))
             let renewal = DataTransaction.Operation.renew(Self.key, milliseconds: span)
             return .commit(DataTransaction(reads: self.isUnchanged(hold), operations: [renewal]))

@@ -1,15 +1,17 @@
 import CoreTypes
 import DataCore
 
-/// Writers of a hot key, and readers with priority: an attempt that ends within its reservation never loses.
+/// A scenario with writers of a hot key and readers with priority.
+///
+/// An attempt that finishes within its reservation never conflicts.
 struct PriorityScenario: DataScenario {
     private struct Reader {
         let owner: UInt64
 
-        /// When the attempt was sent that is under way.
+        /// The time at which the current attempt was sent.
         var sentAt: Int64 = 0
 
-        /// Until when the reservation of the previous attempt certainly lasts.
+        /// The time until which the previous attempt's reservation is guaranteed to last.
         var reservedUntil: Int64 = 0
     }
 
@@ -22,7 +24,7 @@ struct PriorityScenario: DataScenario {
 
     private static let key = DataKey.of("map:hot")
 
-    /// Fewer than the store has room for, so that each loss makes a reservation.
+    /// The number of owners, which is below the store's capacity so that every conflict creates a reservation.
     private static let ownersLimit: UInt64 = 32
 
     init(_ clocks: ClockAllowance) { self.clocks = clocks }

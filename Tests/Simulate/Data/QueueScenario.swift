@@ -2,11 +2,13 @@ import CoreTypes
 import DataCore
 import Linearizability
 
-/// Values that go through a queue: ``QueueChecker`` finds what is lost, doubled or out of order.
+/// A scenario of values that pass through a queue.
+///
+/// ``QueueChecker`` finds lost, duplicated and reordered values.
 struct QueueScenario: DataScenario {
     private var history: [QueueOperation] = []
 
-    /// The operation of each client, by its place in the history.
+    /// The history index of each client's current operation.
     private var places: [Int: Int] = [:]
 
     private static let queue = DataKey.of("queue:values")

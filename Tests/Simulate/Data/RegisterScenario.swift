@@ -2,14 +2,16 @@ import CoreTypes
 import DataCore
 import Linearizability
 
-/// Rows that are read, written, and compared and set: ``LinearizabilityChecker`` finds an order, or a contradiction.
+/// A scenario of reads, writes and compare-and-set on rows.
+///
+/// ``LinearizabilityChecker`` finds a linearization or a violation.
 struct RegisterScenario: DataScenario {
     private var history: [HistoryOperation] = []
 
-    /// The operation of each client, by its place in the history.
+    /// The history index of each client's current operation.
     private var places: [Int: Int] = [:]
 
-    /// What a client saw last of each key.
+    /// The last value that each client read for each key.
     private var known: [[Int]: UInt32] = [:]
 
     private static let keyCount = 2
@@ -22,7 +24,7 @@ struct RegisterScenario: DataScenario {
     mutating func begin(_ client: Int, at now: Int64, _ random: inout SplitMix64) -> DataStep {
         let number = random.next(in: 0..<Self.keyCount)
         let key = self.key(number)
-        // Unique: a value says who wrote it.
+        // Values are unique, so each identifies its write.
         let new = UInt32(self.history.count + 1)
         var operation = HistoryOperation(client: client, key: number, action: .read(nil), invokedAt: now)
         self.places[client] = self.history.count
@@ -54,7 +56,7 @@ struct RegisterScenario: DataScenario {
             let isDone = self.value(row) == expected
             self.history[place].action = .compareAndSet(expected: expected, new: new, isDone: isDone)
             let change = DataTransaction.Operation.set(key, [UInt8](numbers: [Int64(new)]), milliseconds: nil)
-            // What was found counts if it is still so.
+            // The read is valid only if the row is still unchanged.
             let read = DataTransaction.Read(key, version: row?.version ?? 0)
             return .commit(DataTransaction(reads: [read], operations: isDone ? [change] : []))
         case (_, .outcome(.done)): break

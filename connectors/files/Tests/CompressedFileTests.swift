@@ -5,7 +5,7 @@ import Testing
 
 @testable import FilesConnector
 
-/// Files that the formats' own tools made.
+/// Tests of files that were compressed by each format's own tool.
 @Suite struct CompressedFileTests {
     private static let tools = ["gzip", "zstd", "xz", "bzip2", "lz4"]
 
@@ -14,7 +14,7 @@ import Testing
     @Test(arguments: Self.tools)
     func `a compressed file is recognised by its content and read as one split`(tool: String) throws {
         let text = Self.makeText(lineCount: 20_000)
-        // The name says nothing.
+        // The file name does not reveal the format.
         let path = try self.directory.write(try Self.compressed(text, tool), to: "plain.txt")
         let source = FilesSource(patterns: [path], isRecursive: nil)
         let framing = Framing.lines(lengthLimit: 1_000)
@@ -31,7 +31,7 @@ import Testing
     }
 
     @Test(arguments: Self.tools)
-    func `reading goes on behind a line in the middle of a compressed file`(tool: String) throws {
+    func `reading resumes after a line in the middle of a compressed file`(tool: String) throws {
         let text = Self.makeText(lineCount: 20_000)
         let path = try self.directory.write(try Self.compressed(text, tool), to: "small")
         let source = FilesSource(patterns: [path], isRecursive: nil)
@@ -49,7 +49,7 @@ import Testing
     }
 
     @Test(arguments: Self.tools)
-    func `a compressed file that has become shorter than what was read of it is an error`(tool: String) throws {
+    func `a compressed file that has shrunk below the read position is an error`(tool: String) throws {
         let path = try self.directory.write(try Self.compressed(Self.makeText(lineCount: 10), tool), to: "small")
         let source = FilesSource(patterns: [path], isRecursive: nil)
         let split = Split(id: SplitID(rawValue: 0), resource: path, start: 1 << 20, end: nil, weightBytes: 0)
@@ -62,7 +62,7 @@ import Testing
     }
 
     @Test(arguments: Self.tools)
-    func `members behind each other are one file`(tool: String) throws {
+    func `concatenated members are read as one file`(tool: String) throws {
         let first = Self.makeText(lineCount: 500)
         let second = Array("no line end here".utf8)
         let bytes = try Self.compressed(first, tool) + Self.compressed(second, tool)
@@ -74,7 +74,7 @@ import Testing
     }
 
     @Test(arguments: Self.tools)
-    func `a truncated file is an error with its name and the offset`(tool: String) throws {
+    func `a truncated file is an error that includes its name and the offset`(tool: String) throws {
         let bytes = try Self.compressed(Self.makeText(lineCount: 5_000), tool)
         let path = try self.directory.write(Array(bytes.prefix(bytes.count / 2)), to: "file")
 
@@ -104,7 +104,7 @@ import Testing
     }
 
     @Test(arguments: Self.tools)
-    func `limits hold for what a compressed file stands for`(tool: String) throws {
+    func `length limits apply to the decompressed content`(tool: String) throws {
         let bomb = [UInt8](repeating: 65, count: 5_000_000)
         let path = try self.directory.write(try Self.compressed(bomb, tool), to: "file")
         let source = FilesSource(patterns: [path], isRecursive: nil)
@@ -115,7 +115,7 @@ import Testing
         }
     }
 
-    @Test func `what was packed twice over is looked at inside`() throws {
+    @Test func `the format of the decompressed content is detected too`() throws {
         let tar = [UInt8](repeating: 0, count: 257) + Array("ustar\0".utf8) + [UInt8](repeating: 0, count: 249)
         let utf16: [UInt8] = [0xFF, 0xFE] + "é\n".utf16.flatMap { [UInt8($0 & 0xFF), UInt8($0 >> 8)] }
         let archive = try self.directory.write(try Self.compressed(tar, "gzip"), to: "app.tar.gz")

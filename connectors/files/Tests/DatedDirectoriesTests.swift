@@ -12,7 +12,7 @@ import Testing
         (951_782_400_000, "2000-02-29T00"), (951_868_800_000, "2000-03-01T00"), (4_107_542_399_999, "2100-02-28T23"),
         (4_107_542_400_000, "2100-03-01T00"), (-62_167_219_200_000, "0000-01-01T00"),
     ])
-    func `a time lies in the directory of its hour, and of its day`(time: Int64, name: String) {
+    func `a time maps to the directory of its hour and of its day`(time: Int64, name: String) {
         #expect(DatedDirectories.hourly.name(DatedDirectories.hourly.number(of: time)) == name)
         #expect(DatedDirectories.daily.name(DatedDirectories.daily.number(of: time)) == String(name.prefix(10)))
         #expect(DatedDirectories.isName(name))
@@ -43,7 +43,7 @@ import Testing
         #expect(try sink.newestEpoch(besides: tokens) == nil)
     }
 
-    @Test func `records of more hours than files may be open at once are all kept`() throws {
+    @Test func `no records are lost when they span more hours than the limit on open files`() throws {
         let sink = self.makeSink()
         try sink.prepareStream()
         let writer = try Self.writer(of: sink)
@@ -59,7 +59,7 @@ import Testing
         #expect(String(decoding: lines, as: UTF8.self).split(separator: "\n").map(String.init).sorted() == expected)
     }
 
-    @Test func `a new stream replaces dated directories where it may, and no others`() throws {
+    @Test func `a new stream replaces dated directories only if allowed, and never unrelated files`() throws {
         let first = self.makeSink()
         try first.prepareStream()
         let writer = try Self.writer(of: first)
@@ -85,7 +85,7 @@ import Testing
         return PathStreamSink(path: self.directory.file("out"), options: options)
     }
 
-    /// What lies in the sink's directory, without what runs work on.
+    /// Returns the names in the sink's directory, without hidden working files.
     private func names() -> [String] {
         self.directory.names().filter { $0.hasPrefix("out/") && !$0.contains("/.") }.map { String($0.dropFirst(4)) }
     }

@@ -9,7 +9,7 @@ import Testing
     private let directory = TemporaryDirectory()
     private let framing = Framing.lines(lengthLimit: 1 << 20)
 
-    /// What Python's codecs make of a text, and the name of the encoding.
+    /// Each row has the name of an encoding, a text, and the bytes that Python's codecs produce for it.
     @Test(arguments: [
         ("windows-1252", "€ é\n", [0x80, 0x20, 0xE9, 0x0A]), ("latin1", "é\n", [0xE9, 0x0A]),
         ("ISO-8859-15", "€\n", [0xA4, 0x0A]), ("cp437", "é\n", [0x82, 0x0A]), ("cp850", "é\n", [0x82, 0x0A]),
@@ -34,7 +34,7 @@ import Testing
         [0xFF, 0xFE, 0, 0, 0xE9, 0, 0, 0, 0x0A, 0, 0, 0],
         [0, 0, 0xFE, 0xFF, 0, 0, 0, 0xE9, 0, 0, 0, 0x0A],
     ])
-    func `a byte order mark says how a file is read, whatever the program says`(bytes: [UInt8]) throws {
+    func `a byte order mark overrides the encoding that the program names`(bytes: [UInt8]) throws {
         let path = try self.directory.write(bytes, to: "text")
 
         #expect(try FilesSource(patterns: [path], isRecursive: nil).lines() == "é\n")
@@ -52,13 +52,13 @@ import Testing
     }
 
     @Test(arguments: ["10 %\r50 %\rdone\nnext\n", "a\r\nb\r\n", "a b\n"])
-    func `a carriage return among other lines is a character`(text: String) throws {
+    func `a lone carriage return is an ordinary character in a file with newlines`(text: String) throws {
         let path = try self.directory.write(text, to: "text")
 
         #expect(try FilesSource(patterns: [path], isRecursive: nil).lines() == text)
     }
 
-    @Test func `a large file in UTF-16 is one split, whose positions are those of the text`() throws {
+    @Test func `a large UTF-16 file is one split, with positions in the decoded text`() throws {
         let text = (0..<20_000).map { "line \($0) é\n" }.joined()
         let path = try self.directory.write(
             Array(text.utf16.flatMap { [UInt8($0 & 0xFF), UInt8($0 >> 8)] }),
@@ -79,7 +79,7 @@ import Testing
         )
     }
 
-    @Test func `what isn't a character becomes one that says so`() throws {
+    @Test func `invalid bytes become the replacement character`() throws {
         let path = try self.directory.write([0x41, 0x81, 0x20, 0x42, 0x81], to: "text")
         let surrogates = try self.directory.write([0xFF, 0xFE, 0x00, 0xDC, 0x41, 0, 0x3D, 0xD8], to: "halves")
 
@@ -90,7 +90,7 @@ import Testing
         #expect(try FilesSource(patterns: [surrogates], isRecursive: nil).lines() == "\u{FFFD}A\u{FFFD}")
     }
 
-    @Test func `a file that isn't UTF-8 is named before it is read`() throws {
+    @Test func `a file that is not UTF-8 causes a warning before it is read`() throws {
         let latin = try self.directory.write(Array("a\nb\nstra".utf8) + [0xDF] + Array("e\n".utf8), to: "latin.csv")
         let plain = try self.directory.write("straße\n", to: "plain.csv")
 
@@ -109,7 +109,7 @@ import Testing
         return remarks
     }
 
-    @Test func `a sample may begin and end within a character`() {
+    @Test func `a sample may start and end inside a character`() {
         let bytes = Array("äöü and more letters: ß€😀".utf8)
 
         for start in 0..<bytes.count {
@@ -128,7 +128,7 @@ import Testing
         ("Obj\u{1}", "a", "avro-tools"), ("SQLite format 3\0", "a.db", "sqlite3"), ("%PDF-1.7", "a", "pdftotext"),
         ("ORC\u{8}\u{3}", "a.orc", "orc-contents"),
     ])
-    func `what is no text is named, with what makes text of it`(content: String, name: String, tool: String) throws {
+    func `a binary format is reported, with a tool that converts it to text`(content: String, name: String, tool: String) throws {
         let path = try self.directory.write(content + "\n\n", to: name)
         let source = FilesSource(patterns: [path], isRecursive: nil)
 
@@ -140,7 +140,7 @@ import Testing
     }
 
     @Test(arguments: ["PARIS\n", "ORCHID,3\n", "PK\n", "SEQ 6\n", "BZh9\n"])
-    func `a text that begins like something else is a text`(text: String) throws {
+    func `a text that starts like a binary format is still read as text`(text: String) throws {
         let path = try self.directory.write(text, to: "text")
 
         #expect(try FilesSource(patterns: [path], isRecursive: nil).lines() == text)

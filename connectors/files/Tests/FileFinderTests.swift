@@ -17,7 +17,7 @@ import Testing
     }
 
     @Test(arguments: [("*.txt", true), ("year", true), ("**/y.txt", true), ("z*", false), ("year/2025", false)])
-    func `whether a pattern finds anything is known without a list`(pattern: String, isFound: Bool) throws {
+    func `whether a pattern matches any file is determined without listing all files`(pattern: String, isFound: Bool) throws {
         let patterns = [self.directory.file("c.csv"), self.directory.file(pattern)]
         let reason = try FileFinder.missing(patterns, isRecursive: nil)
         let list = Result { try FileFinder.files(of: patterns, isRecursive: nil) }
@@ -49,13 +49,13 @@ import Testing
         ("./year//2023/", ["year/2023/x.txt"]),
         ("year/2024/_temporary/*", ["year/2024/_temporary/z.txt"]),
     ])
-    func `a pattern finds these files`(pattern: String, expected: [String]) throws {
+    func `a pattern finds the expected files`(pattern: String, expected: [String]) throws {
         let found = try FileFinder.files(of: [self.directory.file(pattern)], isRecursive: nil)
 
         #expect(self.relative(found) == expected.sorted())
     }
 
-    @Test func `files that several patterns find come once, sorted`() throws {
+    @Test func `files that match several patterns are returned once, sorted`() throws {
         let patterns = ["b.txt", "*.txt", "./a.txt"].map(self.directory.file)
 
         let found = try FileFinder.files(of: patterns, isRecursive: nil)
@@ -68,7 +68,7 @@ import Testing
         ["a.txt", "year/../a.txt"], ["a.txt", "link.txt"], ["a.txt", "*.txt"],
         ["a.txt", "./year/.././a.txt"],
     ])
-    func `a file of several names is read once, under the first`(names: [String]) throws {
+    func `a file with several names is read once, under the first name`(names: [String]) throws {
         try self.link("link.txt", to: "a.txt")
 
         let found = try FileFinder.find(names.map(self.directory.file), isRecursive: nil)
@@ -79,7 +79,7 @@ import Testing
         #expect(found.remarks.allSatisfy { $0.contains("stands for the file that is found as") })
     }
 
-    @Test func `hard links are files of their own, each read once`() throws {
+    @Test func `hard links are separate files, and each is read once`() throws {
         try FileManager.default.linkItem(atPath: self.directory.file("a.txt"), toPath: self.directory.file("hard.txt"))
         try self.link("link.txt", to: "hard.txt")
         let names = ["a.txt", "hard.txt", "year/../hard.txt", "link.txt"]
@@ -90,7 +90,7 @@ import Testing
         #expect(found.remarks.count == 1)
     }
 
-    @Test func `the name that is found first stays, whichever it is`() throws {
+    @Test func `the first name that is found is kept, even if it is a link`() throws {
         try self.link("link.txt", to: "a.txt")
 
         let found = try FileFinder.files(of: ["link.txt", "a.txt"].map(self.directory.file), isRecursive: nil)
@@ -98,7 +98,7 @@ import Testing
         #expect(self.relative(found) == ["link.txt"])
     }
 
-    @Test func `a file that is named by its link alone is read, without a remark`() throws {
+    @Test func `a file that is named only through a link is read without a warning`() throws {
         try self.link("link.txt", to: "a.txt")
 
         let found = try FileFinder.find([self.directory.file("link.txt")], isRecursive: nil)
@@ -107,7 +107,7 @@ import Testing
         #expect(found.remarks == [])
     }
 
-    @Test func `a relative and an absolute path of one file are one`() throws {
+    @Test func `a relative and an absolute path to the same file count as one file`() throws {
         let working = FileManager.default.currentDirectoryPath
         let upwards = Array(repeating: "..", count: working.split(separator: "/").count).joined(separator: "/")
         let absolute = self.directory.file("b.txt")
@@ -124,7 +124,7 @@ import Testing
         ("y*r/2025", nil, "'DIR/year/2025': the directory, which 'DIR/y*r/2025' names, holds no files"),
         ("empty/*", nil, "the directory 'DIR/empty' is empty"),
     ])
-    func `a directory without files is said to hold none`(name: String, isRecursive: Bool?, text: String) throws {
+    func `a directory without files is reported as such`(name: String, isRecursive: Bool?, text: String) throws {
         for name in ["empty", "year/2025"] {
             try FileManager.default.createDirectory(
                 atPath: self.directory.file(name),
@@ -142,7 +142,7 @@ import Testing
         #expect(error?.message.contains(expected) == true, "\(error?.message ?? "")")
     }
 
-    @Test func `directories of a wildcard are passed over, or read if the program says so`() throws {
+    @Test func `directories that match a wildcard are skipped unless reading is recursive`() throws {
         let passed = try FileFinder.files(of: [self.directory.file("*")], isRecursive: nil)
         let all = try FileFinder.files(of: [self.directory.file("*")], isRecursive: true)
 
@@ -150,13 +150,13 @@ import Testing
         #expect(self.relative(all).contains("year/2023/x.txt"))
     }
 
-    @Test func `a directory without those below it has only its own files`() throws {
+    @Test func `a non-recursive directory yields only its own files`() throws {
         let found = try FileFinder.files(of: [self.directory.path], isRecursive: false)
 
         #expect(self.relative(found) == ["a.txt", "a[1].txt", "b.txt", "c.csv", "ä.txt"].sorted())
     }
 
-    @Test func `links to files are followed, and links to directories don't run in circles`() throws {
+    @Test func `links to files are followed, and links to directories do not cause cycles`() throws {
         let manager = FileManager.default
         try manager.createSymbolicLink(
             atPath: self.directory.file("year/link.txt"),
@@ -175,7 +175,7 @@ import Testing
         #expect(self.relative(deep) == expected)
     }
 
-    @Test func `nothing found names the pattern and the nearest directory`() {
+    @Test func `the error for no match names the pattern and the nearest directory`() {
         let pattern = self.directory.file("year/2025/*.txt")
 
         let error = #expect(throws: ConnectorError.self) { try FileFinder.files(of: [pattern], isRecursive: nil) }
@@ -188,7 +188,7 @@ import Testing
         #expect(error?.domain == .user)
     }
 
-    @Test func `a pattern that matches directories only says how to read them`() {
+    @Test func `the error for a pattern that matches only directories explains how to read them`() {
         let pattern = self.directory.file("year/*")
 
         let error = #expect(throws: ConnectorError.self) { try FileFinder.files(of: [pattern], isRecursive: nil) }
@@ -198,7 +198,7 @@ import Testing
     }
 
     @Test(arguments: [(Bool?.none, true), (false, false), (true, false)])
-    func `directories that are passed over are told of, unless the program says how to treat them`(
+    func `skipped directories cause a warning unless :recursive is set`(
         isRecursive: Bool?,
         isTold: Bool
     ) throws {
@@ -211,13 +211,13 @@ import Testing
         #expect(remarks.allSatisfy { $0.contains(":recursive true") })
     }
 
-    @Test func `one pattern without a file is an error even if others have some`() {
+    @Test func `a pattern without a match is an error even if other patterns match`() {
         let patterns = ["a.txt", "nothing.txt"].map(self.directory.file)
 
         #expect(throws: ConnectorError.self) { try FileFinder.files(of: patterns, isRecursive: nil) }
     }
 
-    @Test func `a link to nowhere is an error`() throws {
+    @Test func `a dangling link is an error`() throws {
         try FileManager.default.createSymbolicLink(
             atPath: self.directory.file("year/2023/dangling"),
             withDestinationPath: "/no/such/file"
@@ -228,7 +228,7 @@ import Testing
         }
     }
 
-    @Test func `stars that could match in many ways take no time`() {
+    @Test func `a pattern with many stars does not take exponential time`() {
         let name = String(repeating: "a", count: 5_000)
         guard case .wildcard(let tokens)? = GlobPattern("*a*a*a*a*a*a*a*a*b").components.first else {
             Issue.record("no wildcard")

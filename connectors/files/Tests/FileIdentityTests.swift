@@ -5,11 +5,11 @@ import Testing
 
 @testable import FilesConnector
 
-/// Which files count as the same, in the situations that the random histories do not generate.
+/// Tests of file identity in situations that the random histories do not generate.
 @Suite struct FileIdentityTests {
     private let directory = TemporaryDirectory()
 
-    /// Plain files in memory, on any device.
+    /// A set of plain in-memory files on arbitrary devices.
     private struct MemoryDisk: FileInspector {
         var contents: [FileID: String]
 
@@ -88,7 +88,7 @@ import Testing
         #expect(run.environment.warnings == [])
     }
 
-    @Test func `a copy of a file that stays becomes a file of its own after a while`() throws {
+    @Test func `a copy of a file that still exists is treated as a separate file after a delay`() throws {
         try self.directory.write("one\n", to: "a.log")
         let run = FollowingRun(self.directory.file("*.log"))
         #expect(try run.read() == ["one"])
@@ -112,7 +112,7 @@ import Testing
         #expect(try run.settle() == ["day", "tuesday"])
     }
 
-    @Test func `a separate log with a number in its name is not taken for a rotated file`() throws {
+    @Test func `a separate log with a number in its name is not mistaken for a rotated file`() throws {
         try self.directory.write("one\n", to: "worker.log")
         let run = FollowingRun(self.directory.file("worker.log"))
         #expect(try run.read() == ["one"])
@@ -151,7 +151,7 @@ import Testing
         #expect(run.environment.warnings == [])
     }
 
-    @Test func `a log whose beginning is replaced by a hole is not read again`() throws {
+    @Test func `a log whose start is replaced by a hole is not read again`() throws {
         try self.directory.write(String(repeating: "line\n", count: 2_000), to: "a.log")
         let run = FollowingRun(self.directory.file("a.log"))
         #expect(try run.read().count == 2_000)

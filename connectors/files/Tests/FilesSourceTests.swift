@@ -9,7 +9,7 @@ import Testing
     private let directory = TemporaryDirectory()
 
     @Test(arguments: ["", "\n", "a", "a\n", "a\r\nb\r\n", "\n\n\n", "a\n\nb", "\0\n\u{1}\n"])
-    func `small texts are delivered as they are`(text: String) throws {
+    func `small texts are delivered unchanged`(text: String) throws {
         let path = try self.directory.write(text, to: "text")
 
         let source = FilesSource(patterns: [path], isRecursive: nil)
@@ -19,7 +19,7 @@ import Testing
     }
 
     @Test(arguments: [1, 2, 3, 64])
-    func `a file that says it is empty, and isn't, is read to its end`(capacity: Int) throws {
+    func `a non-empty file that reports a size of zero is read to its end`(capacity: Int) throws {
         let path = "/proc/sys/kernel/ostype"
 
         for framing in [Framing.lines(lengthLimit: 100), .stream, .whole(lengthLimit: 100)] {
@@ -29,7 +29,7 @@ import Testing
         }
     }
 
-    @Test func `one that the system makes in several pieces is read whole, and not cut`() throws {
+    @Test func `a file that the kernel generates in several reads is read completely, as one split`() throws {
         let source = FilesSource(patterns: ["/proc/self/smaps"], isRecursive: nil)
 
         let splits = try source.enumerateSplits(framing: .lines(lengthLimit: 10_000), targetBytes: 1)
@@ -40,7 +40,7 @@ import Testing
         #expect(text.hasSuffix("\n"))
     }
 
-    @Test func `bytes that aren't UTF-8 are bytes`() throws {
+    @Test func `invalid UTF-8 is delivered unchanged`() throws {
         let bytes: [UInt8] = [0xFD, 0xFE, 0x0A, 0xC3, 0x0A, 0x00, 0x80]
         let path = try self.directory.write(bytes, to: "bytes")
         let source = FilesSource(patterns: [path], isRecursive: nil)
@@ -53,7 +53,7 @@ import Testing
     }
 
     @Test(arguments: ["", "\n", "a", "a\nb\n", "\n\na", "\u{FEFF}\n"])
-    func `a byte order mark is left out however the file is cut`(text: String) throws {
+    func `a byte order mark is omitted however the file is split`(text: String) throws {
         let path = try self.directory.write("\u{FEFF}" + text, to: "text")
         let source = FilesSource(patterns: [path], isRecursive: nil)
         let framing = Framing.lines(lengthLimit: 100)
@@ -73,7 +73,7 @@ import Testing
         }
     }
 
-    @Test func `what is only the beginning of a byte order mark is text`() throws {
+    @Test func `an incomplete byte order mark is kept as text`() throws {
         for bytes: [UInt8] in [[0xEF], [0xEF, 0xBB], [0xEF, 0xBB, 0x0A], [0x61, 0xEF, 0xBB, 0xBF]] {
             let path = try self.directory.write(bytes, to: "text")
 
@@ -100,7 +100,7 @@ import Testing
         #expect(splits.allSatisfy { (91...92).contains($0.weightBytes) })
     }
 
-    @Test func `a newline just before a split gives it the line that begins there`() throws {
+    @Test func `a line that starts exactly at a split boundary belongs to the later split`() throws {
         let path = try self.directory.write("aaa\nbbb\nccc\n", to: "text")
         let source = FilesSource(patterns: [path], isRecursive: nil)
         let framing = Framing.lines(lengthLimit: 100)
@@ -114,7 +114,7 @@ import Testing
     }
 
     @Test(arguments: [1, 16, 300, 4_096])
-    func `a line of the limit's length passes and a longer one is an error`(capacity: Int) throws {
+    func `a line at the length limit is accepted, and a longer one is an error`(capacity: Int) throws {
         let limit = 300
         let fitting = String(repeating: "x", count: limit)
         let good = try self.directory.write("a\n\(fitting)\nb\n\(fitting)", to: "good")
@@ -134,7 +134,7 @@ import Testing
         #expect(error?.domain == .user)
     }
 
-    @Test func `the last line without an end may not be longer than the limit`() throws {
+    @Test func `the length limit also applies to an unterminated last line`() throws {
         let path = try self.directory.write("a\n" + String(repeating: "x", count: 301), to: "text")
 
         #expect(throws: ConnectorError.self) {
@@ -142,7 +142,7 @@ import Testing
         }
     }
 
-    @Test func `a file of many splits and one line is read by its first split`() throws {
+    @Test func `a line that spans many splits is read by the first of them`() throws {
         let text = String(repeating: "x", count: 300_000) + "\nend\n"
         let path = try self.directory.write(text, to: "text")
         let source = FilesSource(patterns: [path], isRecursive: nil)
@@ -161,7 +161,7 @@ import Testing
         #expect(blocks.count > 30)
     }
 
-    @Test func `a stream is cut anywhere and is one split`() throws {
+    @Test func `stream framing uses one split and cuts blocks anywhere`() throws {
         let path = try self.directory.write("alpha\nbeta\n", to: "text")
         let source = FilesSource(patterns: [path], isRecursive: nil)
 
@@ -195,12 +195,12 @@ import Testing
     }
 }
 
-/// Files that change, vanish or can't be read.
+/// Tests of files that change, disappear or cannot be read.
 @Suite struct UnreadableFileTests {
     private let directory = TemporaryDirectory()
     private let framing = Framing.lines(lengthLimit: 1_000)
 
-    @Test func `a file that is cut off while it is read is an error`() throws {
+    @Test func `a file that is truncated while it is being read is an error`() throws {
         let path = try self.directory.write(String(repeating: "line\n", count: 1_000), to: "text")
         let source = FilesSource(patterns: [path], isRecursive: nil)
         let split = try #require(try source.enumerateSplits(framing: self.framing, targetBytes: 1 << 20).first)
@@ -219,7 +219,7 @@ import Testing
         #expect(error?.message.contains("while it was read") == true)
     }
 
-    @Test func `a file that is written to while it is read is an error`() throws {
+    @Test func `a file that is modified while it is being read is an error`() throws {
         let path = try self.directory.write("alpha\nbeta\n", to: "text")
         let source = FilesSource(patterns: [path], isRecursive: nil)
         let split = try #require(try source.enumerateSplits(framing: self.framing, targetBytes: 1 << 20).first)
@@ -233,7 +233,7 @@ import Testing
         reader.close()
     }
 
-    @Test func `what is appended while a file is read is left out`() throws {
+    @Test func `data that is appended while a file is being read is ignored`() throws {
         let path = try self.directory.write("alpha\n", to: "text")
         let source = FilesSource(patterns: [path], isRecursive: nil)
         let split = try #require(try source.enumerateSplits(framing: self.framing, targetBytes: 1 << 20).first)
@@ -250,7 +250,7 @@ import Testing
         reader.close()
     }
 
-    @Test func `memory that a long line needed is given back with the next block`() throws {
+    @Test func `the memory for a long line is released with the next block`() throws {
         let long = String(repeating: "x", count: 50_000)
         let path = try self.directory.write(long + "\n" + String(repeating: "line\n", count: 1_000), to: "text")
         let source = FilesSource(patterns: [path], isRecursive: nil)
@@ -289,7 +289,7 @@ import Testing
     }
 
     @Test(.enabled(if: geteuid() != 0, "root may read everything"))
-    func `a file without the permission to read it is an error`() throws {
+    func `a file without read permission is an error`() throws {
         let path = try self.directory.write("alpha\n", to: "text")
         try FileManager.default.setAttributes([.posixPermissions: 0], ofItemAtPath: path)
 
@@ -301,7 +301,7 @@ import Testing
     }
 
     @Test(arguments: ["/dev/zero", "/dev/null"])
-    func `a device is an error and not read`(path: String) {
+    func `a device is rejected without being read`(path: String) {
         let error = #expect(throws: ConnectorError.self) {
             try FilesSource(patterns: [path], isRecursive: nil).lines()
         }

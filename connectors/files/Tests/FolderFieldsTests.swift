@@ -13,7 +13,7 @@ import Testing
         ("in/=5/none/day=5.json", [:]),
         ("in/day=/x.json", ["day": ""]),
     ])
-    func `folders that are called after a field give it`(path: String, fields: [String: String]) {
+    func `folders named field=value supply fields`(path: String, fields: [String: String]) {
         let found = FolderFields.place(of: path).fields
 
         #expect(Dictionary(uniqueKeysWithValues: found.map { ($0.name, $0.value) }) == fields)

@@ -5,7 +5,7 @@ import Testing
 
 @testable import FilesConnector
 
-/// Files that grow, as a stream's reading subtask sees them.
+/// Tests of growing files, as a stream's source subtask reads them.
 @Suite struct FollowingReaderTests {
     private let directory = TemporaryDirectory()
 
@@ -16,7 +16,7 @@ import Testing
         try file.close()
     }
 
-    @Test func `lines come when they are whole, each once`() throws {
+    @Test func `each line is delivered once, when it is complete`() throws {
         try self.directory.write("one\r\ntwo\nthr", to: "a.log")
         let following = FollowingRun(self.directory.file("*.log"))
 
@@ -33,7 +33,7 @@ import Testing
         #expect(try following.read() == [])
     }
 
-    @Test func `a last line without an end waits, and after a while that is told`() throws {
+    @Test func `an unterminated last line is held back, with a warning after a delay`() throws {
         try self.directory.write("one\ntwo", to: "a.log")
         let following = FollowingRun(self.directory.file("*.log"))
 
@@ -46,7 +46,7 @@ import Testing
         #expect(following.warning == nil)
     }
 
-    @Test func `another run goes on behind the last record of the one before`() throws {
+    @Test func `a new run resumes after the last record of the previous run`() throws {
         try self.directory.write("one\ntwo\n", to: "a.log")
         let former = FollowingRun(self.directory.file("*.log"))
         #expect(try former.read() == ["one", "two"])
@@ -59,7 +59,7 @@ import Testing
         #expect(try following.read().sorted() == ["four", "three"])
     }
 
-    @Test func `a log that is copied and emptied neither loses nor doubles a line`() throws {
+    @Test func `copy-and-truncate rotation neither loses nor duplicates a line`() throws {
         let text = (0..<500).map { "line \($0)\n" }.joined()
         try self.directory.write(text, to: "a.log")
         let following = FollowingRun(self.directory.file("a.log*"))
@@ -78,7 +78,7 @@ import Testing
         try FileManager.default.moveItem(atPath: self.directory.file(from), toPath: self.directory.file(to))
     }
 
-    @Test func `logs that are rotated several times between two looks are read, and older ones aren't`() throws {
+    @Test func `logs rotated several times between two scans are read, but older logs are not`() throws {
         try self.directory.write("older\n", to: "a.log.1")
         let past = Date(timeIntervalSinceNow: -3_600)
         try FileManager.default.setAttributes([.modificationDate: past], ofItemAtPath: self.directory.file("a.log.1"))
@@ -100,7 +100,7 @@ import Testing
     }
 
     @Test(arguments: ["copied", "compressed"])
-    func `what wasn't read of a log is read from a copy that no pattern finds`(how: String) throws {
+    func `the unread rest of a log is read from a copy that no pattern matches`(how: String) throws {
         try self.directory.write("one\n", to: "a.log")
         let following = FollowingRun(self.directory.file("a.log"))
         #expect(try following.read() == ["one"])
@@ -124,7 +124,7 @@ import Testing
         #expect(try following.read().sorted() == ["three", "two"])
     }
 
-    @Test func `an object of JSON needs no end of its line`() throws {
+    @Test func `a complete JSON object needs no trailing newline`() throws {
         try self.directory.write("{\"a\":\"}\"}", to: "a.json")
         try self.directory.write("{\"b\":{}", to: "b.json")
         let following = FollowingRun(self.directory.file("*.json"), .json)
@@ -137,7 +137,7 @@ import Testing
     }
 
     @Test(arguments: ["{\n  \"a\": 1\n}\n", "[\n{\"a\":1}\n]"])
-    func `a document over several lines is named, with what makes lines of it`(text: String) throws {
+    func `a multi-line JSON document is rejected, with a command that converts it to lines`(text: String) throws {
         try self.directory.write(text, to: "a.json")
         let following = FollowingRun(self.directory.file("*.json"), .json)
 
@@ -146,7 +146,7 @@ import Testing
         #expect(error?.message.contains("jq -c") == true)
     }
 
-    @Test func `records of CSV bring the names of their fields, and keep the lines within quotes`() throws {
+    @Test func `CSV records carry their header and keep quoted newlines`() throws {
         try self.directory.write("day,note\n1,\"a\nb\"\n2,c\n", to: "a.csv")
         let former = FollowingRun(self.directory.file("*.csv"), .csv(hasHeader: true))
         #expect(try former.read() == ["day,note\n1,\"a\nb\"", "day,note\n2,c"])
@@ -159,7 +159,7 @@ import Testing
     }
 
     @Test(arguments: ["Report of March\n\nuser,pieces\nann,3\nbob,4\n", "sep=;\nuser;pieces\nann;3\n"])
-    func `a table that doesn't begin with its names is refused, with its first line`(text: String) throws {
+    func `a CSV file that does not start with its header is rejected, quoting the first line`(text: String) throws {
         try self.directory.write(text, to: "a.csv")
         let following = FollowingRun(self.directory.file("*.csv"), .csv(hasHeader: true))
 
@@ -169,14 +169,14 @@ import Testing
         #expect(error?.message.contains("there is a line '\(first)'") == true, "\(String(describing: error))")
     }
 
-    @Test func `a table of one column may have separators in its texts`() throws {
+    @Test func `a single-column CSV file may have separators in its values`() throws {
         try self.directory.write("name\nAnn\n\"B, Carl\"\nD; E\n", to: "a.csv")
         let following = FollowingRun(self.directory.file("*.csv"), .csv(hasHeader: true))
 
         #expect(try following.read() == ["name\nAnn", "name\n\"B, Carl\"", "name\nD; E"])
     }
 
-    @Test func `people know a file by its path alone`() throws {
+    @Test func `the title of a split is only the file's path`() throws {
         try self.directory.write("one\n", to: "a.log")
         let pattern = self.directory.file("*.log")
         let source = FollowingSource(patterns: [pattern], isRecursive: nil, encoding: nil, ends: .lines)
@@ -187,7 +187,7 @@ import Testing
         #expect(names.map { source.title(ofSplit: $0) } == [self.directory.file("a.log")])
     }
 
-    @Test func `a compressed file is read when it is whole`() throws {
+    @Test func `a compressed file that is still being written yields each line once`() throws {
         let bytes = try CompressedFileTests.compressed(CompressedFileTests.makeText(lineCount: 3_000), "gzip")
         try self.directory.write("", to: "a.gz")
         let following = FollowingRun(self.directory.file("*.gz"))
@@ -201,7 +201,7 @@ import Testing
         #expect(Set(first + second).count == 3_000)
     }
 
-    @Test func `files that wait are read when they may go on`() throws {
+    @Test func `paused files are read when they are resumed`() throws {
         try self.directory.write("one\n", to: "a.log")
         let following = FollowingRun(self.directory.file("*.log"))
         #expect(try following.read() == ["one"])
@@ -214,7 +214,7 @@ import Testing
         #expect(try following.read() == ["two"])
     }
 
-    @Test func `a directory that isn't there is a mistake, an empty one isn't`() throws {
+    @Test func `a missing directory is an error, but one without matching files is not`() throws {
         let missing = FollowingSource(
             patterns: [self.directory.file("none/*.json")],
             isRecursive: nil,

@@ -10,7 +10,9 @@ final class FollowingEnvironment: Sendable {
     private let logged = Mutex<[String]>([])
     private let epoch: Int64
 
-    /// `epoch` is the wall time at the beginning, in seconds since 1970.
+    /// Creates the environment.
+    ///
+    /// `epoch` is the initial wall time in seconds since 1970.
     init(epoch: Int64 = 1_700_000_000) {
         self.epoch = epoch
     }
@@ -44,10 +46,12 @@ final class FollowingRun {
     private let restored: [StreamSplit]
     private(set) var splits: [StreamSplit] = []
 
-    /// How many messages of the block were processed.
+    /// The number of messages in the block that were processed.
     private var processedCount = 0
 
-    /// `isDistributed` gives the reader a tracker of its own, as in a worker process.
+    /// Creates a run.
+    ///
+    /// If `isDistributed` is true, the reader gets its own tracker, as in a worker process.
     init(
         _ pattern: String,
         _ ends: RecordEnds = .lines,
@@ -93,7 +97,7 @@ final class FollowingRun {
         return records
     }
 
-    /// Advances the clock, and reads what there is.
+    /// Advances the clock, and reads all available records.
     func read(after milliseconds: Int64 = 60_000) throws -> [String] {
         self.environment.pass(milliseconds)
         return try self.process()
@@ -122,7 +126,7 @@ final class FollowingRun {
     }
 }
 
-/// Writes gzip without compressing, which is much faster than starting a process.
+/// A gzip writer that does not compress, which is much faster than starting a process.
 enum StoredGzip {
     private static let table: [UInt32] = (0..<256).map { (index: UInt32) in
         (0..<8).reduce(index) { value, _ in value & 1 == 1 ? value >> 1 ^ 0xEDB8_8320 : value >> 1 }

@@ -3,7 +3,7 @@ import Testing
 @testable import FilesConnector
 
 @Suite struct HoleBlankerTests {
-    /// A run of zeros, and whether it is a hole if text precedes it.
+    /// Lengths of zero runs, and whether each is a hole when text precedes it.
     private static let runs: [(length: Int, isHole: Bool)] = [(1, false), (63, false), (64, true), (200, true)]
 
     @Test(arguments: [1, 2, 7, 63, 64, 65, 100, 1_000])

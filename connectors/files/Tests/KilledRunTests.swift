@@ -5,7 +5,7 @@ import Testing
 
 @testable import FilesConnector
 
-/// Runs that end without a chance to clean up, disks that are full.
+/// Tests of runs that are killed before they can clean up, and of full disks.
 @Suite struct KilledRunTests {
     private let directory = TemporaryDirectory()
 
@@ -30,7 +30,7 @@ import Testing
         #expect(try self.directory.read("out/part-00000") == Array("b\n".utf8))
     }
 
-    @Test func `two runs at once don't write to the same directory`() throws {
+    @Test func `two concurrent runs cannot write to the same directory`() throws {
         let first = self.makeSink()
         try first.prepare()
         let part = try first.part(0, "a\n")
@@ -42,8 +42,8 @@ import Testing
         #expect(try self.directory.read("out/part-00000") == Array("a\n".utf8))
     }
 
-    /// Machines that share a file system see locks of files that are open for writing.
-    @Test func `a run on another machine is seen by the file that it has locked`() throws {
+    /// Machines that share a file system see each other's locks on files that are open for writing.
+    @Test func `a run on another machine is detected by its lock file`() throws {
         let stage = self.directory.file("out/.weir-tmp-1-a")
         try FileManager.default.createDirectory(atPath: stage, withIntermediateDirectories: true)
         let theirs = try OpenFile(locking: "\(stage)/\(RunLock.fileName)", creates: true)
@@ -57,7 +57,7 @@ import Testing
         #expect(isFree)
     }
 
-    @Test func `a run has its file locked, and that goes with the rest`() throws {
+    @Test func `a run holds its lock file, which is removed at the commit`() throws {
         let sink = self.makeSink()
         try sink.prepare()
         let lock = try #require(self.directory.names().first { $0.hasSuffix("/\(RunLock.fileName)") })
@@ -69,8 +69,8 @@ import Testing
         #expect(self.directory.names() == ["out", "out/_SUCCESS", "out/part-00000"])
     }
 
-    /// They lock the directory only.
-    @Test func `a run of an earlier version is seen`() throws {
+    /// Earlier versions lock only the directory.
+    @Test func `a run of an earlier version is detected`() throws {
         let stage = self.directory.file("out/.weir-tmp-1-a")
         try FileManager.default.createDirectory(atPath: stage, withIntermediateDirectories: true)
         let theirs = try OpenFile(directory: stage)
@@ -83,10 +83,10 @@ import Testing
         _ = consume theirs
     }
 
-    @Test func `of many that begin at once one writes, and the others say why they don't`() {
+    @Test func `of many runs that start concurrently, one writes and the others report why they cannot`() {
         let path = self.directory.file("new/out")
         let messages = Mutex<[String]>([])
-        // Nobody's lock goes away before all have tried.
+        // Keep all sinks alive, so that no lock is released before all have tried.
         let sinks = (0..<8).map { _ in PathSink(path: path, options: PathSinkOptions()) }
 
         DispatchQueue.concurrentPerform(iterations: sinks.count) { index in
@@ -106,7 +106,7 @@ import Testing
         withExtendedLifetime(sinks) {}
     }
 
-    @Test func `a second job of one program into the same directory is told who wrote there`() throws {
+    @Test func `a second job of a program learns that an earlier job wrote to the same directory`() throws {
         let first = self.makeSink()
         try first.prepare()
         try first.commit([try first.part(0, "a\n")])
@@ -116,7 +116,7 @@ import Testing
         #expect(error?.message.contains("('_SUCCESS', 'part-00000'), since a job of this program has written") == true)
     }
 
-    @Test func `a directory that a job of this program gave up counts as anybody's`() throws {
+    @Test func `a directory whose job was aborted is treated like any other directory`() throws {
         let first = self.makeSink()
         try first.prepare()
         first.abort()
@@ -127,9 +127,9 @@ import Testing
         #expect(error?.message.contains("the directory isn't empty ('part-00000')") == true)
     }
 
-    /// Every moment of a commit of three parts at which the process may die.
+    /// Kills the process at every step of a commit of three parts.
     @Test(arguments: 0...3, [false, true])
-    func `an interrupted commit is finished by another one`(renamedCount: Int, replacesOutput: Bool) throws {
+    func `an interrupted commit is completed by a second commit`(renamedCount: Int, replacesOutput: Bool) throws {
         let parts = try self.interruptCommit(renamedCount: renamedCount, replacesOutput: replacesOutput)
 
         try self.makeSink(replacesOutput: replacesOutput).commit(parts)
@@ -144,7 +144,7 @@ import Testing
     }
 
     @Test(arguments: 0...3)
-    func `an interrupted commit that nobody finishes is removed by the next run`(renamedCount: Int) throws {
+    func `an interrupted commit that is never completed is removed by the next run`(renamedCount: Int) throws {
         _ = try self.interruptCommit(renamedCount: renamedCount, replacesOutput: false)
 
         let next = self.makeSink()
@@ -154,8 +154,8 @@ import Testing
         #expect(self.directory.names().filter { $0 != "out" } == [])
     }
 
-    /// Every rename and removal of a commit that replaces output, and of the cleaning behind it, is the last one once.
-    @Test func `wherever a run dies that replaces output, the old one is there again or the new one, whole`() throws {
+    /// Kills the process after each rename and removal of a replacing commit, and of the cleanup after it.
+    @Test func `wherever a replacing run dies, either the old or the new output remains complete`() throws {
         let old = [
             "out/part-00000": "old 0", "out/part-00001": "old 1", "out/part-00003": "old 3", "out/_SUCCESS": "{}",
         ]
@@ -184,7 +184,9 @@ import Testing
 
     private static let new = ["out/part-00000": "new 0\n", "out/part-00001": "new 1\n", "out/part-00002": "new 2\n"]
 
-    /// - Returns: Whether it came to its end, and didn't die.
+    /// Commits the new output.
+    ///
+    /// Returns whether the commit finished before the process died.
     private func commitNew(diesAfter steps: Int) throws -> Bool {
         let incarnation = Incarnation(steps: steps)
         let sink = self.makeSink(replacesOutput: true, incarnation: incarnation)
@@ -204,7 +206,7 @@ import Testing
     }
 
     @Test(arguments: 0...2)
-    func `part files of an interrupted commit aren't read as if they were all`(renamedCount: Int) throws {
+    func `the part files of an interrupted commit are not read as complete output`(renamedCount: Int) throws {
         _ = try self.interruptCommit(renamedCount: renamedCount + 1, replacesOutput: true)
         try self.directory.write("x\n", to: "out/other.txt")
 
@@ -289,7 +291,7 @@ import Testing
         }
     }
 
-    /// Files in the output directory that aren't hidden, and what is in them.
+    /// Returns the non-hidden files in the output directory, with their contents.
     private func visible() throws -> [String: String] {
         var files: [String: String] = [:]
         for name in self.directory.names() where name.hasPrefix("out/") && !name.contains("/.") {
@@ -298,7 +300,7 @@ import Testing
         return files
     }
 
-    /// Brings the directory into the state in which a process that dies after some renames leaves it.
+    /// Puts the directory into the state that a process leaves if it dies after `renamedCount` renames.
     private func interruptCommit(renamedCount: Int, replacesOutput: Bool) throws -> [SinkPart] {
         if replacesOutput { try self.directory.write("old", to: "out/part-00009") }
         let sink = self.makeSink(replacesOutput: replacesOutput)
@@ -317,7 +319,7 @@ import Testing
     }
 }
 
-/// A process that dies after so many changes of the file system: nothing changes any more then.
+/// A simulated process that dies after a given number of file system changes, and makes no further changes.
 private final class Incarnation: Sendable {
     private let left: Mutex<Int?>
     private let steps: Int
@@ -329,7 +331,7 @@ private final class Incarnation: Sendable {
 
     var isAlive: Bool { self.left.withLock { $0 != 0 } }
 
-    /// From here on changes are counted.
+    /// Starts counting changes.
     func begin() { self.left.withLock { $0 = self.steps } }
 
     func change() throws(ConnectorError) {
@@ -342,7 +344,7 @@ private final class Incarnation: Sendable {
     }
 }
 
-/// A file system in memory that is full soon.
+/// A small in-memory file system that fills up quickly.
 final class SmallDisk {
     static var isPossible: Bool { geteuid() == 0 }
 
@@ -358,7 +360,7 @@ final class SmallDisk {
 
     deinit {
         unsafe umount2(self.path, Int32(MNT_DETACH))
-        // An empty directory among temporary files is all that could stay.
+        // Ignore errors, because at most an empty temporary directory remains.
         try? FileManager.default.removeItem(atPath: self.path)
     }
 }

@@ -7,7 +7,7 @@ import Testing
 @Suite struct PathSinkTests {
     private let directory = TemporaryDirectory()
 
-    @Test func `parts appear at the commit, and the mark of success with them`() throws {
+    @Test func `parts and the success marker appear at the commit`() throws {
         let sink = self.makeSink()
         try sink.prepare()
         let parts = try [sink.part(0, "a\n"), sink.part(1, "b\n")]
@@ -24,7 +24,7 @@ import Testing
         #expect(summary == #"{"run":"\#(ticket)","parts":2,"bytes":4,"files":[\#(files)]}"# + "\n")
     }
 
-    @Test func `whoever doesn't see what another process has prepared can't write beside it`() throws {
+    @Test func `a sink can join another process's output only if it sees the prepared directory`() throws {
         let sink = self.makeSink()
         let ticket = try #require(sink.ticket)
         let early = try self.makeSink().joined(by: ticket)
@@ -37,7 +37,7 @@ import Testing
         #expect(try self.directory.read("out/part-00000") == Array("a\n".utf8))
     }
 
-    @Test func `a path with a zero in it leaves alone what C would take it for`() throws {
+    @Test func `a path with a NUL byte does not affect the truncated path that C would use`() throws {
         try self.directory.write("precious", to: "file")
         try FileManager.default.createDirectory(atPath: self.directory.file("empty"), withIntermediateDirectories: true)
         for name in ["file\0", "empty\0", "empty\0/more"] {
@@ -54,7 +54,7 @@ import Testing
         #expect(self.directory.names() == ["empty", "file"])
     }
 
-    @Test func `a directory above that is missing is made`() throws {
+    @Test func `missing parent directories are created`() throws {
         let sink = PathSink(path: self.directory.file("a/b/out"), options: PathSinkOptions())
 
         try sink.prepare()
@@ -63,7 +63,7 @@ import Testing
         #expect(try self.directory.read("a/b/out/part-00000") == Array("a\n".utf8))
     }
 
-    @Test func `what was collected and what wasn't is written in order`() throws {
+    @Test func `buffered and unbuffered writes stay in order`() throws {
         let sink = self.makeSink()
         try sink.prepare()
         let writer = try sink.makeWriter(partition: 7, attempt: 1, contentType: .text)
@@ -81,7 +81,7 @@ import Testing
         #expect(try self.directory.read("out/part-00007") == expected)
     }
 
-    @Test func `a file that somebody put there meanwhile is left alone`() throws {
+    @Test func `a file that was created there during the run is not overwritten`() throws {
         let sink = self.makeSink()
         try sink.prepare()
         let part = try sink.part(0, "a\n")
@@ -95,7 +95,7 @@ import Testing
         #expect(try self.directory.read("out/part-00000") == Array("mine".utf8))
     }
 
-    @Test func `of two attempts the one that is committed counts`() throws {
+    @Test func `only the committed one of two attempts becomes output`() throws {
         let sink = self.makeSink()
         try sink.prepare()
         _ = try sink.part(0, "first\n", attempt: 1)
@@ -117,7 +117,7 @@ import Testing
         #expect(self.directory.names().filter { $0.contains("part") } == [])
     }
 
-    @Test func `a part that is discarded behind its end is removed, and discarding it again does nothing`() throws {
+    @Test func `a part that is discarded after it finished is removed, and a second discard does nothing`() throws {
         let sink = self.makeSink()
         try sink.prepare()
         let writer = try sink.makeWriter(partition: 0, attempt: 1, contentType: .text)
@@ -131,7 +131,7 @@ import Testing
         #expect(self.directory.names() == ["out", "out/_SUCCESS", "out/part-00001"])
     }
 
-    @Test func `an abort behind a commit takes the output back`() throws {
+    @Test func `an abort after a commit removes the output`() throws {
         let sink = PathSink(path: self.directory.file("a/out"), options: PathSinkOptions())
         try sink.prepare()
         try sink.commit([sink.part(0, "a\n"), sink.part(1, "b\n")])
@@ -141,7 +141,7 @@ import Testing
         #expect(self.directory.names() == [])
     }
 
-    @Test func `an abort behind a commit leaves alone what others put there`() throws {
+    @Test func `an abort after a commit keeps unrelated files`() throws {
         let sink = self.makeSink()
         try sink.prepare()
         try sink.commit([sink.part(0, "a\n")])
@@ -152,7 +152,7 @@ import Testing
         #expect(self.directory.names() == ["out", "out/notes.txt"])
     }
 
-    @Test func `compressed parts have the name's ending and can be read again`() throws {
+    @Test func `compressed parts have the format's extension and can be read back`() throws {
         let sink = PathSink(path: self.directory.file("out"), options: PathSinkOptions(compresses: true))
         try sink.prepare()
         let text = String(repeating: "a line of text\n", count: 100_000)
@@ -163,7 +163,7 @@ import Testing
         #expect(try FilesSource(patterns: [self.directory.file("out")], isRecursive: nil).lines() == text)
     }
 
-    @Test func `a directory that isn't empty is refused and stays as it is`() throws {
+    @Test func `a non-empty directory is refused and left unchanged`() throws {
         try self.directory.write("mine", to: "out/notes.txt")
         let sink = self.makeSink()
 
@@ -179,7 +179,7 @@ import Testing
         #expect(self.directory.names() == ["out", "out/notes.txt"])
     }
 
-    @Test func `a file in the directory's place is refused`() throws {
+    @Test func `a file at the directory's path is refused`() throws {
         try self.directory.write("mine", to: "out")
 
         let error = #expect(throws: ConnectorError.self) { try self.makeSink().prepare() }
@@ -198,7 +198,7 @@ import Testing
         #expect(self.directory.names() == ["out"])
     }
 
-    @Test func `an abort removes everything, the directories that it made as well`() throws {
+    @Test func `an abort removes everything, including the directories that the sink created`() throws {
         let sink = PathSink(path: self.directory.file("a/b/out"), options: PathSinkOptions())
         try sink.prepare()
         _ = try sink.part(0, "a\n")
@@ -238,7 +238,7 @@ import Testing
         #expect(try self.directory.read("out/part-00000") == Array("old".utf8))
     }
 
-    @Test func `with overwrite a directory with directories in it is refused`() throws {
+    @Test func `with overwrite a directory that has subdirectories is refused`() throws {
         try self.directory.write("thesis", to: "out/documents/thesis.txt")
 
         let error = #expect(throws: ConnectorError.self) { try self.makeSink(replacesOutput: true).prepare() }
@@ -247,7 +247,7 @@ import Testing
         #expect(try self.directory.read("out/documents/thesis.txt") == Array("thesis".utf8))
     }
 
-    @Test func `a commit that is done is done again without effect`() throws {
+    @Test func `repeating a commit has no effect`() throws {
         let sink = self.makeSink(replacesOutput: true)
         try sink.prepare()
         let parts = try [sink.part(0, "a\n"), sink.part(1, "b\n")]
@@ -270,7 +270,7 @@ import Testing
 }
 
 extension PathSink {
-    /// Writes a partition in one go.
+    /// Writes a complete partition.
     func part(_ partition: Int, _ text: String, attempt: Int = 1) throws -> SinkPart {
         let writer = try self.makeWriter(partition: partition, attempt: attempt, contentType: .text)
         try unsafe Array(text.utf8).withUnsafeBytes { try unsafe writer.write($0) }

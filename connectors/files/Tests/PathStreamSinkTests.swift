@@ -23,7 +23,7 @@ import Testing
         #expect(try self.directory.read("out/part-00000-00000007") == Array("a\n".utf8))
     }
 
-    @Test func `each subtask and epoch has a file of its own, and one without output has none`() throws {
+    @Test func `each subtask and epoch gets its own file, unless it has no output`() throws {
         let sink = self.makeSink()
         try sink.prepareStream()
         let writers = try [sink.writer(0), sink.writer(1)]
@@ -61,7 +61,7 @@ import Testing
         #expect(try self.directory.read("out/part-00000-00000003") == Array("a\n".utf8))
     }
 
-    @Test func `an epoch whose file is nowhere is an error`() throws {
+    @Test func `committing an epoch whose file is missing is an error`() throws {
         let sink = self.makeSink()
         let tokens = try sink.run(epoch: 3, "a\n")
         try FileManager.default.removeItem(atPath: self.directory.file("out/\(tokens[0])"))
@@ -79,10 +79,10 @@ import Testing
         #expect(throws: ConnectorError.self) { try sink.commitEpoch([token]) }
     }
 
-    @Test func `a run that goes on gives the checkpoint's parts their names and removes the rest`() throws {
+    @Test func `a resumed run commits the checkpoint's parts and removes the rest`() throws {
         var tokens: [String] = []
         do {
-            // Dies between its checkpoint and the commit, in the middle of the next epoch.
+            // This run dies between its checkpoint and the commit, in the middle of the next epoch.
             let crashed = self.makeSink()
             try crashed.prepareStream()
             let writer = try crashed.writer(0)
@@ -111,7 +111,7 @@ import Testing
         #expect(self.directory.names().filter { $0.contains(".weir-tmp") } == [])
     }
 
-    @Test func `a run that goes on from a finished one takes its mark away until the end`() throws {
+    @Test func `resuming a finished run removes the success marker until the new run ends`() throws {
         let first = self.makeSink()
         try first.commitEpoch(try first.run(epoch: 1, "a\n"))
         try first.endStream()
@@ -125,7 +125,7 @@ import Testing
         #expect(self.visibleNames() == ["_SUCCESS", "part-00000-00000001"])
     }
 
-    @Test func `a run that fails leaves what its checkpoint counts as written`() throws {
+    @Test func `a failed run keeps the parts that its checkpoint references`() throws {
         let failed = self.makeSink()
         var tokens: [String] = []
         do {
@@ -156,7 +156,7 @@ import Testing
         #expect(self.directory.names() == [])
     }
 
-    @Test func `a directory that isn't empty is refused and stays as it is`() throws {
+    @Test func `a non-empty directory is refused and left unchanged`() throws {
         try self.directory.write("mine", to: "out/part-1")
 
         let error = #expect(throws: ConnectorError.self) { try self.makeSink().prepareStream() }
@@ -165,8 +165,8 @@ import Testing
         #expect(self.directory.names() == ["out", "out/part-1"])
     }
 
-    /// Somebody forgot to say that the run is to go on: what it needs for that is still there.
-    @Test func `a start that is refused takes nothing from the run before`() throws {
+    /// If the user forgets to resume, the files that are needed for resuming must remain.
+    @Test func `a refused start removes nothing from the previous run`() throws {
         var tokens: [String] = []
         do {
             let crashed = self.makeSink()
@@ -184,7 +184,7 @@ import Testing
         #expect(self.visibleNames() == ["part-00000-00000001", "part-00000-00000002"])
     }
 
-    @Test func `overwriting removes what jobs wrote, and refuses to remove anything else`() throws {
+    @Test func `overwriting removes job output, and refuses to remove anything else`() throws {
         try self.directory.write("old", to: "out/part-00000-00000009")
         try self.directory.write("", to: "out/_SUCCESS")
         let sink = self.makeSink(replacesOutput: true)
@@ -203,7 +203,7 @@ import Testing
     }
 
     @Test(arguments: [false, true])
-    func `two runs at once are refused`(resumes: Bool) throws {
+    func `a second concurrent run is refused`(resumes: Bool) throws {
         let first = self.makeSink()
         let tokens = try first.run(epoch: 1, "a\n")
         let second = self.makeSink(replacesOutput: true)
@@ -219,7 +219,7 @@ import Testing
         #expect(try self.directory.read("out/part-00000-00000001") == Array("a\n".utf8))
     }
 
-    @Test func `compressed parts say so in their names and can be read again`() throws {
+    @Test func `compressed parts have the format's extension and can be read back`() throws {
         let sink = PathStreamSink(path: self.directory.file("out"), options: PathSinkOptions(compresses: true))
         let text = String(repeating: "a line of text\n", count: 10_000)
 
@@ -230,7 +230,7 @@ import Testing
         #expect(try FilesSource(patterns: [self.directory.file("out")], isRecursive: nil).lines() == text)
     }
 
-    @Test func `records are taken from the one that is asked for`() throws {
+    @Test func `writing starts at the requested record`() throws {
         let sink = self.makeSink()
         try sink.prepareStream()
         let writer = try sink.writer(0)
@@ -264,7 +264,7 @@ extension PathStreamSink {
         try self.makeStreamWriter(subtask: subtask, content: .text) {}
     }
 
-    /// Prepares, and writes one epoch of subtask 0.
+    /// Prepares the sink and writes one epoch of subtask 0.
     fileprivate func run(epoch: Int64, _ lines: String...) throws -> [String] {
         try self.prepareStream()
         let writer = try self.writer(0)

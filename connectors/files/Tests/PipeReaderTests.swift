@@ -16,7 +16,7 @@ import Testing
         }
     }
 
-    /// The reader of a pipe, which it closes itself.
+    /// Returns a reader for the pipe, which closes its own descriptor.
     private static func reader(_ pipe: Pipe, _ ends: RecordEnds = .lines) throws -> PipeReader {
         let descriptor = dup(pipe.fileHandleForReading.fileDescriptor)
         let reader = PipeReader(ends: ends) { descriptor }
@@ -24,7 +24,7 @@ import Testing
         return reader
     }
 
-    @Test func `records come as soon as they are whole, and the rest at the end`() throws {
+    @Test func `records are delivered as soon as they are complete, and the rest at the end of input`() throws {
         let pipe = Pipe()
         let reader = try Self.reader(pipe)
         let block = MessageBlock(capacity: 10)
@@ -42,7 +42,7 @@ import Testing
         #expect(reader.hasEnded)
     }
 
-    @Test func `what must be unpacked first is refused with the pipe that does it`() throws {
+    @Test func `compressed input is refused, with a pipeline that decompresses it`() throws {
         let pipe = Pipe()
         let reader = try Self.reader(pipe)
 
@@ -52,7 +52,7 @@ import Testing
         #expect(error?.message.contains("| gzip -dc | weir run job.fl") == true)
     }
 
-    @Test func `bytes that aren't UTF-8 are taken as they are, and told`() throws {
+    @Test func `invalid UTF-8 is accepted with a warning`() throws {
         let pipe = Pipe()
         let reader = try Self.reader(pipe)
         let block = MessageBlock(capacity: 10)

@@ -43,7 +43,7 @@ final class RotationHistory {
     private var partialLine: String?
     private var generation = 0
 
-    /// The oldest first.
+    /// The rotated generations, oldest first.
     private var rotated: [Rotated] = []
 
     private var run: FollowingRun?
@@ -325,9 +325,9 @@ final class RotationHistory {
         try self.appendLines()
     }
 
-    /// Destroys a generation of which a checkpoint knows.
+    /// Destroys a generation that a checkpoint has recorded.
     ///
-    /// One that was never seen leaves no evidence to warn about.
+    /// A generation that was never seen leaves no evidence to warn about.
     private func destroy() throws {
         try self.appendLines()
         try self.catchUp()

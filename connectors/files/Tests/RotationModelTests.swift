@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// Random histories of rotations, stops and kills.
+/// Tests with random histories of rotations, stops and kills.
 ///
 /// `WEIR_ROTATION_SEEDS=0-10000` selects other seeds.
 @Suite struct RotationModelTests {
@@ -11,7 +11,7 @@ import Testing
         return bounds.count == 2 ? bounds[0]..<bounds[1] : 0..<100
     }
 
-    @Test func `every line comes out once, or a warning names the loss`() throws {
+    @Test func `every line is delivered once, or a warning reports the loss`() throws {
         for seed in Self.seeds {
             let history = RotationHistory(seed: seed)
 

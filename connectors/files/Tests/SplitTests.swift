@@ -5,7 +5,7 @@ import Testing
 @testable import FilesConnector
 
 @Suite struct SplitTests {
-    /// Any text, cut anywhere, read through blocks of any size.
+    /// Uses random text, split boundaries and block sizes.
     @Test(arguments: 0..<UInt64(200))
     func `the splits of a file deliver each of its lines exactly once`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
@@ -29,7 +29,7 @@ import Testing
     }
 
     @Test(arguments: [1, 100, 3_000, 1_000_000] as [Int64])
-    func `bytes count once, however lines lie across splits`(target: Int64) throws {
+    func `bytes are counted once, however lines span splits`(target: Int64) throws {
         let directory = TemporaryDirectory()
         let long = String(repeating: "x", count: 20_000)
         let path = try directory.write("a\n\(long)\nb\n\(long)", to: "text")
@@ -47,7 +47,7 @@ import Testing
         #expect(bytes == 40_005)
     }
 
-    /// Lines of most lengths, empty ones, some with `\r\n`, sometimes no final line end.
+    /// Returns lines of varied lengths, including empty lines, some `\r\n` endings, and sometimes no final newline.
     static func makeText(_ random: inout SplitMix64) -> [UInt8] {
         var text: [UInt8] = []
         for _ in 0..<random.next(in: 0..<200) {
@@ -63,7 +63,7 @@ import Testing
     }
 }
 
-/// What one poll delivered.
+/// The result of one poll.
 struct ReadBlock: Equatable {
     let position: Int64
     let bytes: [UInt8]

@@ -1,17 +1,17 @@
 import Foundation
 
-/// A directory of its own for one test, removed when the test ends.
+/// A temporary directory for one test, which is removed when the test ends.
 final class TemporaryDirectory {
     let path: String
 
     init() {
         self.path = FileManager.default.temporaryDirectory.path + "/weir-files-\(UUID().uuidString)"
-        // A directory that can't be made shows in the first use of it.
+        // If the directory cannot be created, its first use fails.
         try? FileManager.default.createDirectory(atPath: self.path, withIntermediateDirectories: true)
     }
 
     deinit {
-        // What stays behind lies among temporary files anyway.
+        // Ignore errors, because any leftovers are in the temporary directory.
         try? FileManager.default.removeItem(atPath: self.path)
     }
 
@@ -19,7 +19,7 @@ final class TemporaryDirectory {
         "\(self.path)/\(name)"
     }
 
-    /// Writes a file and the directories above it.
+    /// Writes a file, creating its parent directories.
     @discardableResult
     func write(_ bytes: [UInt8], to name: String) throws -> String {
         let url = URL(fileURLWithPath: self.file(name))
@@ -37,7 +37,7 @@ final class TemporaryDirectory {
         [UInt8](try Data(contentsOf: URL(fileURLWithPath: self.file(name))))
     }
 
-    /// All names below the directory, sorted.
+    /// Returns all paths under the directory, sorted.
     func names() -> [String] {
         let enumerator = FileManager.default.enumerator(atPath: self.path)
         return (enumerator?.compactMap { $0 as? String } ?? []).sorted()

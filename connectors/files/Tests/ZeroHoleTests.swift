@@ -4,7 +4,7 @@ import Testing
 
 @testable import FilesConnector
 
-/// Holes of zeros and oversized lines, wherever splits and blocks are cut.
+/// Tests of zero-filled holes and oversized lines at arbitrary split and block boundaries.
 @Suite struct ZeroHoleTests {
     private let directory = TemporaryDirectory()
     private static let limit = 600

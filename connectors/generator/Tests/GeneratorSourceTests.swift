@@ -17,7 +17,7 @@ import Testing
         #expect(whole.split(separator: "\n").count == 500)
     }
 
-    @Test func `events are JSON objects of about 100 bytes with times that grow`() throws {
+    @Test func `events are JSON objects of about 100 bytes with increasing times`() throws {
         let source = Self.makeSource(.events, recordCount: 1_000)
 
         let lines = try Self.text(of: source, targetBytes: 1 << 40, capacity: 1 << 20).split(separator: "\n")
@@ -33,7 +33,7 @@ import Testing
         #expect(events.map { $0["id"] as? Int } == Array(0..<1_000))
     }
 
-    @Test func `words are as many as asked for, and unequal`() throws {
+    @Test func `words have the requested number of distinct values and a skewed distribution`() throws {
         let source = Self.makeSource(.words, recordCount: 20_000, keyCount: 100)
 
         let text = try Self.text(of: source, targetBytes: 1 << 40, capacity: 1 << 20)
@@ -58,7 +58,7 @@ import Testing
         #expect(words == "vifa ne difa ti rida neba fo fa paka\n")
     }
 
-    @Test func `another seed gives other records`() throws {
+    @Test func `a different seed gives different records`() throws {
         let first = try Self.text(of: Self.makeSource(.events, recordCount: 5), targetBytes: 1, capacity: 1)
         let other = try Self.text(of: Self.makeSource(.events, recordCount: 5, seed: 2), targetBytes: 1, capacity: 1)
 
@@ -82,7 +82,7 @@ import Testing
         #expect(split.weightBytes == 1_000)
     }
 
-    @Test func `reading goes on behind any line of a block, at its position and so many bytes`() throws {
+    @Test func `reading resumes after any line of a block, at the block's position plus a byte offset`() throws {
         let source = Self.makeSource(.events, recordCount: 30)
         let split = try #require(try source.enumerateSplits(framing: Self.lines, targetBytes: 1_000).last)
         let block = SourceBlock(capacity: 10_000)
@@ -107,7 +107,7 @@ import Testing
         }
     }
 
-    @Test func `no records give no splits, and whole files can't be made`() throws {
+    @Test func `zero records give no splits, and whole-file framing is refused`() throws {
         let source = Self.makeSource(.events, recordCount: 0)
 
         #expect(try source.enumerateSplits(framing: Self.lines, targetBytes: 1) == [])

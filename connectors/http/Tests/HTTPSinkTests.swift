@@ -48,7 +48,7 @@ import Testing
     }
 
     @Test(arguments: [301, 302, 303, 400, 401, 404, 413, 422, 501])
-    func `a permanent status fails the stream at once, without a secret in the message`(status: Int) async throws {
+    func `a permanent status fails the stream immediately, without a secret in the message`(status: Int) async throws {
         let server = try ScriptedServer {
             .status(
                 status,
@@ -93,7 +93,7 @@ import Testing
     ]
 
     @Test(arguments: Self.wrongOptions)
-    func `a wrong option is refused`(options: [String: SettingValue]) {
+    func `an invalid option is refused`(options: [String: SettingValue]) {
         let call = ConnectorSettings(name: "http-sink", arguments: [.string("http://a")], options: options)
 
         #expect(throws: ConnectorError.self) { try HTTPConnector(isForSubmittedProgram: true).makeStreamSink(call) }

@@ -4,7 +4,7 @@ import Testing
 @testable import KafkaConnector
 
 @Suite struct DevelopmentBrokerTests {
-    @Test func `a topic of the development broker has its partitions, and takes records`() throws {
+    @Test func `a topic of the development broker has its partitions and accepts records`() throws {
         let broker = try DevelopmentBroker(topics: ["clicks"])
         let connector = KafkaConnector(defaults: ["kafka.brokers": broker.brokers, "kafka.fetch.wait.max.ms": "10"])
         let call = ConnectorSettings(name: "kafka-topic", arguments: [.string("clicks")], options: [:])
@@ -18,7 +18,7 @@ import Testing
         #expect(splits.allSatisfy { $0.position == 0 })
     }
 
-    @Test func `each broker has a place of its own`() throws {
+    @Test func `each broker has its own address`() throws {
         let first = try DevelopmentBroker(topics: [])
         let second = try DevelopmentBroker(topics: [])
 

@@ -3,7 +3,9 @@ import Testing
 
 @testable import KafkaConnector
 
-/// Exactly once: what a checkpoint holds is in the topic once, wherever the process that delivers it dies.
+/// Tests of exactly-once delivery.
+///
+/// A checkpoint's records appear in the topic once, wherever the delivering process dies.
 @Suite struct KafkaDeliveryTests {
     private let broker: TestBroker
     private let client: NativeClient
@@ -27,7 +29,7 @@ import Testing
         #expect(try self.makeDelivery().open() == 1)
     }
 
-    @Test func `checkpoints follow one another in one session, empty ones too`() throws {
+    @Test func `one session delivers consecutive checkpoints, including empty ones`() throws {
         let delivery = try self.makeDelivery()
 
         let outcomes = [
@@ -40,7 +42,7 @@ import Testing
         #expect(try self.makeDelivery().open() == 7)
     }
 
-    @Test func `a marker is renewed where it stands, and nothing else is written`() throws {
+    @Test func `renewing a marker keeps its value and writes nothing else`() throws {
         let delivery = try self.makeDelivery()
         _ = try delivery.deliver(4, blocks: [["a"]])
 
@@ -52,7 +54,7 @@ import Testing
         #expect(try self.values() == ["a", "b"])
     }
 
-    @Test func `where nothing was delivered there is no marker to renew`() throws {
+    @Test func `renewing creates no marker if nothing was delivered`() throws {
         let delivery = try self.makeDelivery()
 
         try delivery.renew()
@@ -61,7 +63,7 @@ import Testing
         #expect(try delivery.deliver(1, blocks: [["a"]]) == .delivered)
     }
 
-    @Test func `a delivery that was interrupted fails, and so does each behind it`() throws {
+    @Test func `an interrupted delivery fails, and so does every later call`() throws {
         let delivery = try self.makeDelivery()
         _ = try delivery.deliver(1, blocks: [["a"]])
 
@@ -73,7 +75,7 @@ import Testing
         #expect(try self.values() == ["a"])
     }
 
-    @Test func `a checkpoint that was delivered isn't again, and its records aren't asked for`() throws {
+    @Test func `a delivered checkpoint is not delivered again, and its records are not requested`() throws {
         let first = try self.makeDelivery()
         _ = try first.deliver(3, blocks: [["a"]])
         first.close()
@@ -88,7 +90,7 @@ import Testing
         #expect(try self.values() == ["a"])
     }
 
-    @Test func `a checkpoint below the marker is refused with the marker`() throws {
+    @Test func `a checkpoint below the marker is refused, and the outcome includes the marker`() throws {
         let first = try self.makeDelivery()
         _ = try first.deliver(5, blocks: [["a"]])
         first.close()
@@ -99,7 +101,7 @@ import Testing
         #expect(try self.values() == ["a"])
     }
 
-    @Test func `a marker that was recorded and isn't there stops delivery, unless nobody insists`() throws {
+    @Test func `a missing marker stops delivery only if an earlier delivery was recorded`() throws {
         let delivery = try self.makeDelivery()
 
         #expect(try delivery.deliver(9, recorded: 8, blocks: [["a"]]) == .markerMissing)
@@ -108,7 +110,7 @@ import Testing
         #expect(try self.values() == ["a"])
     }
 
-    @Test func `a marker behind what was recorded is as good as none`() throws {
+    @Test func `a marker older than the recorded delivery is treated as missing`() throws {
         let delivery = try self.makeDelivery()
         #expect(try delivery.deliver(3, blocks: [["a"]]) == .delivered)
 
@@ -116,16 +118,16 @@ import Testing
         #expect(try self.values() == ["a"])
     }
 
-    @Test func `identities don't share markers`() throws {
+    @Test func `different identities do not share markers`() throws {
         _ = try self.makeDelivery("one").deliver(4, blocks: [["a"]])
 
         #expect(try self.makeDelivery("two").deliver(2, blocks: [["b"]]) == .delivered)
         #expect(try Set(self.values()) == ["a", "b"])
     }
 
-    /// The process dies behind each of the steps of a delivery.
+    /// Kills the process after each step of a delivery.
     @Test(arguments: DeliveryStep.allCases)
-    func `a delivery that is cut off leaves all or nothing, and the next run completes it`(last: DeliveryStep) throws {
+    func `an interrupted delivery is atomic, and the next run completes it`(last: DeliveryStep) throws {
         _ = try self.makeDelivery().deliver(1, blocks: [["before"]])
         try self.abandon(after: last, checkpoint: 2)
 
@@ -139,7 +141,7 @@ import Testing
         #expect(try next.deliver(3, recorded: 2, blocks: [["d"]]) == .delivered)
     }
 
-    @Test func `a zombie can't commit what its successor delivers`() throws {
+    @Test func `a zombie cannot commit a checkpoint that its successor delivers`() throws {
         var zombie = try self.makeSession()
         try zombie.fence()
         #expect(try zombie.readMarker() == nil)
@@ -159,7 +161,7 @@ import Testing
         #expect(try successor.deliver(2, recorded: 1, blocks: [["b"]]) == .delivered)
     }
 
-    @Test func `a zombie that delivers again is fenced, and takes nothing over by that`() throws {
+    @Test func `a zombie that delivers again is fenced, and does not displace its successor`() throws {
         let zombie = try self.makeDelivery()
         #expect(try zombie.deliver(1, blocks: [["a"]]) == .delivered)
         let successor = try self.makeDelivery()
@@ -189,7 +191,7 @@ import Testing
         #expect(try self.values() == ["a"])
     }
 
-    /// The zombie's producer ends before a broker can tell it that it was fenced.
+    /// The zombie's producer ends before a broker can notify it that it was fenced.
     @Test(arguments: [true, false])
     func `a delivery that reconnects does not fence a run that has committed meanwhile`(onlyRenews: Bool) throws {
         let zombie = try self.makeDelivery()
@@ -210,7 +212,7 @@ import Testing
         #expect(try self.values() == ["a", "b"])
     }
 
-    @Test func `records that can't be read back end a delivery without a trace`() throws {
+    @Test func `a delivery whose records cannot be read back writes nothing`() throws {
         let delivery = try self.makeDelivery()
         var handedOver = 0
 
@@ -228,7 +230,7 @@ import Testing
         #expect(try self.values() == ["a"])
     }
 
-    @Test func `a checkpoint larger than the producer's queue is delivered whole`() throws {
+    @Test func `a checkpoint larger than the producer's queue is delivered completely`() throws {
         let options: [String: SettingValue] = ["properties": .map(["queue.buffering.max.messages": .integer(100)])]
         let delivery = try self.makeDelivery(options: options)
         let values = (0..<2_000).map { "v\($0)" }
@@ -239,7 +241,7 @@ import Testing
         #expect(try Set(self.values()) == Set(values))
     }
 
-    @Test func `brokers that can't be reached are an error of theirs, in time`() throws {
+    @Test func `unreachable brokers cause an external error within the timeout`() throws {
         let sink = try KafkaSink.make(self.topic, brokers: "127.0.0.1:1")
         var session = try DeliverySession(topic: self.topic, self.identity(""), sink.configuration)
 
@@ -261,7 +263,7 @@ import Testing
         case commit
     }
 
-    /// Goes some steps of a delivery and no further: what a process leaves that dies there.
+    /// Performs the steps of a delivery up to `last`, as a process that dies there would.
     private func abandon(after last: DeliveryStep, checkpoint: Int64) throws {
         var session = try self.makeSession()
         try session.fence()

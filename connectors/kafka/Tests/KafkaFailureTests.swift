@@ -7,7 +7,7 @@ import Testing
 @Suite struct KafkaFailureTests {
     private let configuration = KafkaConfiguration(brokers: "b:9092")
 
-    @Test func `an error says what was attempted, what happened and what to do`() {
+    @Test func `an error states what was attempted, what happened and what to do`() {
         let failure = KafkaFailure(RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART)
 
         let error = failure.error("read clicks/3 at position 7", self.configuration)
@@ -19,7 +19,7 @@ import Testing
         )
     }
 
-    @Test func `a code of a newer library keeps its number`() {
+    @Test func `an error code from a newer library keeps its number`() {
         let failure = KafkaFailure(rd_kafka_resp_err_t(rawValue: 9_999))
 
         #expect(failure.kind == .other)
@@ -38,7 +38,7 @@ import Testing
         (RD_KAFKA_RESP_ERR_INVALID_TIMESTAMP, .timeRefused, .user),
         (RD_KAFKA_RESP_ERR_NOT_LEADER_FOR_PARTITION, .unsettled, .external),
     ])
-    func `a code stands for what can be done`(
+    func `each error code maps to a failure kind and a domain`(
         code: rd_kafka_resp_err_t,
         kind: FailureKind,
         domain: ConnectorError.Domain
@@ -47,7 +47,7 @@ import Testing
         #expect(kind.domain == domain)
     }
 
-    @Test func `the key of a record that wasn't delivered is readable and short`() {
+    @Test func `the key of an undelivered record is printable and truncated`() {
         let failure = KafkaFailure(RD_KAFKA_RESP_ERR__MSG_TIMED_OUT)
         let key: [UInt8] = [0x61, 0x00, 0x0a, 0x7a] + Array(repeating: 0x62, count: 40)
 
@@ -60,17 +60,17 @@ import Testing
     }
 
     @Test(arguments: [("clicks/3", "clicks", 3), ("a.b_c-d/12", "a.b_c-d", 12)])
-    func `a split's name is read back`(name: String, topic: String, partition: Int32) {
+    func `a split's name round-trips`(name: String, topic: String, partition: Int32) {
         #expect(TopicPartition(name: name) == TopicPartition(topic: topic, partition: partition))
         #expect(TopicPartition(topic: topic, partition: partition).name == name)
     }
 
     @Test(arguments: ["clicks", "clicks/", "/3", "clicks/-1", "clicks/x", ""])
-    func `a name of another source's split is refused`(name: String) {
+    func `the split name of another source is refused`(name: String) {
         #expect(throws: ConnectorError.self) { try TopicPartition(split: StreamSplit(name: name, position: 0)) }
     }
 
-    @Test func `that no broker is left doesn't hide why`() {
+    @Test func `the warning that all brokers are down does not hide the cause`() {
         let notices = ClientNotices()
         notices.warn(KafkaFailure(RD_KAFKA_RESP_ERR__TRANSPORT, detail: "Connection refused"))
 

@@ -6,11 +6,13 @@ import Testing
 
 @testable import KafkaConnector
 
-/// Brokers that go away, refuse, or answer late: librdkafka's own, whose faults are commanded.
+/// Tests with brokers that go down, refuse requests or respond late.
+///
+/// They use librdkafka's mock cluster to inject faults.
 @Suite struct KafkaFaultTests {
     private let cluster = MockCluster()
 
-    @Test func `a topic that isn't there is named`() {
+    @Test func `the error for a missing topic names it`() {
         self.cluster.fail(topic: "clicks", with: RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART)
 
         let error = #expect(throws: ConnectorError.self) { try self.makeSource().discoverSplits() }
@@ -21,7 +23,7 @@ import Testing
         #expect(error?.retry == .never)
     }
 
-    @Test func `a topic that may not be read is told from one that isn't there`() {
+    @Test func `an unauthorised topic is distinguished from a missing one`() {
         self.cluster.fail(topic: "clicks", with: RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED)
 
         let error = #expect(throws: ConnectorError.self) { try self.makeSource().discoverSplits() }
@@ -29,7 +31,7 @@ import Testing
         #expect(error?.message.contains("give this user the right") == true, "\(String(describing: error))")
     }
 
-    @Test func `brokers that can't be reached are an error of theirs that may pass`() {
+    @Test func `unreachable brokers cause a retryable external error`() {
         let source = try? KafkaSource.make(["clicks"], brokers: "127.0.0.1:1")
 
         let error = #expect(throws: ConnectorError.self) {
@@ -43,14 +45,14 @@ import Testing
         #expect(error?.retry == .after(.seconds(5)))
     }
 
-    @Test func `a slow cluster is waited for`() throws {
+    @Test func `discovery waits for a slow cluster`() throws {
         self.cluster.createTopic("clicks", partitions: 2)
         self.cluster.setRoundTrip(milliseconds: 150)
 
         #expect(try self.makeSource().discoverSplits().map(\.name) == ["clicks/0", "clicks/1"])
     }
 
-    @Test func `a topic whose leader is being elected is waited for`() throws {
+    @Test func `discovery waits for a topic's leader election`() throws {
         self.cluster.createTopic("clicks")
         self.cluster.fail(
             .listOffsets,
@@ -60,7 +62,7 @@ import Testing
         #expect(try self.makeSource().discoverSplits().count == 1)
     }
 
-    @Test func `a topic whose only partition has no leader isn't taken to be unknown`() throws {
+    @Test func `a topic whose only partition has no leader is not reported as unknown`() throws {
         self.cluster.createTopic("clicks")
         self.cluster.removeLeader(of: "clicks")
         let source = try self.makeSource()
@@ -75,7 +77,7 @@ import Testing
         #expect(try source.discoverSplits().count == 1)
     }
 
-    @Test func `a reader whose topic was deleted closes`() throws {
+    @Test func `a reader can be closed after its topic was deleted`() throws {
         self.cluster.createTopic("clicks", partitions: 3)
         try NativeClient(self.cluster.brokers).produce("clicks", TestRecord.numbered(0..<200))
         let properties: [String: SettingValue] = ["topic.metadata.refresh.interval.ms": .integer(200)]
@@ -88,13 +90,13 @@ import Testing
         try driver.reader.add(try source.discoverSplits())
         _ = try driver.read(200)
         self.cluster.fail(topic: "clicks", with: RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART)
-        // Newer libraries don't tell.
+        // Newer library versions give no warning.
         let told = ContinuousClock.now + .seconds(3)
         _ = try driver.read { _ in driver.reader.warning != nil || ContinuousClock.now > told }
 
-        // One that hangs does so on a thread of its own.
+        // Close on a separate thread, in case the call hangs.
         let closed = Bell()
-        // SAFETY: nobody else uses it from here on.
+        // SAFETY: no other thread uses the reader from here on.
         nonisolated(unsafe) let reader = driver.reader
         Thread.detachNewThread {
             unsafe reader.close()
@@ -104,7 +106,7 @@ import Testing
         #expect(closed.wait(milliseconds: 10_000))
     }
 
-    @Test func `a reader survives brokers that go away, says so meanwhile, and goes on`() throws {
+    @Test func `a reader warns while the brokers are down, and resumes when they return`() throws {
         self.cluster.createTopic("clicks")
         let client = try NativeClient(self.cluster.brokers)
         try client.produce("clicks", TestRecord.numbered(0..<3))
@@ -128,7 +130,7 @@ import Testing
         #expect(driver.reader.warning == nil)
     }
 
-    @Test func `what a partition's leader refuses ends reading, with the position`() throws {
+    @Test func `a fetch that the partition's leader refuses fails with the position`() throws {
         self.cluster.createTopic("clicks")
         let source = try self.makeSource()
         let splits = try source.discoverSplits()
@@ -142,7 +144,7 @@ import Testing
         #expect(error?.message.contains("give this user the right") == true)
     }
 
-    @Test func `positions that the log no longer has stop a job that comes back, with their place`() throws {
+    @Test func `resuming at a position that was deleted from the log fails with that position`() throws {
         self.cluster.createTopic("clicks")
         let client = try NativeClient(self.cluster.brokers)
         // The mock brokers keep five megabytes of a partition.
@@ -161,7 +163,7 @@ import Testing
         #expect(error?.retry == .never)
     }
 
-    @Test func `encryption that the brokers don't speak is a possible reason of theirs`() throws {
+    @Test func `a TLS handshake with plaintext brokers fails with advice on security.protocol`() throws {
         let options: [String: SettingValue] = ["properties": .map(["security.protocol": .string("ssl")])]
         let source = try KafkaSource.make(["clicks"], brokers: self.cluster.brokers, options: options)
 
@@ -173,7 +175,7 @@ import Testing
         #expect(error?.message.contains("and that security.protocol is theirs") == true)
     }
 
-    @Test func `a login that the brokers don't know is found out at once, and the password isn't told`() throws {
+    @Test func `an unsupported login fails promptly without revealing the password`() throws {
         let properties: [String: SettingValue] = [
             "security.protocol": .string("sasl_plaintext"), "sasl.mechanism": .string("PLAIN"),
             "sasl.username": .string("weir"), "sasl.password": .string("correct-horse"),
@@ -189,7 +191,7 @@ import Testing
         #expect(error?.message.contains("list the partitions of topic clicks") == true)
     }
 
-    @Test func `properties that contradict what writers need are found out before the job starts`() {
+    @Test func `properties that conflict with a writer's requirements are rejected before the job starts`() {
         let options: [String: SettingValue] = [
             "properties": .map(["max.in.flight.requests.per.connection": .integer(100)])
         ]
@@ -202,7 +204,7 @@ import Testing
         #expect(error?.domain == .user)
     }
 
-    @Test func `new topics are found by a pattern later`() throws {
+    @Test func `a pattern finds topics that are created later`() throws {
         self.cluster.createTopic("clicks-a")
         let source = try KafkaSource.make(
             ["clicks-.*"],
@@ -216,7 +218,7 @@ import Testing
         #expect(try source.discoverLaterSplits().map(\.name) == ["clicks-a/0", "clicks-b/0", "clicks-b/1"])
     }
 
-    @Test func `a writer waits for brokers that are away, says so, and delivers when they are back`() throws {
+    @Test func `a writer warns while the brokers are down, and delivers when they return`() throws {
         self.cluster.createTopic("results")
         let driver = try WriterDriver(try KafkaSink.make("results", brokers: self.cluster.brokers))
         try driver.deliver(.make([(nil, "before")]))
@@ -237,7 +239,7 @@ import Testing
         #expect(try source.readAll().map(\.value) == ["before", "while away", "after"])
     }
 
-    @Test func `a record that isn't acknowledged in time is an error that may pass`() throws {
+    @Test func `a record that is not acknowledged in time causes a retryable error`() throws {
         self.cluster.createTopic("results")
         let options: [String: SettingValue] = ["properties": .map(["message.timeout.ms": .integer(300)])]
         let driver = try WriterDriver(try KafkaSink.make("results", brokers: self.cluster.brokers, options: options))
@@ -252,7 +254,7 @@ import Testing
         #expect(error?.retry == .after(.seconds(5)))
     }
 
-    @Test func `what the leader refuses to store is an error with the record's key`() throws {
+    @Test func `a record that the leader refuses causes an error with its key`() throws {
         self.cluster.createTopic("results")
         let driver = try WriterDriver(try KafkaSink.make("results", brokers: self.cluster.brokers))
         self.cluster.fail(.produce, with: [RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED])
@@ -263,7 +265,7 @@ import Testing
         #expect(error?.message.contains("give this user the right") == true)
     }
 
-    @Test func `a topic that goes away while it is written is named, with the record's key`() throws {
+    @Test func `a topic that disappears during a write is reported with the record's key`() throws {
         self.cluster.fail(topic: "results", with: RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART)
         let properties: [String: SettingValue] = ["topic.metadata.propagation.max.ms": .integer(0)]
         let sink = try KafkaSink.make(
@@ -279,7 +281,7 @@ import Testing
         #expect(error?.message.contains("check the name, or create the topic") == true)
     }
 
-    @Test func `what ends a producer for good is kept with its reason`() throws {
+    @Test func `a fatal producer error is recorded with its reason`() throws {
         let configuration = KafkaConfiguration(brokers: self.cluster.brokers)
         let properties = configuration.properties(preset: [:], required: ProducerProperties.writer)
         let producer = try TopicProducer(topic: "results", configuration, properties: properties)
@@ -293,7 +295,7 @@ import Testing
         #expect(failure?.detail.contains("a gap") == true, "\(String(describing: failure))")
     }
 
-    @Test func `a writer whose producer has ended for good goes on with another, and loses nothing`() throws {
+    @Test func `a writer replaces its producer after a fatal error, and loses nothing`() throws {
         self.cluster.createTopic("results")
         let sink = try KafkaSink.make("results", brokers: self.cluster.brokers)
         let driver = try WriterDriver(sink)
@@ -312,7 +314,7 @@ import Testing
         #expect(read.map(\.value) == ["before"] + (0..<50).map { "v\($0)" } + ["after"])
     }
 
-    @Test func `a writer that no producer can help says why`() throws {
+    @Test func `a writer reports a fatal error that a new producer cannot fix`() throws {
         self.cluster.createTopic("results")
         let driver = try WriterDriver(try KafkaSink.make("results", brokers: self.cluster.brokers))
         let writer = try #require(driver.writer as? KafkaWriter)
@@ -324,7 +326,7 @@ import Testing
         #expect(error?.message.contains("give this user the right") == true, "\(String(describing: error))")
     }
 
-    @Test func `a record that is larger than the producer's queue isn't waited for`() throws {
+    @Test func `a record that is larger than the producer's queue fails instead of waiting`() throws {
         self.cluster.createTopic("results")
         let options: [String: SettingValue] = ["properties": .map(["queue.buffering.max.kbytes": .integer(512)])]
         let driver = try WriterDriver(try KafkaSink.make("results", brokers: self.cluster.brokers, options: options))
@@ -336,7 +338,7 @@ import Testing
         #expect(error?.retry == .never)
     }
 
-    @Test func `a time that the brokers refuse is told from other faults`() throws {
+    @Test func `a timestamp that the brokers refuse is distinguished from other errors`() throws {
         self.cluster.createTopic("results")
         let driver = try WriterDriver(try KafkaSink.make("results", brokers: self.cluster.brokers))
         self.cluster.fail(.produce, with: [RD_KAFKA_RESP_ERR_INVALID_TIMESTAMP])
@@ -346,8 +348,8 @@ import Testing
         #expect(error?.message.contains("message.timestamp.before.max.ms") == true, "\(String(describing: error))")
     }
 
-    /// As after a week without a transaction.
-    @Test func `a transactional id that the brokers have forgotten costs one attempt`() throws {
+    /// This happens after a week without a transaction.
+    @Test func `a transactional ID that the brokers have expired costs one attempt`() throws {
         self.cluster.createTopic("results")
         let identity = DeliveryIdentity(transactionalID: "job", markerGroup: "job")
         let delivery = try KafkaSink.make("results", brokers: self.cluster.brokers).makeDelivery(identity)
@@ -368,7 +370,7 @@ import Testing
         #expect(outcome == .delivered)
     }
 
-    @Test func `a coordinator that takes long to load the marker's group is waited for`() throws {
+    @Test func `a delivery waits for a coordinator that is slow to load the marker's group`() throws {
         self.cluster.createTopic("results")
         let sink = try KafkaSink.make("results", brokers: self.cluster.brokers)
         let identity = DeliveryIdentity(transactionalID: "job", markerGroup: "job")
@@ -376,7 +378,7 @@ import Testing
         try session.fence()
         try session.begin()
         try session.write(.make([("k", "v")]))
-        // Each is followed by half a second.
+        // Each error is followed by a delay of half a second.
         let loading = Array(repeating: RD_KAFKA_RESP_ERR_COORDINATOR_LOAD_IN_PROGRESS, count: 12)
         self.cluster.fail(.transactionOffsetCommit, with: loading)
 
@@ -386,7 +388,7 @@ import Testing
         #expect(session.marker == 1)
     }
 
-    @Test func `a group that may not be written is a warning, and reading goes on`() throws {
+    @Test func `a refused offset commit causes a warning, and reading continues`() throws {
         self.cluster.createTopic("clicks")
         let client = try NativeClient(self.cluster.brokers)
         let source = try KafkaSource.make(
@@ -411,7 +413,7 @@ import Testing
         #expect(try driver.read(1).map(\.value) == ["v0"])
     }
 
-    @Test func `a retry that the leader asked for doubles nothing`() throws {
+    @Test func `a retry that the leader requests creates no duplicates`() throws {
         self.cluster.createTopic("results")
         let driver = try WriterDriver(try KafkaSink.make("results", brokers: self.cluster.brokers))
         self.cluster.fail(
@@ -425,7 +427,7 @@ import Testing
         #expect(read.map(\.value) == (0..<20).map { "v\($0)" })
     }
 
-    @Test func `a topic that can't be written is found out before the job starts`() throws {
+    @Test func `an unwritable topic is detected before the job starts`() throws {
         self.cluster.fail(topic: "results", with: RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED)
 
         let error = #expect(throws: ConnectorError.self) {
@@ -435,7 +437,7 @@ import Testing
         #expect(error?.message.contains("topic results") == true)
     }
 
-    @Test func `closing a reader and a writer returns though no broker is there`() throws {
+    @Test func `closing a reader and a writer returns even if all brokers are down`() throws {
         self.cluster.createTopic("clicks")
         let source = try self.makeSource()
         let driver = try StreamDriver(source)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import KafkaConnector
 
-/// Topics that aren't what they were when a job read them last.
+/// Tests of topics that have changed since a job last read them.
 @Suite struct KafkaLogTests {
     private let broker: TestBroker
     private let client: NativeClient
@@ -17,7 +17,7 @@ import Testing
         try self.client.produce(self.topic, Self.records("old", 20))
     }
 
-    @Test func `a job that comes back goes on behind the last record, which it isn't given again`() throws {
+    @Test func `a resumed job continues after the last record, without receiving it again`() throws {
         let driver = try self.resume(at: 15, recordTime: 15)
 
         let read = try driver.read(5)
@@ -25,9 +25,9 @@ import Testing
         #expect(read.map(\.position) == Array(15..<20))
     }
 
-    /// Shorter than what was read, as long, and longer.
+    /// The new log is shorter than, as long as, or longer than the part that was read.
     @Test(arguments: [0, 19, 20, 21, 300])
-    func `a topic that was made anew isn't read on by a job that comes back`(count: Int) throws {
+    func `a resumed job refuses to read a topic that was recreated`(count: Int) throws {
         try self.recreate(with: count)
         let driver = try self.resume(at: 20, recordTime: 20)
 
@@ -39,14 +39,14 @@ import Testing
         #expect(error?.retry == .never)
     }
 
-    @Test func `a job of which only the position is known goes on there`() throws {
+    @Test func `a job that knows only its position resumes there`() throws {
         try self.recreate(with: 25)
         let driver = try self.resume(at: 20, recordTime: nil)
 
         #expect(try driver.read(5).map(\.position) == Array(20..<25))
     }
 
-    @Test func `records that were deleted behind a job's back are no reason to stop where it had read them`() throws {
+    @Test func `deleting records that a job has already read does not stop it`() throws {
         let cluster = MockCluster()
         cluster.createTopic("clicks")
         // The mock brokers keep five megabytes of a partition.
@@ -81,7 +81,7 @@ import Testing
         #expect(read.map(\.position) == Array(first..<75))
     }
 
-    @Test func `a topic that is made anew while it is read isn't read on`() throws {
+    @Test func `reading fails if the topic is recreated meanwhile`() throws {
         let properties: [String: SettingValue] = ["topic.metadata.refresh.interval.ms": .integer(200)]
         let source = try KafkaSource.make(
             [self.topic],
@@ -101,7 +101,7 @@ import Testing
         #expect(error?.message.contains("the topic was made anew") == true, "\(String(describing: error))")
     }
 
-    @Test func `a witness sees the last record that was read, as long as its log is the same`() throws {
+    @Test func `a witness finds the last record that was read while the log is the same`() throws {
         let source = try KafkaSource.make([self.topic], brokers: self.broker.brokers)
         let witness = try #require(source.makeWitness())
         defer { witness.close() }
@@ -113,9 +113,9 @@ import Testing
         #expect([before, after] == [true, true])
     }
 
-    /// No reader hears of it: it is done before anybody asks the brokers for their topics again.
+    /// No reader notices this, because it happens before the next metadata refresh.
     @Test(arguments: [true, false])
-    func `a witness sees that a topic was made anew and filled at once`(hasCheckpoint: Bool) throws {
+    func `a witness detects a topic that was recreated and immediately refilled`(hasCheckpoint: Bool) throws {
         let source = try KafkaSource.make([self.topic], brokers: self.broker.brokers)
         let driver = try StreamDriver(source)
         try driver.reader.add([StreamSplit(name: "\(self.topic)/0", position: 0)])
@@ -132,7 +132,7 @@ import Testing
         #expect(error?.retry == .never)
     }
 
-    @Test func `a witness that no broker answers can tell nothing, and ends no job`() throws {
+    @Test func `a witness that reaches no broker confirms nothing, and does not fail the job`() throws {
         let cluster = MockCluster()
         cluster.createTopic("clicks")
         let witness = try #require(try KafkaSource.make(["clicks"], brokers: cluster.brokers).makeWitness())
@@ -152,7 +152,7 @@ import Testing
     private func recreate(with count: Int) throws {
         try self.client.deleteTopic(self.topic)
         try self.client.createTopic(self.topic)
-        // A client of its own knows nothing of the old one.
+        // A new client has no cached metadata of the old topic.
         if count > 0 { try NativeClient(self.broker.brokers).produce(self.topic, Self.records("new", count)) }
     }
 

@@ -4,7 +4,7 @@ import Testing
 
 @testable import KafkaConnector
 
-/// Reading from a broker that keeps what it is given.
+/// Tests of reading from a broker that stores its records.
 @Suite struct KafkaReaderTests {
     private let broker: TestBroker
     private let client: NativeClient
@@ -15,7 +15,7 @@ import Testing
         self.client = try NativeClient(self.broker.brokers)
     }
 
-    @Test func `partitions are splits with names, and earliest is where records begin`() throws {
+    @Test func `partitions are named splits, and earliest starts at the first record`() throws {
         try self.client.createTopic(self.topic, partitions: 3)
         try self.client.produce(self.topic, TestRecord.numbered(0..<4, partition: 1))
 
@@ -24,7 +24,7 @@ import Testing
         #expect(splits == (0..<3).map { StreamSplit(name: "\(self.topic)/\($0)", position: 0) })
     }
 
-    @Test func `messages come with key, value, time and position, in order`() throws {
+    @Test func `messages arrive in order with key, value, time and position`() throws {
         try self.client.createTopic(self.topic)
         let written = (0..<500).map { TestRecord(key: "k\($0 % 7)", value: "v\($0)", time: Int64($0 + 1)) }
         try self.client.produce(self.topic, written)
@@ -37,7 +37,7 @@ import Testing
         #expect(read.map(\.time) == written.map(\.time))
     }
 
-    @Test func `a header is found by its name, of several the last`() throws {
+    @Test func `a header is looked up by name, and the last duplicate wins`() throws {
         try self.client.createTopic(self.topic)
         let headers = [[("tenant", "a"), ("trace", "t1")], [("tenant", "b"), ("tenant", "c")], []]
         let written = headers.map { TestRecord(value: "v", headers: $0) }
@@ -58,7 +58,7 @@ import Testing
         #expect(traces == ["t1", nil, nil])
     }
 
-    @Test func `latest begins behind the last record`() throws {
+    @Test func `latest starts after the last record`() throws {
         try self.client.createTopic(self.topic)
         try self.client.produce(self.topic, TestRecord.numbered(0..<5))
 
@@ -67,13 +67,13 @@ import Testing
         #expect(splits.map(\.position) == [5])
     }
 
-    @Test func `a partition that is found later begins at its first record, also for latest`() throws {
+    @Test func `a partition that is discovered later starts at its first record, even with latest`() throws {
         try self.client.createTopic(self.topic)
         try self.client.produce(self.topic, TestRecord.numbered(0..<5))
         let source = try self.makeSource(["from": .string("latest")])
         #expect(try source.discoverSplits().map(\.position) == [5])
         try self.client.addPartitions(to: self.topic, total: 2)
-        // A client of its own knows at once that there are two.
+        // A new client immediately sees both partitions.
         try NativeClient(self.broker.brokers).produce(self.topic, TestRecord.numbered(5..<8, partition: 1))
 
         let later = try source.discoverLaterSplits()
@@ -82,7 +82,7 @@ import Testing
         #expect(later.last?.position == 0)
     }
 
-    @Test func `a time is where the first record of it or later lies`() throws {
+    @Test func `a start time selects the first record at or after that time`() throws {
         try self.client.createTopic(self.topic, partitions: 2)
         try self.client.produce(self.topic, TestRecord.numbered(0..<5))
 
@@ -95,7 +95,7 @@ import Testing
         #expect(after.map(\.position) == [5, 0])
     }
 
-    @Test func `committed is what was published to the group, and the beginning where nothing was`() throws {
+    @Test func `committed starts at the group's published offset, or at the start if there is none`() throws {
         try self.client.createTopic(self.topic, partitions: 2)
         try self.client.produce(self.topic, TestRecord.numbered(0..<5))
         let options: [String: SettingValue] = ["from": .string("committed"), "group": .string(self.topic)]
@@ -116,7 +116,7 @@ import Testing
         #expect(driver.reader.warning == nil)
     }
 
-    @Test func `reading is taken up at a position`() throws {
+    @Test func `reading resumes at a given position`() throws {
         try self.client.createTopic(self.topic, partitions: 2)
         try self.client.produce(self.topic, TestRecord.numbered(0..<100))
         try self.client.produce(self.topic, TestRecord.numbered(100..<110, partition: 1))
@@ -131,7 +131,7 @@ import Testing
         #expect(read.filter { $0.split == 1 }.map(\.value) == ["v97", "v98", "v99"])
     }
 
-    @Test func `splits that are added later are read beside the first`() throws {
+    @Test func `splits that are added later are read along with the first ones`() throws {
         try self.client.createTopic(self.topic, partitions: 2)
         try self.client.produce(self.topic, TestRecord.numbered(0..<3))
         try self.client.produce(self.topic, TestRecord.numbered(3..<6, partition: 1))
@@ -148,7 +148,7 @@ import Testing
         #expect(try driver.read(1).map(\.value) == ["v6"])
     }
 
-    @Test func `a message without a value is told from an empty one, and headers are passed over`() throws {
+    @Test func `a missing value is distinguished from an empty one, and headers are skipped`() throws {
         try self.client.createTopic(self.topic)
         try self.client.produce(
             self.topic,
@@ -194,7 +194,7 @@ import Testing
         #expect(later.map(\.name) == ["\(prefix)-a/0", "\(prefix)-b/0", "\(prefix)-bb/0", "\(prefix)-bb/1"])
     }
 
-    @Test func `a pattern that matches nothing says so`() throws {
+    @Test func `a pattern that matches nothing is an error`() throws {
         let source = try KafkaSource.make(
             ["nothing-\(self.topic)"],
             brokers: self.broker.brokers,
@@ -206,7 +206,7 @@ import Testing
         #expect(error?.message.contains("none of its") == true, "\(String(describing: error))")
     }
 
-    @Test func `a paused split is silent, and nothing of it is lost or comes twice`() throws {
+    @Test func `a paused split delivers nothing, and no record is lost or duplicated`() throws {
         try self.client.createTopic(self.topic, partitions: 2)
         try self.client.produce(self.topic, TestRecord.numbered(0..<1_000))
         let driver = try StreamDriver(try self.makeSource(), blockCapacity: 10)
@@ -214,7 +214,7 @@ import Testing
         var read = try driver.read(25)
 
         try driver.reader.setPaused(0, true)
-        // One poll may still hand over what was there.
+        // One more poll may return messages that were already fetched.
         read += try driver.poll()
         try self.client.produce(self.topic, TestRecord.numbered(0..<100, partition: 1))
         let whilePaused = try driver.read { $0.count { $0.split == 1 } >= 100 }
@@ -226,7 +226,7 @@ import Testing
         #expect(read.filter { $0.split == 0 }.map(\.position) == (0..<1_000).map { Int64($0) })
     }
 
-    @Test func `a split that was paused at its end goes on with the next record`() throws {
+    @Test func `a split that was paused at its end resumes with the next record`() throws {
         try self.client.createTopic(self.topic)
         try self.client.produce(self.topic, TestRecord.numbered(0..<3))
         let driver = try StreamDriver(try self.makeSource())
@@ -244,7 +244,7 @@ import Testing
         #expect(read.map(\.position) == Array(0..<12))
     }
 
-    @Test func `a paused split stays so when others are added`() throws {
+    @Test func `a paused split stays paused when others are added`() throws {
         try self.client.createTopic(self.topic, partitions: 2)
         try self.client.produce(self.topic, TestRecord.numbered(0..<10))
         try self.client.produce(self.topic, TestRecord.numbered(10..<20, partition: 1))
@@ -263,14 +263,14 @@ import Testing
         #expect(read.map(\.position) == (0..<10).map { Int64($0) })
     }
 
-    @Test func `a reader that waits is woken by a message`() throws {
+    @Test func `a waiting reader is woken by a message`() throws {
         try self.client.createTopic(self.topic)
         let bell = Bell()
         let reader = try self.makeSource().makeStreamReader { bell.signal() }
         defer { reader.close() }
         try reader.add([StreamSplit(name: "\(self.topic)/0", position: 0)])
         let block = MessageBlock(capacity: 8)
-        // Everything that comes by itself: the end of the split, at most.
+        // Drain the unsolicited events, which are at most the end of the split.
         while bell.wait(milliseconds: 1_500) { try reader.poll(into: block) }
 
         try self.client.produce(self.topic, TestRecord.numbered(0..<1))
@@ -281,7 +281,7 @@ import Testing
         #expect(block.count == 1)
     }
 
-    @Test func `a split that was paused before its first message begins where it was to begin`() throws {
+    @Test func `a split that was paused before its first message starts at its assigned position`() throws {
         try self.client.createTopic(self.topic)
         try self.client.produce(self.topic, TestRecord.numbered(0..<50))
         let driver = try StreamDriver(try self.makeSource())
@@ -294,7 +294,7 @@ import Testing
         #expect(read.map(\.position) == (7..<50).map { Int64($0) })
     }
 
-    @Test func `aborted transactions aren't read, and marks of transactions are no records`() throws {
+    @Test func `aborted transactions and transaction markers are not read as records`() throws {
         try self.client.createTopic(self.topic)
         let writer = try NativeClient(self.broker.brokers, ["transactional.id": self.topic])
         try writer.initTransactions()
@@ -304,7 +304,7 @@ import Testing
             if commits { try writer.commit() } else { try writer.abort() }
         }
 
-        // Which ends where the end is the position behind the last message.
+        // This finishes only if the end position is the position after the last message.
         let read = try self.makeSource().readAll()
 
         #expect(read.map(\.value) == ["v0", "v1", "v2", "v6", "v7", "v8"])
@@ -312,7 +312,7 @@ import Testing
         #expect(gaps.contains { $0 > 1 }, "the marks take positions")
     }
 
-    @Test func `an open transaction isn't read before it is committed, and a split is at its end meanwhile`() throws {
+    @Test func `an open transaction is not read until it commits, and the split is caught up meanwhile`() throws {
         try self.client.createTopic(self.topic)
         let writer = try NativeClient(self.broker.brokers, ["transactional.id": self.topic])
         try writer.initTransactions()
@@ -325,7 +325,7 @@ import Testing
         try driver.reader.add([StreamSplit(name: "\(self.topic)/0", position: 0)])
 
         let whileOpen = try driver.read(3)
-        // Nothing more can be read for now: who waits for that needn't wait for the transaction.
+        // Nothing more is readable for now, so a caller that waits for the end need not wait for the transaction.
         let none = try driver.read { _ in driver.reader.advance(of: 0) == .caughtUp }
         let end = driver.reader.endPosition(of: 0)
         try writer.commit()
@@ -333,12 +333,12 @@ import Testing
 
         #expect(whileOpen.map(\.value) == ["v0", "v1", "v2"])
         #expect(none.isEmpty)
-        // The marks of the first transaction may count.
+        // The markers of the first transaction may occupy positions.
         #expect(end == (try #require(whileOpen.last)).position + 1)
         #expect(afterwards.map(\.value) == ["v3", "v4", "v5"])
     }
 
-    @Test func `a program may ask for what isn't committed`() throws {
+    @Test func `a program may request uncommitted records`() throws {
         try self.client.createTopic(self.topic)
         let writer = try NativeClient(self.broker.brokers, ["transactional.id": self.topic])
         try writer.initTransactions()
@@ -352,7 +352,7 @@ import Testing
         #expect(try driver.read(3).map(\.value) == ["v0", "v1", "v2"])
     }
 
-    @Test func `a position behind the end of a log is an error, not a jump`() throws {
+    @Test func `a position beyond the end of the log is an error, not a reset`() throws {
         try self.client.createTopic(self.topic)
         try self.client.produce(self.topic, TestRecord.numbered(0..<5))
         let driver = try StreamDriver(try self.makeSource())
@@ -365,7 +365,7 @@ import Testing
         #expect(error?.retry == .never)
     }
 
-    @Test func `a split has caught up once it was read to its end, and not before the brokers answered`() throws {
+    @Test func `a split is caught up once it is read to its end, and not before the brokers respond`() throws {
         try self.client.createTopic(self.topic)
         try self.client.produce(self.topic, TestRecord.numbered(0..<5))
         let driver = try StreamDriver(try self.makeSource(), blockCapacity: 2)
@@ -383,7 +383,7 @@ import Testing
         #expect(driver.reader.advance(of: 0) == .caughtUp)
     }
 
-    @Test func `a split with nothing in it catches up when the brokers say so`() throws {
+    @Test func `an empty split is caught up when the brokers report its end`() throws {
         try self.client.createTopic(self.topic)
         let driver = try StreamDriver(try self.makeSource())
         try driver.reader.add([StreamSplit(name: "\(self.topic)/0", position: 0)])
@@ -395,7 +395,7 @@ import Testing
         #expect(read.isEmpty)
     }
 
-    @Test func `the end of a split is known and moves`() throws {
+    @Test func `the end position of a split is known and advances`() throws {
         try self.client.createTopic(self.topic)
         try self.client.produce(self.topic, TestRecord.numbered(0..<5))
         let driver = try StreamDriver(try self.makeSource(), blockCapacity: 2)

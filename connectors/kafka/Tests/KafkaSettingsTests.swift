@@ -4,11 +4,13 @@ import Testing
 
 @testable import KafkaConnector
 
-/// What programs may write, without any broker.
+/// Tests of the settings that programs may use.
+///
+/// They need no broker.
 @Suite struct KafkaSettingsTests {
     private static let brokers: [String: SettingValue] = ["brokers": .string("b:9092")]
 
-    @Test func `calls of other connectors are left to them`() throws {
+    @Test func `calls of other connectors are ignored`() throws {
         let call = ConnectorSettings(name: "distributed-files", arguments: [.string("x")], options: [:])
 
         #expect(try KafkaConnector(defaults: [:]).makeSource(call) == nil)
@@ -16,7 +18,7 @@ import Testing
     }
 
     @Test(arguments: ["kafka-topic", "kafka-stream"])
-    func `both names read and write`(name: String) throws {
+    func `both connector names can read and write`(name: String) throws {
         let call = ConnectorSettings(name: name, arguments: [.string("clicks")], options: Self.brokers)
 
         #expect(try KafkaConnector(defaults: [:]).makeSource(call)?.summary == "Kafka topic clicks")
@@ -35,20 +37,20 @@ import Testing
         #expect(try Self.source([:], ["kafka.bootstrap.servers": "s:1"]).configuration.brokers == "s:1")
     }
 
-    /// The library would take it for a shorter one.
-    @Test func `a value with a zero in it is refused`() {
+    /// The library would truncate the value.
+    @Test func `a value with a NUL byte is refused`() {
         #expect(NativeConfiguration.verdict(on: "client.id", "weir") == .accepted)
         #expect(NativeConfiguration.verdict(on: "client.id", "weir\0more") != .accepted)
     }
 
-    @Test func `no brokers is an error that says how to name them`() {
+    @Test func `the error for missing brokers explains how to set them`() {
         let error = #expect(throws: ConnectorError.self) { try Self.source([:], ["brokers": "ignored:1"]) }
 
         #expect(error?.message.contains("-D kafka.brokers=host:port") == true)
         #expect(error?.domain == .user)
     }
 
-    @Test func `properties of the call win over the defaults, and what Weir needs over both`() throws {
+    @Test func `the call's properties override the defaults, and required properties override both`() throws {
         let properties: [String: SettingValue] = ["linger.ms": .integer(20), "client.id": .string("mine")]
         let source = try Self.source(
             ["brokers": .string("b:1"), "properties": .map(properties)],
@@ -69,7 +71,7 @@ import Testing
             (["message.timeout.ms": "9000"], "30000", nil),
         ] as [([String: String], String, String?)]
     )
-    func `nothing waits longer than a transaction may last, and a request much shorter`(
+    func `no timeout exceeds the transaction timeout, and the request timeout is much shorter`(
         given: [String: String],
         requestMilliseconds: String,
         messageMilliseconds: String?
@@ -98,7 +100,7 @@ import Testing
         ("sasl.kerberos.kinit.cmd", "other code"), ("dr_msg_cb", "call librdkafka"),
         ("group.instance.id", "share the partitions out"),
     ])
-    func `a property that guarantees need is refused with the reason`(name: String, reason: String) {
+    func `a property that the guarantees depend on is refused with the reason`(name: String, reason: String) {
         let error = #expect(throws: ConnectorError.self) {
             try Self.source(["brokers": .string("b:1"), "properties": .map([name: .string("1")])])
         }
@@ -113,7 +115,7 @@ import Testing
         ("linger.ms", .string("soon"), "\"linger.ms\" in :properties: "),
         ("linger.ms", .list([]), "must be a string, a number, true or false"),
     ])
-    func `a property that isn't one, or has a wrong value, is named`(name: String, value: SettingValue, part: String) {
+    func `the error for an unknown property or an invalid value names the property`(name: String, value: SettingValue, part: String) {
         let error = #expect(throws: ConnectorError.self) {
             try Self.source(["brokers": .string("b:1"), "properties": .map([name: value])])
         }
@@ -121,14 +123,14 @@ import Testing
         #expect(error?.message.contains(part) == true, "\(String(describing: error))")
     }
 
-    @Test func `a wrong default is named as one`() {
+    @Test func `an invalid default is reported as a default`() {
         let error = #expect(throws: ConnectorError.self) { try Self.source(Self.brokers, ["kafka.sasl.pasword": "x"]) }
 
         #expect(error?.message.contains("the default kafka.sasl.pasword is no property") == true)
         #expect(error?.message.contains("did you mean \"sasl.password\"?") == true)
     }
 
-    @Test func `no secret is in a description, a summary or what reflection finds`() throws {
+    @Test func `no secret appears in a description, a summary or reflection output`() throws {
         let secret = "correct-horse"
         let properties: [String: SettingValue] = [
             "sasl.password": .string(secret), "ssl.key.password": .string(secret),
@@ -149,7 +151,7 @@ import Testing
         #expect(!(source.summary + sink.summary).contains(secret))
     }
 
-    @Test func `no secret is in an error, whoever quotes it`() throws {
+    @Test func `no secret appears in an error, even if the library quotes it`() throws {
         let options: [String: SettingValue] = [
             "brokers": .string("b:1"), "properties": .map(["sasl.password": .string("correct-horse")]),
         ]
@@ -162,7 +164,7 @@ import Testing
         #expect(!error.message.contains("correct-horse"))
     }
 
-    @Test func `a secret with a wrong form isn't quoted`() {
+    @Test func `a malformed secret is not quoted`() {
         let properties: [String: SettingValue] = [
             "ssl.key.pem": .string("correct-horse"), "security.protocol": .string("ssl"),
         ]
@@ -180,12 +182,12 @@ import Testing
         (SettingValue.string("earliest"), StartPosition.earliest), (.string("latest"), .latest),
         (.string("committed"), .committed), (.integer(1_700_000_000_000), .time(1_700_000_000_000)), (.nil, .earliest),
     ])
-    func `a start is a word or a time`(value: SettingValue, start: StartPosition) throws {
+    func `a start position is a keyword or a time`(value: SettingValue, start: StartPosition) throws {
         #expect(try Self.source(["brokers": .string("b:1"), "group": .string("g"), "from": value]).start == start)
     }
 
     @Test(arguments: [SettingValue.string("beginning"), .integer(-1), .boolean(true)])
-    func `any other start is refused`(value: SettingValue) {
+    func `any other start position is refused`(value: SettingValue) {
         let error = #expect(throws: ConnectorError.self) {
             try Self.source(["brokers": .string("b:1"), "from": value])
         }
@@ -202,7 +204,7 @@ import Testing
     }
 
     @Test(arguments: ["click stream", "events-.*", "a/b", "..", String(repeating: "x", count: 250)])
-    func `a name that no topic can have is refused`(name: String) {
+    func `an invalid topic name is refused`(name: String) {
         let error = #expect(throws: ConnectorError.self) { try Self.source(Self.brokers, topics: [name]) }
 
         #expect(error?.message.contains("no topic is called so") == true)
@@ -220,13 +222,13 @@ import Testing
         #expect(try TopicPattern(pattern).matches(name) == isMatch)
     }
 
-    @Test func `a pattern that isn't one, or never ends, is refused`() throws {
+    @Test func `a pattern that is invalid or backtracks excessively is refused`() throws {
         #expect(throws: ConnectorError.self) { try TopicPattern("a(") }
         let endless = try TopicPattern("(a|aa)+(a|aa)+[bc]")
         #expect(throws: ConnectorError.self) { try endless.matches(String(repeating: "a", count: 200)) }
     }
 
-    @Test func `a sink takes one topic and no options of a source`() {
+    @Test func `a sink accepts one topic and no source options`() {
         let connector = KafkaConnector(defaults: [:])
         let two = ConnectorSettings(
             name: "kafka-topic",
@@ -241,7 +243,7 @@ import Testing
         #expect(throws: ConnectorError.self) { try connector.makeSink(from) }
     }
 
-    @Test func `a job that ends can neither read nor write a topic`() throws {
+    @Test func `a batch job can neither read nor write a topic`() throws {
         let source = try Self.source(Self.brokers)
         let sink = try KafkaSink.make("clicks", brokers: "b:1")
 
@@ -254,7 +256,7 @@ import Testing
         #expect(written?.message.contains("define-streaming-job") == true)
     }
 
-    @Test func `what the program says about exactly once is known`() throws {
+    @Test func `a sink exposes the program's exactly-once option`() throws {
         let asked = try KafkaSink.make("t", brokers: "b:1", options: ["exactly-once": .boolean(false)])
 
         #expect(asked.wantsExactlyOnce == false)

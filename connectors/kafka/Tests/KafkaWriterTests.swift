@@ -4,7 +4,7 @@ import Testing
 
 @testable import KafkaConnector
 
-/// Writing once or more, to a broker that keeps what it is given.
+/// Tests of at-least-once writing to a broker that stores its records.
 @Suite struct KafkaWriterTests {
     private let broker: TestBroker
     private let client: NativeClient
@@ -27,7 +27,7 @@ import Testing
         #expect(read.allSatisfy { $0.key == "k" && $0.time == 1_234 })
     }
 
-    @Test func `a time that is still to come becomes that of writing, as brokers refuse it`() throws {
+    @Test func `a future timestamp is replaced by the current time, because brokers refuse it`() throws {
         try self.client.createTopic(self.topic)
         let driver = try WriterDriver(try self.makeSink())
         let tomorrow = Int64(Date.now.timeIntervalSince1970 * 1_000) + 86_400_000
@@ -38,7 +38,7 @@ import Testing
         #expect((tomorrow - 86_400_000...tomorrow - 80_000_000).contains(time))
     }
 
-    @Test func `no key, no value and empty ones arrive as what they are`() throws {
+    @Test func `missing and empty keys and values arrive unchanged`() throws {
         try self.client.createTopic(self.topic)
         let driver = try WriterDriver(try self.makeSink())
 
@@ -49,7 +49,7 @@ import Testing
         #expect(read.map(\.value) == [nil, "", "x", "y", nil])
     }
 
-    /// Computed by hand from Java's murmur2, masked, modulo 8.
+    /// The expected partition is Java's murmur2 hash, masked, modulo 8.
     @Test func `keys go to the partitions that Java's client chooses`() throws {
         try self.client.createTopic(self.topic, partitions: 8)
         let driver = try WriterDriver(try self.makeSink())
@@ -74,7 +74,7 @@ import Testing
         #expect(try KafkaSource.make([topic], brokers: self.broker.brokers).readAll().count == 200)
     }
 
-    @Test func `a full queue takes fewer, wakes, and loses nothing`() throws {
+    @Test func `a full queue accepts fewer records, wakes the writer, and loses nothing`() throws {
         try self.client.createTopic(self.topic)
         let options: [String: SettingValue] = ["properties": .map(["queue.buffering.max.messages": .integer(10)])]
         let driver = try WriterDriver(try KafkaSink.make(self.topic, brokers: self.broker.brokers, options: options))
@@ -87,7 +87,7 @@ import Testing
         #expect(try self.readAll().map(\.value) == (0..<500).map { "v\($0)" })
     }
 
-    @Test func `a record that is too large is described, and what to do`() throws {
+    @Test func `the error for an oversized record describes it and gives advice`() throws {
         try self.client.createTopic(self.topic)
         let driver = try WriterDriver(try self.makeSink())
         let large = String(repeating: "x", count: 2_000_000)
@@ -105,13 +105,13 @@ import Testing
         #expect(error?.retry == .never)
     }
 
-    @Test func `preparing makes a topic where the broker does so when asked`() throws {
+    @Test func `preparing a sink creates the topic if the broker creates topics automatically`() throws {
         try self.makeSink().prepareStream()
 
         #expect(try KafkaSource.make([self.topic], brokers: self.broker.brokers).discoverSplits().isEmpty == false)
     }
 
-    @Test func `closing gives up what isn't delivered and returns`() throws {
+    @Test func `closing discards undelivered records and returns`() throws {
         try self.client.createTopic(self.topic)
         let options: [String: SettingValue] = ["properties": .map(["linger.ms": .integer(60_000)])]
         let sink = try KafkaSink.make(self.topic, brokers: self.broker.brokers, options: options)
@@ -156,7 +156,8 @@ import Testing
     }
 }
 
-/// Does what the engine does with a writer: writes what it takes, and waits for its wake where it is full.
+/// A driver that uses a writer as the engine does: it writes what the writer accepts, and waits for a wakeup when the
+/// writer is full.
 final class WriterDriver {
     let writer: any StreamWriter
     private let bell: Bell
@@ -173,7 +174,7 @@ final class WriterDriver {
 
     /// Writes a block and waits until it is delivered.
     ///
-    /// Waits for wakes only: a test fails where they don't come.
+    /// It waits only for wakeups, so the test fails if one is missing.
     func deliver(_ block: OutputBlock, from first: Int = 0) throws {
         let deadline = ContinuousClock.now + StreamDriver.timeout
         var index = first

@@ -2,9 +2,9 @@ import Testing
 
 @testable import KafkaConnector
 
-/// Which markers a delivery accepts when it reconnects.
+/// Tests of which markers a delivery accepts when it reconnects.
 @Suite struct MarkerOwnershipTests {
-    /// Has committed checkpoint 4, and does not know the outcome of checkpoint 5.
+    /// An ownership that has committed checkpoint 4, and does not know the outcome of checkpoint 5.
     private static var ownership: MarkerOwnership {
         var ownership = MarkerOwnership(writer: "me")
         ownership.didRead(DeliveryMarker(checkpoint: 3, writer: "predecessor"))
@@ -27,7 +27,7 @@ import Testing
         #expect(!Self.ownership.accepts(DeliveryMarker(checkpoint: checkpoint, writer: "other")))
     }
 
-    @Test func `without metadata the number decides`() {
+    @Test func `a marker without metadata is accepted or refused by its number`() {
         let accepted = (4...6).filter { Self.ownership.accepts(DeliveryMarker(checkpoint: Int64($0), writer: "")) }
 
         #expect(accepted == [4, 5])

@@ -1,7 +1,7 @@
 import CRdkafka
 import Foundation
 
-/// librdkafka without anything of Weir: what puts records into brokers for tests, and makes topics there.
+/// A plain librdkafka client, independent of Weir, that creates topics and produces records for tests.
 @safe
 final class NativeClient {
     struct Failure: Error, CustomStringConvertible {
@@ -29,7 +29,7 @@ final class NativeClient {
         unsafe rd_kafka_destroy(self.handle)
     }
 
-    /// Makes a topic that keeps records whatever their time.
+    /// Creates a topic with unlimited retention.
     func createTopic(_ name: String, partitions: Int = 1) throws {
         let topic = unsafe rd_kafka_NewTopic_new(name, Int32(partitions), 1, nil, 0)
         defer { unsafe rd_kafka_NewTopic_destroy(topic) }
@@ -178,7 +178,7 @@ struct TestRecord {
     var partition: Int32 = 0
     var headers: [(String, String)] = []
 
-    /// Records with values from a number on, without keys.
+    /// Returns records without keys, with one numbered value for each element of the range.
     static func numbered(_ range: Range<Int>, partition: Int32 = 0) -> [TestRecord] {
         range.map { TestRecord(value: "v\($0)", time: Int64($0 * 1_000 + 1_000), partition: partition) }
     }

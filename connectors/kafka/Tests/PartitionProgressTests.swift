@@ -3,14 +3,14 @@ import Testing
 
 @testable import KafkaConnector
 
-/// What comes of a partition, and what follows from it.
+/// Tests of how a partition's progress responds to messages and events.
 @Suite struct PartitionProgressTests {
     private static let partition = TopicPartition(topic: "clicks", partition: 0)
 
-    /// A partition of which a checkpoint knows 200 records, the last of them of time 7.
+    /// A partition for which a checkpoint has recorded 200 records, the last with time 7.
     private let known = PartitionProgress(Self.partition, next: 200, recordTime: 7)
 
-    @Test func `one that was never read begins at its position, and takes each message once`() {
+    @Test func `an unread partition starts at its position, and accepts each message once`() {
         var progress = PartitionProgress(Self.partition, next: 3, recordTime: nil)
 
         let outcomes = [3, 4, 4, 3, 9].map { progress.take(position: $0, time: 1) }
@@ -20,7 +20,7 @@ import Testing
         #expect(progress.start == 10)
     }
 
-    @Test func `the last record that was read is read once more, and isn't handed out`() {
+    @Test func `the last record that was read is fetched again, but not delivered`() {
         var progress = self.known
         #expect(progress.start == 199)
 
@@ -30,20 +30,20 @@ import Testing
     }
 
     @Test(arguments: [8, nil] as [Int64?])
-    func `another record in its place shows another log`(time: Int64?) {
+    func `a different record at that position reveals a different log`(time: Int64?) {
         var progress = self.known
 
         #expect(progress.take(position: 199, time: time) == .foreign)
     }
 
-    @Test func `a log that was compacted goes on with the next record that it has`() {
+    @Test func `a compacted log continues with its next remaining record`() {
         var progress = self.known
 
         #expect(progress.take(position: 204, time: 8) == .takeFirst)
         #expect(progress.next == 205)
     }
 
-    @Test func `a log that has nothing behind the last record is at its end`() {
+    @Test func `a log with nothing after the last record is at its end`() {
         var progress = self.known
 
         #expect(progress.reachEnd(at: 200) == .skip)
@@ -51,7 +51,7 @@ import Testing
         #expect(progress.advance == .caughtUp)
     }
 
-    @Test func `a log that ends before the position isn't at its end but short, until the record is there`() {
+    @Test func `a log that ends before the position is short, not at its end, until the record arrives`() {
         var progress = self.known
 
         #expect(progress.reachEnd(at: 199) == .skip)
@@ -62,7 +62,7 @@ import Testing
         #expect(!progress.isShort)
     }
 
-    @Test func `where all that was read has been deleted, reading goes on behind it`() {
+    @Test func `reading continues at the position if all earlier records were deleted`() {
         var progress = self.known
 
         #expect(progress.handleOutOfRange() == .restart)
@@ -72,7 +72,7 @@ import Testing
         #expect(progress.take(position: 200, time: 8) == .takeFirst)
     }
 
-    @Test func `the same where nothing is left`() {
+    @Test func `reading continues at the position if all records were deleted`() {
         var progress = self.known
 
         #expect(progress.handleOutOfRange() == .restart)
@@ -80,7 +80,7 @@ import Testing
         #expect(progress.start == 200)
     }
 
-    @Test func `a log that begins before the last record and doesn't reach to it is another one`() {
+    @Test func `a log that starts and ends before the last record is a different log`() {
         var (filled, empty) = (self.known, self.known)
 
         #expect([filled.handleOutOfRange(), empty.handleOutOfRange()] == [.restart, .restart])
@@ -88,13 +88,13 @@ import Testing
         #expect(empty.reachEnd(at: 0) == .foreign)
     }
 
-    @Test func `a position that the log doesn't have is the end of reading where nothing is in doubt`() {
+    @Test func `an out-of-range position ends reading if there is no earlier record to verify`() {
         var progress = PartitionProgress(Self.partition, next: 3, recordTime: nil)
 
         #expect(progress.handleOutOfRange() == .foreign)
     }
 
-    @Test func `a log is doubted where something is known of it`() {
+    @Test func `a log is re-verified only if a record of it is known`() {
         var (unknown, known) = (PartitionProgress(Self.partition, next: 0, recordTime: nil), self.known)
         _ = known.take(position: 199, time: 7)
 

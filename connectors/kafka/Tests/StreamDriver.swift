@@ -4,7 +4,7 @@ import Testing
 
 @testable import KafkaConnector
 
-/// Wakes a test that waits for a connector.
+/// A semaphore that wakes a test that waits for a connector.
 final class Bell: Sendable {
     private let semaphore = DispatchSemaphore(value: 0)
 
@@ -12,7 +12,7 @@ final class Bell: Sendable {
         self.semaphore.signal()
     }
 
-    /// Waits for a ring, or until that much time is over.
+    /// Waits for a signal or the timeout.
     @discardableResult
     func wait(milliseconds: Int) -> Bool {
         self.semaphore.wait(timeout: .now() + .milliseconds(milliseconds)) == .success
@@ -36,9 +36,9 @@ struct ReadMessage: Hashable {
     }
 }
 
-/// Does what the engine does with a reader: polls it, and waits for its wake when there is nothing.
+/// A driver that uses a reader as the engine does: it polls, and waits for a wakeup when there are no messages.
 final class StreamDriver {
-    /// How long a test waits before it fails.
+    /// The time that a test waits before it fails.
     static let timeout = Duration.seconds(30)
 
     let reader: any StreamReader
@@ -62,7 +62,7 @@ final class StreamDriver {
         return (0..<self.block.count).map { ReadMessage(self.block[$0]) }
     }
 
-    /// The values of a header of the messages that the last poll gave.
+    /// Returns the value of a header for each message of the last poll.
     func headers(_ name: String) -> [String?] {
         (0..<self.block.count).map { index in
             unsafe Array(name.utf8).withUnsafeBytes { bytes in
@@ -72,7 +72,7 @@ final class StreamDriver {
         }
     }
 
-    /// Polls until `condition` holds for what was read.
+    /// Polls until `condition` holds for the messages that were read.
     func read(until condition: ([ReadMessage]) -> Bool) throws -> [ReadMessage] {
         var messages: [ReadMessage] = []
         let deadline = ContinuousClock.now + Self.timeout
@@ -92,7 +92,7 @@ final class StreamDriver {
         try self.read { $0.count >= count }
     }
 
-    /// Reads until a split says that it is at its end.
+    /// Reads until every split reports that it is at its end.
     func readToEnd(ofSplits splitCount: Int, from starts: [Int64]) throws -> [ReadMessage] {
         var next = starts
         return try self.read { messages in
@@ -103,7 +103,7 @@ final class StreamDriver {
 }
 
 extension KafkaSource {
-    /// A source that reads topics of a test's brokers.
+    /// Returns a source that reads topics from a test's brokers.
     static func make(
         _ topics: [String],
         brokers: String,
@@ -112,12 +112,12 @@ extension KafkaSource {
         var options = options
         options["brokers"] = .string(brokers)
         let call = ConnectorSettings(name: "kafka-topic", arguments: topics.map { .string($0) }, options: options)
-        // The mock brokers answer a fetch no earlier than this.
+        // The mock brokers delay each fetch response by this long.
         let source = try KafkaConnector(defaults: ["kafka.fetch.wait.max.ms": "10"]).makeSource(call)
         return try #require(source as? KafkaSource)
     }
 
-    /// Everything that is committed in the topics now, in order within each split.
+    /// Returns all currently committed messages of the topics, in order within each split.
     func readAll() throws -> [ReadMessage] {
         let splits = try self.discoverSplits()
         let driver = try StreamDriver(self)

@@ -1,9 +1,11 @@
 import Foundation
 import Synchronization
 
-/// noida-db, a broker with transactions: one for all tests of a process, with data of its own in a temporary folder.
+/// An instance of noida-db, a broker that supports transactions.
 ///
-/// It ends with this process, however that ends: a shell beside it waits for that.
+/// All tests of a process share it, and its data is in a temporary folder.
+///
+/// A shell process stops the broker when this process exits for any reason.
 final class TestBroker: Sendable {
     struct Missing: Error, CustomStringConvertible {
         let description: String
@@ -14,15 +16,15 @@ final class TestBroker: Sendable {
 
     let brokers: String
 
-    /// Keeps the pipe open whose end tells the shell that this process is gone.
+    /// The pipe whose closure notifies the shell that this process has exited.
     private let lifeline: Pipe
 
-    /// The broker, started by the first test that asks for it.
+    /// Returns the shared broker, starting it on first use.
     static func running() throws -> TestBroker {
         try self.shared.get()
     }
 
-    /// A name that no other topic, group or transaction of the broker has.
+    /// Returns a name that no other topic, group or transaction of the broker has.
     static func uniqueName(_ prefix: String) -> String {
         "\(prefix)-\(self.topicCount.add(1, ordering: .relaxed).newValue)"
     }
@@ -37,7 +39,7 @@ final class TestBroker: Sendable {
         }
         let folder = FileManager.default.temporaryDirectory.appending(path: "weir-kafka-\(UUID().uuidString)")
         try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
-        // Threads of a test block signals, and so do the processes they start: only this one can't be.
+        // Test threads block signals, and child processes inherit that mask. Only SIGKILL cannot be blocked.
         let script = """
             "$0" start --only kafka --kafka-port 0 --host 127.0.0.1 --data-dir "$1" & broker=$!
             exec 1>&-
@@ -56,7 +58,7 @@ final class TestBroker: Sendable {
         self.lifeline = lifeline
     }
 
-    /// Reads what the broker prints until it names its port.
+    /// Reads the broker's output until it prints its port.
     private static func address(in output: FileHandle) throws -> String {
         var text = ""
         while true {

@@ -5,7 +5,7 @@ import Testing
 @testable import StdoutConnector
 
 @Suite struct StdoutSinkTests {
-    @Test func `records of partitions that write at once stay whole`() async throws {
+    @Test func `records from concurrently writing partitions stay intact`() async throws {
         let file = OutputFile()
         let sink = StdoutSink(descriptor: file.descriptor)
         try sink.prepare()
@@ -38,7 +38,7 @@ import Testing
         #expect(part.bytes == 300_007)
     }
 
-    @Test func `a reader that has gone away is an error`() throws {
+    @Test func `a closed pipe is an error`() throws {
         let pipe = Pipe()
         let sink = StdoutSink(descriptor: pipe.fileHandleForWriting.fileDescriptor)
         try sink.prepare()
@@ -53,7 +53,7 @@ import Testing
         #expect(error?.retry == .never)
     }
 
-    @Test func `what is discarded isn't written`() throws {
+    @Test func `discarded output is not written`() throws {
         let file = OutputFile()
         let sink = StdoutSink(descriptor: file.descriptor)
         let writer = try sink.makeWriter(partition: 0, attempt: 1, contentType: .text)
@@ -65,7 +65,7 @@ import Testing
         #expect(try file.text() == "")
     }
 
-    @Test func `a full disk behind it is an error`() throws {
+    @Test func `a full destination disk is an error`() throws {
         let handle = try #require(FileHandle(forWritingAtPath: "/dev/full"))
         let sink = StdoutSink(descriptor: handle.fileDescriptor)
         let writer = try sink.makeWriter(partition: 0, attempt: 1, contentType: .text)
@@ -89,7 +89,9 @@ import Testing
     }
 }
 
-/// What stands for standard output in a test: a pipe would need somebody to read it meanwhile.
+/// A file that replaces standard output in a test.
+///
+/// A pipe would need a concurrent reader.
 final class OutputFile: Sendable {
     let descriptor: Int32
     private let path = FileManager.default.temporaryDirectory.path + "/weir-stdout-\(UUID().uuidString)"
