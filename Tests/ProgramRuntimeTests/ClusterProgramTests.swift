@@ -165,7 +165,7 @@ import Testing
         let program = try #require(Frontend.check(SourceFile(name: job.name, bytes: job.source)).program)
         let submitted = try #require(SubmittedJob(job.job, optionValues: job.optionValues))
         guard case .job(let definition) = try submitted.definition(in: program) else {
-            Issue.record("it isn't a batch job any more")
+            Issue.record("the submitted job is not a batch job")
             return
         }
         #expect(definition.output.arguments == [.string(Array("out-2".utf8))])

@@ -98,7 +98,8 @@ import Testing
         "(update! config :a (lambda (n) (and n (inc n))))", "(cas! config :a 1 2)",
         "(distributed-transaction (lambda () (put! config :a 1 :ttl 200) (update! config :a inc)))",
     ])
-    func `an entry keeps its expiry time when it is updated, but not when it is replaced by put!`(change: String) throws {
+    func `an entry keeps its expiry time when it is updated, but not when it is replaced by put!`(change: String) throws
+    {
         let lines = try self.run(
             Self.map + """
                 (for (key [:b :a]) (put! config key 1 :ttl 200))
@@ -129,12 +130,12 @@ import Testing
 
     @Test(arguments: [
         ("(put! {} :a 1)", "put! needs a distributed map, got a map: (assoc m key value)"),
-        ("(first config)", "got a distributed map: get, contains? and keys read one"),
+        ("(first config)", "got a distributed map: use get, contains? or keys to read the map"),
         ("(put! config :a (get {:f println} :f))", "put! needs a value that can be stored"),
-        ("(put! config (join (range 5000)) 1)", "the key would take 18891 bytes, and may take 4096"),
-        ("(put! config :a (join (range 400000)))", "the value would take 2288891 bytes, and may take 1048576"),
-        ("(put! config :a 1 :ttl 0)", "needs a span of time from 1 ms"),
-        ("(distributed-map (join (range 100)))", "has from 1 to 100 bytes"),
+        ("(put! config (join (range 5000)) 1)", "the key is 18891 bytes, but the limit is 4096"),
+        ("(put! config :a (join (range 400000)))", "the value is 2288891 bytes, but the limit is 1048576"),
+        ("(put! config :a 1 :ttl 0)", "expected a duration of at least 1 ms"),
+        ("(distributed-map (join (range 100)))", "must be 1 to 100 bytes long"),
     ])
     func `an invalid call fails with advice`(text: String, reason: String) throws {
         let failure = try self.failure(of: Self.map + text)
@@ -282,7 +283,7 @@ import Testing
             options: try self.options(with: log, changing: .max - 1)
         )
 
-        #expect(failure.contains("each time others had changed what it reads"), "\(failure)")
+        #expect(failure.contains("the transaction was aborted after"), "\(failure)")
     }
 
     @Test func `an error caused by a stale read is discarded and the transaction is retried`() throws {

@@ -32,7 +32,8 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `functions that no clause names can be passed in messages, states, timers and replies`(isDurable: Bool) throws {
+    func `functions that no clause names can be passed in messages, states, timers and replies`(isDurable: Bool) throws
+    {
         let lines = try self.run(
             Self.caller(isDurable: isDurable) + """
                 (define add-five (make-adder 5))
@@ -66,16 +67,19 @@ import Testing
         let removed = try self.run(caller + "(println (reason (lambda () (ask '(run [3])))))", options: options)
 
         #expect(changed == ["[6]"])
-        #expect(removed.count == 1 && removed[0].contains("no function is called price: define it"), "\(removed)")
+        #expect(removed.count == 1 && removed[0].contains("there is no function named price: define it"), "\(removed)")
     }
 
     @Test(arguments: [
-        ("(! (actor caller) (use (make-adder 1)))", "holds a function without a name"),
-        ("(! {:actor \"caller\" :program \"other.fl\"} (use inc))", "which other.fl doesn't have"),
+        ("(! (actor caller) (use (make-adder 1)))", "contains an anonymous function"),
+        ("(! {:actor \"caller\" :program \"other.fl\"} (use inc))", "which does not exist in other.fl"),
         ("(await (? (actor caller) (apply-to heavy 1)))", "at most 256 KiB"),
         ("(put! (distributed-map \"m\") 1 (first [reason]))", "a value that can be stored"),
     ])
-    func `sending an unserialisable function fails with a reason, and other functions still work`(form: String, reason: String) throws {
+    func `sending an unserialisable function fails with a reason, and other functions still work`(
+        form: String,
+        reason: String
+    ) throws {
         let lines = try self.run(
             Self.caller(isDurable: false) + """
                 (define many (range 100000))

@@ -58,7 +58,7 @@ import Testing
         )
 
         #expect(finding?.failure == .broken(invariant: "not-oversold", reason: nil))
-        #expect(finding?.story.contains { $0.text == "guest \"Ada\" gets the answer to (left) from office: 1" } == true)
+        #expect(finding?.story.contains { $0.text == "guest \"Ada\" gets the reply to (left) from office: 1" } == true)
         #expect(finding?.story.last?.details == ["state: 0 → -1"])
     }
 
@@ -81,8 +81,9 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `losing a node loses the state of its transient actors, and waiting callers are notified`(isDurable: Bool) throws
-    {
+    func `losing a node loses the state of its transient actors, and waiting callers are notified`(
+        isDurable: Bool
+    ) throws {
         let simulation = try Self.simulation(
             """
             (define-distributed-actor counter :placement 'singleton :durable \(isDurable) :state 0
@@ -96,7 +97,11 @@ import Testing
 
         #expect(try simulation.search(0..<200).finding == nil)
         #expect((finding == nil) == isDurable)
-        #expect(isDurable || finding?.story.contains { $0.text.hasPrefix("the node is lost") } == true)
+        #expect(
+            isDurable
+                || finding?.story.contains { $0.text.hasPrefix("the node that hosts the transient actors is lost") }
+                    == true
+        )
         #expect(finding?.failure != .stuck)
     }
 
@@ -110,7 +115,7 @@ import Testing
         ).search(0..<5)
 
         #expect(search.finding == nil && search.refusalCount == search.runCount)
-        #expect(search.refusal == "a didn't take go: uncaught throw: no")
+        #expect(search.refusal == "a did not handle go: uncaught throw: no")
     }
 
     @Test func `transient actors wait, write and set timers under every schedule`() throws {
@@ -142,7 +147,7 @@ import Testing
         )
 
         let reason = String(describing: finding?.failure)
-        #expect(reason.contains("in a circle: link 1 → link 0 → link 1"))
+        #expect(reason.contains("in a cycle: link 1 → link 0 → link 1"))
     }
 
     @Test func `a program that is correct under all schedules has no finding`() throws {
@@ -180,7 +185,7 @@ import Testing
             Issue.record("\(String(describing: finding))")
             return
         }
-        #expect(reason.contains("write-to-disk isn't simulated"))
+        #expect(reason.contains("write-to-disk is not simulated"))
     }
 
     // MARK: The transactional store

@@ -168,7 +168,10 @@ import Testing
                 """
         )
 
-        #expect(failure.contains("the lock l was lost: for 10 ms its holder had changed nothing"), "\(failure)")
+        #expect(
+            failure.contains("the lock l was lost: its lease expired after 10 ms without a write by its holder"),
+            "\(failure)"
+        )
     }
 
     @Test func `acquiring a lock that the program already holds fails instead of deadlocking`() throws {
@@ -176,7 +179,7 @@ import Testing
             of: "(define l (distributed-lock \"l\")) (with-lock l (with-lock l 1))"
         )
 
-        #expect(failure.contains("this program holds l already"), "\(failure)")
+        #expect(failure.contains("this program already holds l,"), "\(failure)")
     }
 
     // MARK: Actors

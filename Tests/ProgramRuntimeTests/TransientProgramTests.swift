@@ -111,7 +111,7 @@ import Testing
         )
 
         let circle = (0...size).map { "link \(($0 + size - 1) % size)" }.joined(separator: " → ")
-        #expect(run.lines.first?.contains("actors wait for each other in a circle: \(circle);") == true, "\(run.lines)")
+        #expect(run.lines.first?.contains("actors wait for each other in a cycle: \(circle);") == true, "\(run.lines)")
         #expect(run.notes.count == size)
     }
 
@@ -177,7 +177,7 @@ import Testing
                 """
         )
 
-        #expect(run.lines == ["3", "stopped", "gone", "squarer: there is no such actor any more", "2"])
+        #expect(run.lines == ["3", "stopped", "gone", "squarer: the actor no longer exists", "2"])
     }
 
     @Test func `a supervisor restarts transient and durable actors together`() throws {
@@ -202,7 +202,7 @@ import Testing
         )
 
         let round = ["[11 1 1]", "restarted"]
-        #expect(run.lines == round + round + ["quick: there is no such actor any more"])
+        #expect(run.lines == round + round + ["quick: the actor no longer exists"])
     }
 
     @Test func `timers fire in deadline order, and the program ends after the last one`() throws {
@@ -230,7 +230,7 @@ import Testing
                 """
         )
 
-        let parts = ["endless loop", "no clause of its receive takes it", "divide it", "16"]
+        let parts = ["endless loop", "no receive clause matches the message", "split it into smaller parts", "16"]
         #expect(run.lines.count == 4 && zip(run.lines, parts).allSatisfy { $0.contains($1) }, "\(run.lines)")
     }
 
@@ -242,6 +242,6 @@ import Testing
             """
         )
 
-        #expect(run.lines.first?.hasPrefix("no answer will come") == true)
+        #expect(run.lines.first?.hasPrefix("no reply will arrive") == true)
     }
 }

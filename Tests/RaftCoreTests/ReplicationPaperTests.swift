@@ -198,7 +198,7 @@ import Testing
 
         let effects = replica.append([], after: LogPosition(1, 1), from: 3, term: 1)
 
-        #expect(effects == [.halt(.inconsistent("3 leads term 1, and so does another"))])
+        #expect(effects == [.halt(.inconsistent("term 1 has two leaders: 3 and another replica"))])
         #expect(replica.step(.tick(now: 10_000)) == [])
     }
 

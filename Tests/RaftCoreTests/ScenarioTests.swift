@@ -24,7 +24,7 @@ import Testing
         if ProcessInfo.processInfo.environment["WEIR_ACCEPT_SCENARIOS"] != nil {
             try played.write(to: file, atomically: true, encoding: .utf8)
         } else {
-            #expect(played == recorded, "\(name): make accept-scenarios writes it anew")
+            #expect(played == recorded, "\(name): run 'make accept-scenarios' to rewrite it")
         }
     }
 

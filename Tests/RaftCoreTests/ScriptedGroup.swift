@@ -155,7 +155,7 @@ struct ScriptedGroup {
 struct ScriptError: Error, CustomStringConvertible {
     var command: String
 
-    var description: String { "can't run '\(self.command)': there is no such command" }
+    var description: String { "unknown command '\(self.command)'" }
 }
 
 // MARK: Effects as lines

@@ -14,7 +14,7 @@ extension BuiltinCall {
                 if let amount { zone.adding(amount, unit, time, moment) } else { zone.start(of: unit, time, moment) }
         }
         guard let result, amount == nil || zone.localMoment(at: result) != nil else {
-            throw self.invalid("the year is outside 0 to 9999")
+            throw self.invalid("the year is outside the range 0 to 9999")
         }
         return result
     }

@@ -92,7 +92,8 @@ extension BuiltinCall {
     func checkDigits(_ numbers: Digits...) throws(EvaluationError) {
         guard numbers.contains(where: { $0.count > 300 }) else { return }
         throw self.invalid(
-            "integers of more than 300 digits can't be computed with; use floats if approximate values are fine"
+            "arithmetic is not supported on integers of more than 300 digits; use floats if approximate values are "
+                + "acceptable"
         )
     }
 }

@@ -62,7 +62,7 @@ extension Interpreter {
     private func parameter(_ call: BuiltinCall) throws(EvaluationError) -> ReferenceValue {
         guard case .string(let name) = call[0] else { throw call.mismatch(TypeName.string, call[0]) }
         if let value = self.world.parameters[name.string] { return .string(value) }
-        guard call.count == 2 else { throw call.invalid("\(name.string) isn't set; pass -D \(name.string)=…") }
+        guard call.count == 2 else { throw call.invalid("\(name.string) is not set; pass -D \(name.string)=…") }
         return call[1]
     }
 

@@ -4,7 +4,9 @@ extension Interpreter {
     func performConversion(_ call: BuiltinCall) throws(EvaluationError) -> ReferenceValue {
         switch call.builtin {
         case .parseJSON:
-            guard let value = JSONReading.value(of: try call.text(0)) else { throw call.invalid("the text isn't JSON") }
+            guard let value = JSONReading.value(of: try call.text(0)) else {
+                throw call.invalid("the text is not JSON")
+            }
             return value
         case .toJSON:
             guard let text = JSONWriting.text(of: call[0]) else {
@@ -20,7 +22,7 @@ extension Interpreter {
             let milliseconds = try call.integer(0)
             let pattern = try call.pattern() ?? TimePattern("yyyy-MM-dd'T'HH:mm:ss.SSSXXX")
             guard let text = pattern?.text(of: milliseconds, in: try call.zone(2)) else {
-                throw call.invalid("the year is outside 0 to 9999")
+                throw call.invalid("the year is outside the range 0 to 9999")
             }
             return .string(text)
         default: return .integer(Self.hash(try call.key(call[0])))

@@ -20,7 +20,9 @@ extension Interpreter {
             guard let letter = directive.letter, "dsfex".contains(letter) else {
                 let isWide = directive.isTooWide
                 throw call.invalid(
-                    isWide ? "widths and precisions are at most 999" : "the directives are %d %s %f %e %x and %%"
+                    isWide
+                        ? "the width and precision must be at most 999"
+                        : "unknown directive; use %d, %s, %f, %e, %x or %%"
                 )
             }
             guard let argument = arguments.popFirst() else {

@@ -42,7 +42,7 @@ extension Interpreter {
         case "nfd": return text.normalised { $0.decomposedStringWithCanonicalMapping }
         case "nfkc": return text.normalised { $0.precomposedStringWithCompatibilityMapping }
         case "nfkd": return text.normalised { $0.decomposedStringWithCompatibilityMapping }
-        default: throw call.invalid("the form is nfc, nfd, nfkc or nfkd")
+        default: throw call.invalid("the form must be nfc, nfd, nfkc or nfkd")
         }
     }
 

@@ -56,7 +56,7 @@ enum SimulateCommand {
         let name = arguments[position]
         if let service = Self.services.first(where: { $0.name == name }) { return Subject(service: service) }
         guard let service = Self.services.first(where: { Self.bugs(of: $0).contains(name) }) else {
-            Self.fail("simulate: there is no service and no planted bug '\(name)'", status: 64)
+            Self.fail("simulate: unknown service or planted bug '\(name)'", status: 64)
         }
         return Subject(service: service, bugs: [name])
     }
@@ -79,7 +79,7 @@ enum SimulateCommand {
             let run = subject.run(seed)
             Self.stop(at: run)
             if seed.isMultiple(of: Self.repeatEvery), subject.run(seed).digest != run.digest {
-                Self.fail("seed \(seed): two runs of it differ", status: 1)
+                Self.fail("seed \(seed): two runs gave different results", status: 1)
             }
             virtual += run.virtualMicroseconds
             if run.isUndecided { unknownCount += 1 }
@@ -87,7 +87,7 @@ enum SimulateCommand {
         }
         let seconds = start.duration(to: clock.now) / .seconds(1)
         Self.notify("ran \(seeds.count) seeds, \(virtual / 1_000_000) s simulated in \(Int(seconds * 1_000)) ms")
-        Self.notify("histories whose search was given up: \(unknownCount)")
+        Self.notify("histories whose search was aborted: \(unknownCount)")
         for (name, count) in totals.sorted(by: { $0.key < $1.key }) { Self.notify("covered \(count) \(name)") }
     }
 
@@ -108,11 +108,11 @@ enum SimulateCommand {
     }
 
     private static func replay(_ path: String) {
-        guard let text = Self.contents(of: path) else { Self.fail("simulate: can't read '\(path)'", status: 66) }
+        guard let text = Self.contents(of: path) else { Self.fail("simulate: cannot read '\(path)'", status: 66) }
         do throws(FaultScheduleError) {
             let schedule = try FaultSchedule(parsing: text)
             guard let service = Self.services.first(where: { $0.name == schedule.service }) else {
-                Self.fail("simulate: \(path): there is no service '\(schedule.service)'", status: 65)
+                Self.fail("simulate: \(path): unknown service '\(schedule.service)'", status: 65)
             }
             let run = RaftSimulationResult.run(schedule, of: service)
             Self.stop(at: run)
@@ -131,7 +131,7 @@ enum SimulateCommand {
                 if hunt.run == nil { missedCount += 1 }
             }
         }
-        if missedCount > 0 { Self.fail("\(missedCount) planted bugs weren't found", status: 1) }
+        if missedCount > 0 { Self.fail("\(missedCount) planted bugs were not found", status: 1) }
     }
 
     // MARK: Input and output

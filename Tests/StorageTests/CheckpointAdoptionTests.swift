@@ -55,7 +55,7 @@ import Testing
                 #expect(try states[Int(number) - 1].isWhole(in: target.store), "operation \(operation), seed \(seed)")
             }
             try target.store.adopt(2, from: source.store)
-            #expect(try states[1].isWhole(in: target.store), "again behind operation \(operation), seed \(seed)")
+            #expect(try states[1].isWhole(in: target.store), "retry after operation \(operation), seed \(seed)")
             if isDone { break }
             operation += 1
         }

@@ -66,16 +66,17 @@ import Testing
     }
 
     @Test(arguments: [
-        ("number 0", "its number"), ("number x", "makes no sense"), ("parallelism 0", "makes no sense"),
-        ("parallelism 65537", "makes no sense"), ("blob window 0 1 a%2Fb 1 1", "makes no sense"),
-        ("blob window 0 1 a -1 1", "makes no sense"),
-        ("blob window 0 0 a 1 1", "makes no sense"),
-        ("blob window -1 1 a 1 1", "makes no sense"), ("piece window 0 1 -1 a 1", "makes no sense"),
-        ("piece window 0 1 4294967296 a 1", "makes no sense"), ("piece window 0 0 0 a 1", "makes no sense"),
-        ("split t/0 5 9", "makes no sense"), ("split t/0 5 9 0 x", "makes no sense"),
-        ("split t/0 5 9 0 1 2", "makes no sense"),
-        ("job %zz", "makes no sense"),
-        ("job %C3", "makes no sense"), ("future 1", "makes no sense"), ("", "makes no sense"),
+        ("number 0", "the checkpoint number"), ("number x", "is not a valid entry"),
+        ("parallelism 0", "is not a valid entry"),
+        ("parallelism 65537", "is not a valid entry"), ("blob window 0 1 a%2Fb 1 1", "is not a valid entry"),
+        ("blob window 0 1 a -1 1", "is not a valid entry"),
+        ("blob window 0 0 a 1 1", "is not a valid entry"),
+        ("blob window -1 1 a 1 1", "is not a valid entry"), ("piece window 0 1 -1 a 1", "is not a valid entry"),
+        ("piece window 0 1 4294967296 a 1", "is not a valid entry"), ("piece window 0 0 0 a 1", "is not a valid entry"),
+        ("split t/0 5 9", "is not a valid entry"), ("split t/0 5 9 0 x", "is not a valid entry"),
+        ("split t/0 5 9 0 1 2", "is not a valid entry"),
+        ("job %zz", "is not a valid entry"),
+        ("job %C3", "is not a valid entry"), ("future 1", "is not a valid entry"), ("", "is not a valid entry"),
     ])
     func `invalid entries are rejected even if the hash matches`(line: String, reason: String) {
         let error = #expect(throws: ManifestError.self) {
@@ -90,7 +91,7 @@ import Testing
 
         let error = #expect(throws: ManifestError.self) { try CheckpointManifest(parsing: Self.signed(body)) }
 
-        #expect(error?.description == "line 1 of the manifest: another version of Weir wrote it")
+        #expect(error?.description == "line 1 of the manifest: it was written by another version of Weir")
     }
 }
 

@@ -306,7 +306,7 @@ import Testing
 
         let error = #expect(throws: CheckpointError.self) { try world.store.manifest(2) }
 
-        #expect(error?.description.contains("it is that of another one") == true)
+        #expect(error?.description.contains("it is the manifest of another checkpoint") == true)
     }
 
     @Test func `a damaged manifest is rejected with advice`() throws {
@@ -316,7 +316,7 @@ import Testing
 
         let error = #expect(throws: CheckpointError.self) { try world.store.manifest(1) }
 
-        #expect(error?.description.contains("an older checkpoint may still be whole") == true)
+        #expect(error?.description.contains("an older checkpoint may still be intact") == true)
     }
 
     @Test func `a truncated or extended blob is rejected`() throws {

@@ -217,7 +217,7 @@ private final class CrashingFile: DiskFile {
 
     var size: Int64 {
         get throws(EnvironmentError) {
-            try self.disk.perform("look at '\(self.path)'") { state throws(EnvironmentError) in
+            try self.disk.perform("get the size of '\(self.path)'") { state throws(EnvironmentError) in
                 Int64(state.files[self.number]?.content.count ?? 0)
             }
         }

@@ -105,7 +105,7 @@ import Testing
         }
 
         #expect(found?.reason == .corrupt)
-        #expect(found?.message.contains("can't read the states of keys in '\(directory)'") == true)
+        #expect(found?.message.contains("cannot read the keyed state in '\(directory)'") == true)
         #expect(found?.message.contains("check the disk") == true)
     }
 
@@ -120,7 +120,7 @@ import Testing
             for _ in 0..<100 { try Self.fill(table, count: 6_000) }
         }
 
-        #expect(error?.message.contains("can't write the states of keys in '\(directory)'") == true)
+        #expect(error?.message.contains("cannot write the keyed state in '\(directory)'") == true)
     }
 
     private func databases() throws -> [String] {

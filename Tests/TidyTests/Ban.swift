@@ -111,7 +111,7 @@ struct Ban: Sendable, CustomStringConvertible {
             text: "unsafe ",
             pattern:
                 #"\bunsafe (Glibc\.)?(f?open|opendir|(mk|rm)dir|unlink|remove|rename|l?stat|f?access|fstatat|realpath)\("#,
-            instead: "PathCalls, which refuses paths that C would cut short",
+            instead: "PathCalls, which rejects paths that C would truncate",
             folders: everywhere,
             except: ["Sources/Base/PathCalls", "connectors/files/Tests", "connectors/stdout/Tests"]
         ),

@@ -44,7 +44,7 @@ import Testing
             where Self.isUnchecked(line.code) {
                 let above = file.lines[max(0, index - 5)...index]
                 let says = above.contains { $0.comment.contains("SAFETY:") }
-                #expect(says, "\(line): say above it in a comment 'SAFETY: …' which rule makes this true")
+                #expect(says, "\(line): add a 'SAFETY: …' comment above it that explains why it is safe")
             }
         }
     }

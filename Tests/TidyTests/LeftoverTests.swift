@@ -19,7 +19,7 @@ import Testing
     @Test func `every marker of unfinished work names an issue`() throws {
         for line in try SourceFile.swift(in: Self.folders).flatMap(\.lines) where !line.isAllowed {
             if line.comment.has("FIXME") {
-                Issue.record("\(line): fix it now, or file an issue and name it in a marker to do it")
+                Issue.record("\(line): fix it now, or file an issue and refer to it in a to-do marker")
             }
             if line.comment.has("TODO"), !line.comment.contains(/TODO\(?#[0-9]+/) {
                 Issue.record("\(line): name the issue: #42")
@@ -33,7 +33,7 @@ import Testing
         for line in try SourceFile.swift(in: Self.folders).flatMap(\.lines) {
             guard !line.comment.isEmpty, !line.comment.hasPrefix("///"), !line.isAllowed else { continue }
             for pattern in patterns where line.comment.contains(pattern) {
-                Issue.record("\(line): delete it, the history has it: \(line.comment)")
+                Issue.record("\(line): delete this commented-out code; version control keeps it: \(line.comment)")
             }
         }
     }
@@ -62,7 +62,7 @@ import Testing
             for (index, line) in text.lines.enumerated() {
                 guard folders.contains(where: line.has) else { continue }
                 guard line.contains(pattern), !line.contains("tidy:allow ") else { continue }
-                Issue.record("\(path):\(index + 1): a path of one machine; make it relative or a parameter")
+                Issue.record("\(path):\(index + 1): this path is machine-specific; make it relative or a parameter")
             }
         }
     }

@@ -32,7 +32,7 @@ import Testing
                 let limit = Self.longFunctions["\(file) \(function.name)"] ?? Self.functionLimit
                 guard function.lineCount > limit else { continue }
                 let place = "\(file):\(function.firstLine)"
-                Issue.record("\(place): \(function.name) has \(function.lineCount) lines, \(limit) are allowed")
+                Issue.record("\(place): \(function.name) has \(function.lineCount) lines, but the limit is \(limit)")
             }
         }
     }
@@ -45,7 +45,7 @@ import Testing
 
         for (name, limit) in Self.longFunctions.sorted(by: { $0.key < $1.key }) {
             let longest = lengths.filter { $0.0 == name }.map(\.1).max() ?? 0
-            #expect(longest == limit, "\(name) has \(longest) lines: make its exception as small")
+            #expect(longest == limit, "\(name) has \(longest) lines; set its exception to that number")
         }
     }
 

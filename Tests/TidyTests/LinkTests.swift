@@ -14,7 +14,7 @@ import Testing
         for path in try Self.pages() {
             for link in MarkdownPage(path: path, text: try SourceFile.text(of: path) ?? "").links {
                 guard SourceFile.exists(link.path) else {
-                    Issue.record("\(path):\(link.line): there is no \(link.path)")
+                    Issue.record("\(path):\(link.line): \(link.path) does not exist")
                     continue
                 }
                 guard let anchor = link.anchor else { continue }

@@ -20,7 +20,7 @@ import Testing
             guard let name = line.code.firstMatch(of: declaration)?.1 else { continue }
             guard !line.isAllowed, !Self.terms.contains(String(name)) else { continue }
             let isBanned = Self.suffixes.contains { name.hasSuffix($0) } || name.hasPrefix("Abstract")
-            #expect(!isBanned, "\(line): say what \(name) does, not that it does something")
+            #expect(!isBanned, "\(line): rename \(name) so that the name describes what the type does")
         }
     }
 
@@ -32,7 +32,7 @@ import Testing
                 let isSentence = name.hasPrefix("`") && name.contains(" ")
                 #expect(isSentence, "\(line): write \(name) as a sentence in backticks")
                 let isPromise = name.hasPrefix("`test") || name.contains(" should ")
-                #expect(!isPromise, "\(line): say what is, in the present tense: \(name)")
+                #expect(!isPromise, "\(line): state the behaviour in the present tense: \(name)")
             }
         }
     }

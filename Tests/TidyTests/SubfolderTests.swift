@@ -35,7 +35,7 @@ import Testing
         for (space, files) in files.enumerated() {
             for line in files.flatMap(\.lines) {
                 for name in Self.typeNames(in: line.code) where homes[name].map({ $0 > space }) ?? false {
-                    Issue.record("\(line) uses \(name), which lies above: \(floor.buffers[homes[name] ?? 0])")
+                    Issue.record("\(line) uses \(name), which is in a higher layer: \(floor.buffers[homes[name] ?? 0])")
                 }
             }
         }

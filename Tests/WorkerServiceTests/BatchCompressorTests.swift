@@ -30,7 +30,7 @@ import WireFormat
         let badOnes = (0..<100).count { _ in bad.compressesNext(link) }
 
         #expect(goodOnes == 100)
-        #expect(badOnes == 1, "one is tried, as others may compress better")
+        #expect(badOnes == 1, "one batch is compressed as a probe, because later batches may compress better")
     }
 
     @Test func `the cost that was measured on a congested link is valid for ten seconds`() {

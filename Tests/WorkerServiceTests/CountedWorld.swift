@@ -128,12 +128,12 @@ private final class CountedWriter: SinkWriter {
 
 /// A sink that cannot create writers.
 struct RefusingSink: Sink {
-    var summary: String { "a wall" }
+    var summary: String { "a refusing sink" }
 
     func prepare() throws(ConnectorError) {}
 
     func makeWriter(partition: Int, attempt: Int, contentType: SinkContent) throws(ConnectorError) -> any SinkWriter {
-        throw ConnectorError(.external, retry: .never, "can't write")
+        throw ConnectorError(.external, retry: .never, "cannot write")
     }
 
     func commit(_ parts: [SinkPart]) throws(ConnectorError) {}

@@ -66,7 +66,7 @@ import WireFormat
         exchange.expectAll()
 
         #expect(exchange.receive() == nil)
-        #expect(exchange.inbox.failure?.message.hasPrefix("worker 0 didn't connect to worker 1 in time") == true)
+        #expect(exchange.inbox.failure?.message.hasPrefix("worker 0 did not connect to worker 1 in time") == true)
     }
 
     @Test func `a batch that is larger than the window is sent alone`() throws {
@@ -92,7 +92,7 @@ import WireFormat
         exchange.send(.make(key: 1, rowCount: 1, payloadBytes: 100))
 
         #expect(exchange.outlet.failure?.cause == .transient)
-        #expect(exchange.outlet.failure?.message.hasPrefix("the connection to worker 1 broke") == true)
+        #expect(exchange.outlet.failure?.message.hasPrefix("the connection to worker 1 was lost") == true)
     }
 
     @Test func `a consumer does not mistake a closed connection for the end of the records`() throws {
@@ -118,7 +118,7 @@ import WireFormat
         exchange.send(.make(key: 1, rowCount: 1, payloadBytes: 100))
 
         #expect(exchange.outlet.failure != nil)
-        #expect(exchange.notes.first().contains("attempt 9, which doesn't run here"))
+        #expect(exchange.notes.first().contains("attempt 9, which is not running here"))
     }
 
     @Test func `an oversized batch is rejected before memory is allocated for it`() throws {
@@ -129,7 +129,7 @@ import WireFormat
         exchange.send(.make(key: 1, rowCount: 1, payloadBytes: 10_000))
         _ = exchange.receive()
 
-        #expect(exchange.inbox.failure?.message.contains("10024 bytes; 1000 are allowed") == true)
+        #expect(exchange.inbox.failure?.message.contains("10024 bytes, but the limit is 1000") == true)
     }
 
     @Test(arguments: 0..<UInt64(50))

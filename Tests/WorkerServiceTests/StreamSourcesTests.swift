@@ -94,19 +94,19 @@ private struct TopicSource: StreamSource {
     func discoverLaterSplits() throws(ConnectorError) -> [StreamSplit] { try self.splits(at: Self.first) }
 
     private func splits(at position: Int64) throws(ConnectorError) -> [StreamSplit] {
-        if self.isAway { throw .injected("can't reach the topic") }
+        if self.isAway { throw .injected("cannot reach the topic") }
         return self.names.map { StreamSplit(name: $0, position: position) }
     }
 
     func makeStreamReader(wake: @escaping @Sendable () -> Void) throws(ConnectorError) -> any StreamReader {
-        throw .injected("can't read the topic")
+        throw .injected("cannot read the topic")
     }
 
     func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
-        throw .injected("can't list the topic")
+        throw .injected("cannot list the topic")
     }
 
     func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
-        throw .injected("can't read the topic")
+        throw .injected("cannot read the topic")
     }
 }

@@ -208,13 +208,13 @@ private struct ScriptedSource: StreamSource {
     }
 
     func makeStreamReader(wake: @escaping @Sendable () -> Void) throws(ConnectorError) -> any StreamReader {
-        throw .injected("can't read the topic")
+        throw .injected("cannot read the topic")
     }
 
     func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] { [] }
 
     func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
-        throw .injected("can't read the topic")
+        throw .injected("cannot read the topic")
     }
 }
 

@@ -31,7 +31,7 @@ struct AccountScenario: DataScenario {
     }
 
     mutating func take(_ reply: DataReply, by client: Int, at now: Int64) -> DataStep {
-        guard let task = self.tasks[client] else { preconditionFailure("client \(client) has asked nothing") }
+        guard let task = self.tasks[client] else { preconditionFailure("client \(client) has no pending request") }
         switch (task, reply) {
         case (.transfer(let from, let to, let amount), .found(let response)):
             let rows = DataStore.found(response)

@@ -57,7 +57,7 @@ struct DataMachine: SimulatedMachine {
         do {
             return try self.store.apply(bytes, at: index)
         } catch {
-            preconditionFailure("there is one version of commands here")
+            preconditionFailure("the simulation uses only one command version")
         }
     }
 
@@ -73,7 +73,9 @@ struct DataMachine: SimulatedMachine {
 
     mutating func tick(isLeader: Bool, now: Int64) -> [UInt8]? {
         if self.time.beginPoll(at: now) {
-            for (node, clock) in self.clocks { self.time.record(clock: clock, of: node, askedAt: now, respondedAt: now) }
+            for (node, clock) in self.clocks {
+                self.time.record(clock: clock, of: node, askedAt: now, respondedAt: now)
+            }
         }
         guard let tick = self.time.inspect(at: self.store, isLeader: isLeader, now: now, among: self.voters) else {
             return nil

@@ -67,12 +67,14 @@ extension [UInt8] {
 extension DataStore {
     /// Decodes the rows of a reply, by key.
     static func found(_ reply: [UInt8]) -> [DataKey: Row] {
-        guard let page = try? self.rows(from: reply), page.isLast else { preconditionFailure("a page has all rows") }
+        guard let page = try? self.rows(from: reply), page.isLast else {
+            preconditionFailure("all rows must fit in one page")
+        }
         return Dictionary(uniqueKeysWithValues: page.elements.map { ($0.key, $0.row) })
     }
 
     /// Decodes the single row of a reply.
     static func foundRow(_ reply: [UInt8]) -> Row? {
-        do { return try self.row(from: reply) } catch { preconditionFailure("a row is what was asked for: \(error)") }
+        do { return try self.row(from: reply) } catch { preconditionFailure("the reply must be a row: \(error)") }
     }
 }

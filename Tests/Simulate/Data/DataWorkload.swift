@@ -76,7 +76,9 @@ struct DataWorkload: SimulatedWorkload {
         let scenario = self.random.next(in: 0..<self.scenarios.count)
         self.clients[client].scenario = scenario
         let step = self.scenarios[scenario].begin(client, at: now, &self.random)
-        guard let request = self.request(for: step, of: client) else { preconditionFailure("a beginning is no end") }
+        guard let request = self.request(for: step, of: client) else {
+            preconditionFailure("an operation cannot start with its end")
+        }
         return request
     }
 
@@ -104,7 +106,7 @@ struct DataWorkload: SimulatedWorkload {
         self.clients[client].requestNumber = 0
         self.clients[client].stage = .opening(transaction)
         let name = [UInt8](numbers: [Int64(client), Int64(self.clients[client].sessionCount)])
-        guard let birth = IdempotencyKey(bytes: name) else { preconditionFailure("eight bytes are a name") }
+        guard let birth = IdempotencyKey(bytes: name) else { preconditionFailure("eight bytes are always a valid key") }
         return self.request(.openSession(birth: birth, milliseconds: self.sessionMilliseconds))
     }
 
@@ -125,7 +127,7 @@ struct DataWorkload: SimulatedWorkload {
             return self.request(for: step, of: client)
         }
         guard let outcome = DataOutcome(DataBatch.parts(of: reply)?.last ?? reply) else {
-            preconditionFailure("a command has an outcome")
+            preconditionFailure("every command has an outcome")
         }
         switch (self.clients[client].stage, outcome) {
         case (.opening(let transaction), .opened(let session)):
@@ -142,7 +144,7 @@ struct DataWorkload: SimulatedWorkload {
             let step = self.scenarios[scenario].take(.outcome(outcome), by: client, at: now)
             return self.request(for: step, of: client)
         default:
-            self.strangeOutcome = self.strangeOutcome ?? "client \(client) was told \(outcome)"
+            self.strangeOutcome = self.strangeOutcome ?? "client \(client) got the unexpected outcome \(outcome)"
             return nil
         }
     }
@@ -155,7 +157,7 @@ struct DataWorkload: SimulatedWorkload {
     // MARK: Verdict
 
     func verdict(_ machine: any SimulatedMachine) -> WorkloadVerdict {
-        guard let machine = machine as? DataMachine else { preconditionFailure("this is what was made") }
+        guard let machine = machine as? DataMachine else { preconditionFailure("the machine must be a DataMachine") }
         if let strangeOutcome { return .wrong(strangeOutcome) }
         return self.scenarios.lazy.compactMap { $0.problem(machine) }.first.map { .wrong($0) } ?? .right
     }

@@ -88,20 +88,24 @@ struct JobScenario: DataScenario {
             self.loans.append(loan)
             self.open[client] = loan
         case (.finish(let loan, let askedAt), .outcome(.done)):
-            if self.done.updateValue(now, forKey: loan.job) != nil { self.report("job \(loan.job) is done twice") }
+            if self.done.updateValue(now, forKey: loan.job) != nil {
+                self.report("job \(loan.job) was completed twice")
+            }
             let next = self.loans.first { $0.job == loan.job && $0.attempt > loan.attempt && $0.from < askedAt }
-            if let next { self.report("client \(client) is done with what client \(next.client) has") }
+            if let next { self.report("client \(client) completed a job that is leased to client \(next.client)") }
         default: break
         }
         return .end
     }
 
     private mutating func compare(_ loan: Loan, askedAt: Int64) {
-        if let end = self.done[loan.job], end < askedAt { self.report("job \(loan.job) is lent when it is done") }
+        if let end = self.done[loan.job], end < askedAt {
+            self.report("job \(loan.job) was leased after it was completed")
+        }
         for other in self.loans where other.job == loan.job {
             let (first, second) = other.attempt < loan.attempt ? (other, loan) : (loan, other)
             guard other.attempt == loan.attempt || second.from < first.until else { continue }
-            self.report("client \(second.client) gets job \(loan.job) while client \(first.client) has it")
+            self.report("client \(second.client) leased job \(loan.job) while client \(first.client) held it")
         }
     }
 

@@ -50,7 +50,7 @@ struct ListScenario: DataScenario {
     }
 
     mutating func take(_ reply: DataReply, by client: Int, at now: Int64) -> DataStep {
-        guard var task = self.tasks[client] else { preconditionFailure("client \(client) has asked nothing") }
+        guard var task = self.tasks[client] else { preconditionFailure("client \(client) has no pending request") }
         switch reply {
         case .found(let response):
             let transaction = self.transaction(&task, over: DataStore.found(response))
@@ -58,7 +58,7 @@ struct ListScenario: DataScenario {
             return .commit(transaction)
         case .outcome(.done):
             guard (try? self.history.commit(task.number, task.operations, at: now)) != nil else {
-                preconditionFailure("this is what was asked for")
+                preconditionFailure("the result must match the invocation")
             }
             return .end
         case .outcome:

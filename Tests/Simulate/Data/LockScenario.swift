@@ -63,7 +63,7 @@ struct LockScenario: DataScenario {
     }
 
     mutating func take(_ reply: DataReply, by client: Int, at now: Int64) -> DataStep {
-        guard let task = self.tasks[client] else { preconditionFailure("client \(client) has asked nothing") }
+        guard let task = self.tasks[client] else { preconditionFailure("client \(client) has no pending request") }
         switch (task, reply) {
         case (.acquire(let span, _), .found(let response)):
             guard DataStore.foundRow(response) == nil else { return .end }
@@ -80,7 +80,7 @@ struct LockScenario: DataScenario {
         case (.check, .found(let response)):
             guard let place = self.hold(of: client), now < self.holds[place].until else { break }
             if DataStore.foundRow(response)?.version != self.holds[place].version {
-                self.report("client \(client) has lost it too early")
+                self.report("client \(client) lost the lock too early")
             }
         case (.renew(let span, let askedAt), .outcome(.done)):
             guard let place = self.hold(of: client) else { break }
@@ -102,7 +102,7 @@ struct LockScenario: DataScenario {
         for other in self.holds where other.version != hold.version {
             let (first, second) = other.version < hold.version ? (other, hold) : (hold, other)
             guard second.from < first.until else { continue }
-            self.report("client \(second.client) gets it while client \(first.client) relies on it")
+            self.report("client \(second.client) acquired the lock while client \(first.client) relied on it")
         }
     }
 

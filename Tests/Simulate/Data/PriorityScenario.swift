@@ -56,7 +56,7 @@ struct PriorityScenario: DataScenario {
             return .commit(transaction)
         case .outcome(.conflict):
             if now < reader.reservedUntil, self.contradiction == nil {
-                self.contradiction = "priority: client \(client) loses within its reservation"
+                self.contradiction = "priority: client \(client) had a conflict within its reservation"
             }
             reader.reservedUntil = reader.sentAt + self.clocks.certain(milliseconds: priority.milliseconds)
             return .read(.row(Self.key))

@@ -27,7 +27,7 @@ struct QueueScenario: DataScenario {
 
     mutating func take(_ reply: DataReply, by client: Int, at now: Int64) -> DataStep {
         guard let place = self.places[client], case .outcome(.done(_, let items)) = reply else {
-            preconditionFailure("a queue refuses nothing")
+            preconditionFailure("a queue operation is never refused")
         }
         if case .dequeue = self.history[place].action {
             self.history[place].action = .dequeue(items[0]?.content.numbers[0])

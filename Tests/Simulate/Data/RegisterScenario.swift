@@ -43,7 +43,7 @@ struct RegisterScenario: DataScenario {
     }
 
     mutating func take(_ reply: DataReply, by client: Int, at now: Int64) -> DataStep {
-        guard let place = self.places[client] else { preconditionFailure("client \(client) has asked nothing") }
+        guard let place = self.places[client] else { preconditionFailure("client \(client) has no pending request") }
         let number = self.history[place].key
         let key = self.key(number)
         switch (self.history[place].action, reply) {
@@ -63,7 +63,7 @@ struct RegisterScenario: DataScenario {
         case (_, .outcome):
             self.giveUp(client, at: now)
             return .inspect(.row(key))
-        case (.write, .found): preconditionFailure("a write looks at nothing")
+        case (.write, .found): preconditionFailure("a write never reads")
         }
         self.history[place].returnedAt = now
         return .end
@@ -79,7 +79,7 @@ struct RegisterScenario: DataScenario {
     func problem(_ machine: DataMachine) -> String? {
         guard case .notLinearizable(let part) = LinearizabilityChecker(stepLimit: Self.searchSteps).check(self.history)
         else { return nil }
-        return "registers: no order explains\n\(part.map(\.description).joined(separator: "\n"))"
+        return "registers: no linearization exists for\n\(part.map(\.description).joined(separator: "\n"))"
     }
 
     var coverage: [(name: String, count: Int)] { [("register operations", self.history.count)] }

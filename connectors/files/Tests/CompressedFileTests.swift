@@ -58,7 +58,7 @@ import Testing
             try source.makeReader(for: split, framing: .lines(lengthLimit: 1_000))
         }
 
-        #expect(error?.message.contains("ends at decompressed byte") == true, "\(String(describing: error))")
+        #expect(error?.message.contains("decompressed bytes") == true, "\(String(describing: error))")
     }
 
     @Test(arguments: Self.tools)
@@ -82,8 +82,8 @@ import Testing
             try FilesSource(patterns: [path], isRecursive: nil).lines()
         }
 
-        #expect(error?.message.contains("can't decompress '\(path)' (\(tool))") == true)
-        #expect(error?.message.contains("end too early, at byte \(bytes.count / 2)") == true)
+        #expect(error?.message.contains("cannot decompress '\(path)' (\(tool))") == true)
+        #expect(error?.message.contains("is truncated at byte \(bytes.count / 2)") == true)
         #expect(error?.message.contains("\(tool) --test") == true)
     }
 

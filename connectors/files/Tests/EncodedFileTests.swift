@@ -97,7 +97,7 @@ import Testing
         let remarks = try self.remarks(on: [latin, plain])
 
         #expect(remarks.count == 1)
-        #expect(remarks.first?.contains("'\(latin)' isn't in UTF-8 (byte DF in line 3)") == true)
+        #expect(remarks.first?.contains("'\(latin)' is not valid UTF-8 (byte DF in line 3)") == true)
         #expect(remarks.first?.contains(":encoding \"windows-1252\"") == true)
         #expect(try self.remarks(on: [plain]) == [])
     }
@@ -128,13 +128,17 @@ import Testing
         ("Obj\u{1}", "a", "avro-tools"), ("SQLite format 3\0", "a.db", "sqlite3"), ("%PDF-1.7", "a", "pdftotext"),
         ("ORC\u{8}\u{3}", "a.orc", "orc-contents"),
     ])
-    func `a binary format is reported, with a tool that converts it to text`(content: String, name: String, tool: String) throws {
+    func `a binary format is reported, with a tool that converts it to text`(
+        content: String,
+        name: String,
+        tool: String
+    ) throws {
         let path = try self.directory.write(content + "\n\n", to: name)
         let source = FilesSource(patterns: [path], isRecursive: nil)
 
         let error = #expect(throws: ConnectorError.self) { try source.lines() }
 
-        #expect(error?.message.contains("can't read '\(path)' as text") == true)
+        #expect(error?.message.contains("cannot read '\(path)' as text") == true)
         #expect(error?.message.contains("`\(tool)") == true, "\(error?.message ?? "")")
         #expect(try FilesSourceTests.read(path, framing: .whole(lengthLimit: 100)).flatMap(\.bytes).isEmpty == false)
     }

@@ -17,7 +17,10 @@ import Testing
     }
 
     @Test(arguments: [("*.txt", true), ("year", true), ("**/y.txt", true), ("z*", false), ("year/2025", false)])
-    func `whether a pattern matches any file is determined without listing all files`(pattern: String, isFound: Bool) throws {
+    func `whether a pattern matches any file is determined without listing all files`(
+        pattern: String,
+        isFound: Bool
+    ) throws {
         let patterns = [self.directory.file("c.csv"), self.directory.file(pattern)]
         let reason = try FileFinder.missing(patterns, isRecursive: nil)
         let list = Result { try FileFinder.files(of: patterns, isRecursive: nil) }
@@ -76,7 +79,7 @@ import Testing
         #expect(self.relative(found.files).filter { ["a.txt", "link.txt"].contains($0) } == ["a.txt"])
         #expect(self.relative(found.files).allSatisfy { !$0.contains("..") })
         #expect(found.remarks.count == 1)
-        #expect(found.remarks.allSatisfy { $0.contains("stands for the file that is found as") })
+        #expect(found.remarks.allSatisfy { $0.contains("is the same file as") })
     }
 
     @Test func `hard links are separate files, and each is read once`() throws {
@@ -118,10 +121,10 @@ import Testing
     }
 
     @Test(arguments: [
-        ("empty", Bool?.none, "can't read 'DIR/empty': the directory holds no files;"),
-        ("hidden", nil, "names that begin with . or _ don't count"),
-        ("year", false, "holds no files of its own, and :recursive false leaves out those below it"),
-        ("y*r/2025", nil, "'DIR/year/2025': the directory, which 'DIR/y*r/2025' names, holds no files"),
+        ("empty", Bool?.none, "cannot read 'DIR/empty': the directory contains no files;"),
+        ("hidden", nil, "names that start with . or _ are ignored"),
+        ("year", false, "contains no files of its own, and :recursive false excludes its subdirectories"),
+        ("y*r/2025", nil, "'DIR/year/2025': the directory, which 'DIR/y*r/2025' matches, contains no files"),
         ("empty/*", nil, "the directory 'DIR/empty' is empty"),
     ])
     func `a directory without files is reported as such`(name: String, isRecursive: Bool?, text: String) throws {
@@ -182,8 +185,8 @@ import Testing
 
         #expect(
             error?.message
-                == "no file matches '\(pattern)': '\(self.directory.file("year/2025"))' isn't a directory; the nearest "
-                + "existing one is '\(self.directory.file("year"))'; check the path"
+                == "no file matches '\(pattern)': '\(self.directory.file("year/2025"))' is not a directory; the "
+                + "nearest existing one is '\(self.directory.file("year"))'; check the path"
         )
         #expect(error?.domain == .user)
     }

@@ -129,7 +129,8 @@ import Testing
         #expect(blocks.flatMap(\.bytes).count == 605)
         #expect(
             error?.message
-                == "can't read '\(bad)': a line is longer than 300 bytes at byte 305; is it really a file of lines?"
+                == "cannot read '\(bad)': a line is longer than 300 bytes at byte 305; check that it should be read "
+                + "as lines"
         )
         #expect(error?.domain == .user)
     }
@@ -216,7 +217,7 @@ import Testing
         }
         reader.close()
         #expect(error?.message.contains("'\(path)'") == true)
-        #expect(error?.message.contains("while it was read") == true)
+        #expect(error?.message.contains("while it was being read") == true)
     }
 
     @Test func `a file that is modified while it is being read is an error`() throws {
@@ -275,7 +276,7 @@ import Testing
         try FileManager.default.removeItem(atPath: path)
 
         let error = #expect(throws: ConnectorError.self) { try source.makeReader(for: split, framing: self.framing) }
-        #expect(error?.message.hasPrefix("can't read '\(path)': No such file or directory (ENOENT)") == true)
+        #expect(error?.message.hasPrefix("cannot read '\(path)': No such file or directory (ENOENT)") == true)
     }
 
     @Test func `a file that shrank after it was listed is an error`() throws {

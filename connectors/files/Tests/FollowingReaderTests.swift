@@ -40,7 +40,7 @@ import Testing
         #expect(try following.read() == ["one"])
         #expect(following.warning == nil)
         #expect(try following.read() == [])
-        #expect(following.warning?.contains("a.log' has no end") == true)
+        #expect(following.warning?.contains("a.log' is unterminated") == true)
         try self.append("\n", to: "a.log")
         #expect(try following.read() == ["two"])
         #expect(following.warning == nil)
@@ -166,7 +166,10 @@ import Testing
         let error = #expect(throws: ConnectorError.self) { try following.read() }
 
         let first = text.prefix { $0 != "\n" }
-        #expect(error?.message.contains("there is a line '\(first)'") == true, "\(String(describing: error))")
+        #expect(
+            error?.message.contains("the line '\(first)' precedes the column names") == true,
+            "\(String(describing: error))"
+        )
     }
 
     @Test func `a single-column CSV file may have separators in its values`() throws {

@@ -38,7 +38,7 @@ import Testing
         let error = #expect(throws: ConnectorError.self) { try self.makeSink(replacesOutput: true).prepare() }
         try first.commit([part])
 
-        #expect(error?.message.contains("another job of this program, or this job's other sink, is writing") == true)
+        #expect(error?.message.contains("another job of this program, or another sink of this job, is writing") == true)
         #expect(try self.directory.read("out/part-00000") == Array("a\n".utf8))
     }
 
@@ -113,7 +113,10 @@ import Testing
 
         let error = #expect(throws: ConnectorError.self) { try self.makeSink().prepare() }
 
-        #expect(error?.message.contains("('_SUCCESS', 'part-00000'), since a job of this program has written") == true)
+        #expect(
+            error?.message.contains("('_SUCCESS', 'part-00000'), because a job of this program has already written")
+                == true
+        )
     }
 
     @Test func `a directory whose job was aborted is treated like any other directory`() throws {
@@ -124,7 +127,7 @@ import Testing
 
         let error = #expect(throws: ConnectorError.self) { try self.makeSink().prepare() }
 
-        #expect(error?.message.contains("the directory isn't empty ('part-00000')") == true)
+        #expect(error?.message.contains("the directory is not empty ('part-00000')") == true)
     }
 
     /// Kills the process at every step of a commit of three parts.
@@ -214,7 +217,10 @@ import Testing
             let error = #expect(throws: ConnectorError.self) {
                 try FileFinder.files(of: [self.directory.file(pattern)], isRecursive: nil)
             }
-            #expect(error?.message.contains("some are missing; wait for its end, or run it again") == true)
+            #expect(
+                error?.message.contains("some part files are missing, because a job is committing its output there")
+                    == true
+            )
         }
         let other = try FileFinder.files(of: [self.directory.file("out/other.txt")], isRecursive: nil)
         #expect(other.count == 1)
@@ -226,7 +232,7 @@ import Testing
 
         let error = #expect(throws: ConnectorError.self) { try self.makeSink().prepare() }
 
-        #expect(error?.message.contains("isn't empty") == true)
+        #expect(error?.message.contains("is not empty") == true)
         #expect(
             self.directory.names()
                 == ["out", "out/_SUCCESS", "out/part-00000", "out/part-00001", "out/part-00002"]
@@ -242,7 +248,7 @@ import Testing
         let error = #expect(throws: ConnectorError.self) { try sink.commit(parts) }
         sink.abort()
 
-        #expect(error?.message.contains("can't rename") == true)
+        #expect(error?.message.contains("cannot rename") == true)
         #expect(self.directory.names() == [])
     }
 
@@ -278,7 +284,7 @@ import Testing
         }
         sink.abort()
 
-        #expect(error?.message.hasPrefix("can't write 3000000 bytes to '\(path)/.weir-tmp-") == true)
+        #expect(error?.message.hasPrefix("cannot write 3000000 bytes to '\(path)/.weir-tmp-") == true)
         #expect(error?.message.contains("No space left on device (ENOSPC); free some space") == true)
         #expect(error?.domain == .external)
         #expect(try FileManager.default.contentsOfDirectory(atPath: disk.path) == [])

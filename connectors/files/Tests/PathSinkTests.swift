@@ -90,7 +90,7 @@ import Testing
         let error = #expect(throws: ConnectorError.self) { try sink.commit([part]) }
         sink.abort()
 
-        #expect(error?.message.contains("somebody has put 'part-00000' there since the run began") == true)
+        #expect(error?.message.contains("'part-00000' was created there after the run started") == true)
         #expect(self.directory.names() == ["out", "out/part-00000"])
         #expect(try self.directory.read("out/part-00000") == Array("mine".utf8))
     }
@@ -172,8 +172,8 @@ import Testing
 
         #expect(
             error?.message
-                == "can't write to '\(self.directory.file("out"))': the directory isn't empty ('notes.txt'); choose "
-                + "another one, remove it, or say :overwrite true"
+                == "cannot write to '\(self.directory.file("out"))': the directory is not empty ('notes.txt'); choose "
+                + "another one, remove it, or set :overwrite true"
         )
         #expect(error?.domain == .user)
         #expect(self.directory.names() == ["out", "out/notes.txt"])
@@ -243,7 +243,7 @@ import Testing
 
         let error = #expect(throws: ConnectorError.self) { try self.makeSink(replacesOutput: true).prepare() }
 
-        #expect(error?.message.contains("it holds the directory 'documents'") == true)
+        #expect(error?.message.contains("it contains the directory 'documents'") == true)
         #expect(try self.directory.read("out/documents/thesis.txt") == Array("thesis".utf8))
     }
 

@@ -161,7 +161,7 @@ import Testing
 
         let error = #expect(throws: ConnectorError.self) { try self.makeSink().prepareStream() }
 
-        #expect(error?.message.contains("the directory isn't empty ('part-1')") == true)
+        #expect(error?.message.contains("the directory is not empty ('part-1')") == true)
         #expect(self.directory.names() == ["out", "out/part-1"])
     }
 
@@ -198,7 +198,7 @@ import Testing
             options: PathSinkOptions(replacesOutput: true)
         )
         let error = #expect(throws: ConnectorError.self) { try other.prepareStream() }
-        #expect(error?.message.contains("'notes.txt', which no job wrote") == true)
+        #expect(error?.message.contains("'notes.txt', which is not job output") == true)
         #expect(try self.directory.read("other/notes.txt") == Array("mine".utf8))
     }
 

@@ -82,7 +82,7 @@ import Testing
         let second = try self.makeDelivery()
 
         let outcome = try second.deliver(checkpoint: 3, recorded: nil) { () throws(ConnectorError) -> OutputBlock? in
-            Issue.record("nothing is to be delivered")
+            Issue.record("no records should be requested")
             return nil
         }
 
@@ -219,12 +219,12 @@ import Testing
         let error = #expect(throws: ConnectorError.self) {
             try delivery.deliver(checkpoint: 1, recorded: nil) { () throws(ConnectorError) -> OutputBlock? in
                 handedOver += 1
-                guard handedOver == 1 else { throw ConnectorError(.external, retry: .never, "can't read the blob") }
+                guard handedOver == 1 else { throw ConnectorError(.external, retry: .never, "cannot read the blob") }
                 return OutputBlock.make([(nil, "half")])
             }
         }
 
-        #expect(error?.message == "can't read the blob")
+        #expect(error?.message == "cannot read the blob")
         #expect(try self.values() == [])
         #expect(try delivery.deliver(1, blocks: [["a"]]) == .delivered)
         #expect(try self.values() == ["a"])

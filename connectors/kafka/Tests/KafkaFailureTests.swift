@@ -14,7 +14,7 @@ import Testing
 
         #expect(
             error.message
-                == "can't read clicks/3 at position 7: Broker: Unknown topic or partition (UNKNOWN_TOPIC_OR_PART); "
+                == "cannot read clicks/3 at position 7: Broker: Unknown topic or partition (UNKNOWN_TOPIC_OR_PART); "
                 + "check the name, or create the topic"
         )
     }

@@ -28,7 +28,7 @@ import Testing
 
         let error = #expect(throws: ConnectorError.self) { try self.makeSource().discoverSplits() }
 
-        #expect(error?.message.contains("give this user the right") == true, "\(String(describing: error))")
+        #expect(error?.message.contains("grant this user the permission") == true, "\(String(describing: error))")
     }
 
     @Test func `unreachable brokers cause a retryable external error`() {
@@ -140,8 +140,8 @@ import Testing
 
         let error = #expect(throws: ConnectorError.self) { try driver.read(1) }
 
-        #expect(error?.message.contains("can't read clicks/0 at position 0") == true, "\(String(describing: error))")
-        #expect(error?.message.contains("give this user the right") == true)
+        #expect(error?.message.contains("cannot read clicks/0 at position 0") == true, "\(String(describing: error))")
+        #expect(error?.message.contains("grant this user the permission") == true)
     }
 
     @Test func `resuming at a position that was deleted from the log fails with that position`() throws {
@@ -158,7 +158,7 @@ import Testing
         let error = #expect(throws: ConnectorError.self) { try driver.read(1) }
 
         #expect(first.position > 1)
-        #expect(error?.message.contains("can't read clicks/0 at position 1") == true, "\(String(describing: error))")
+        #expect(error?.message.contains("cannot read clicks/0 at position 1") == true, "\(String(describing: error))")
         #expect(error?.message.contains("deleted before the job read them") == true)
         #expect(error?.retry == .never)
     }
@@ -172,7 +172,7 @@ import Testing
         }
 
         #expect(error?.message.contains("SSL_HANDSHAKE") == true, "\(String(describing: error))")
-        #expect(error?.message.contains("and that security.protocol is theirs") == true)
+        #expect(error?.message.contains("and that security.protocol matches theirs") == true)
     }
 
     @Test func `an unsupported login fails promptly without revealing the password`() throws {
@@ -248,8 +248,8 @@ import Testing
         let error = #expect(throws: ConnectorError.self) { try driver.deliver(.make([("key-1", "x")])) }
 
         let message = error?.message ?? ""
-        #expect(message.hasPrefix("can't write a record of 6 bytes with key 'key-1' to topic results: "), "\(message)")
-        #expect(message.contains("message.timeout.ms is how long Weir waits"))
+        #expect(message.hasPrefix("cannot write a record of 6 bytes with key 'key-1' to topic results: "), "\(message)")
+        #expect(message.contains("message.timeout.ms sets how long Weir waits"))
         #expect(error?.domain == .external)
         #expect(error?.retry == .after(.seconds(5)))
     }
@@ -262,7 +262,7 @@ import Testing
         let error = #expect(throws: ConnectorError.self) { try driver.deliver(.make([("key-1", "x")])) }
 
         #expect(error?.message.contains("with key 'key-1' to topic results") == true, "\(String(describing: error))")
-        #expect(error?.message.contains("give this user the right") == true)
+        #expect(error?.message.contains("grant this user the permission") == true)
     }
 
     @Test func `a topic that disappears during a write is reported with the record's key`() throws {
@@ -323,7 +323,7 @@ import Testing
         _ = unsafe rd_kafka_test_fatal_error(writer.handle, code, "not allowed")
         let error = #expect(throws: ConnectorError.self) { try driver.deliver(.make([("k", "v")])) }
 
-        #expect(error?.message.contains("give this user the right") == true, "\(String(describing: error))")
+        #expect(error?.message.contains("grant this user the permission") == true, "\(String(describing: error))")
     }
 
     @Test func `a record that is larger than the producer's queue fails instead of waiting`() throws {
@@ -409,7 +409,10 @@ import Testing
         }
         try client.produce("clicks", TestRecord.numbered(0..<1))
 
-        #expect(warning?.contains("the group's positions weren't stored") == true, "\(String(describing: warning))")
+        #expect(
+            warning?.contains("the consumer group's offsets were not committed") == true,
+            "\(String(describing: warning))"
+        )
         #expect(try driver.read(1).map(\.value) == ["v0"])
     }
 

@@ -34,8 +34,8 @@ import Testing
         let error = #expect(throws: ConnectorError.self) { try driver.read(1) }
 
         let message = error?.message ?? ""
-        #expect(message.hasPrefix("can't read \(self.topic)/0 at position 20: "), "\(message)")
-        #expect(message.contains("the topic was made anew"), "\(message)")
+        #expect(message.hasPrefix("cannot read \(self.topic)/0 at position 20: "), "\(message)")
+        #expect(message.contains("the topic was recreated"), "\(message)")
         #expect(error?.retry == .never)
     }
 
@@ -98,7 +98,7 @@ import Testing
 
         let error = #expect(throws: ConnectorError.self) { try driver.read(1) }
 
-        #expect(error?.message.contains("the topic was made anew") == true, "\(String(describing: error))")
+        #expect(error?.message.contains("the topic was recreated") == true, "\(String(describing: error))")
     }
 
     @Test func `a witness finds the last record that was read while the log is the same`() throws {
@@ -128,7 +128,7 @@ import Testing
 
         let error = #expect(throws: ConnectorError.self) { try witness.check(read) }
 
-        #expect(error?.message.contains("the topic was made anew") == true, "\(String(describing: error))")
+        #expect(error?.message.contains("the topic was recreated") == true, "\(String(describing: error))")
         #expect(error?.retry == .never)
     }
 

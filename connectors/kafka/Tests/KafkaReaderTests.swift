@@ -309,7 +309,7 @@ import Testing
 
         #expect(read.map(\.value) == ["v0", "v1", "v2", "v6", "v7", "v8"])
         let gaps = zip(read, read.dropFirst()).map { $1.position - $0.position }
-        #expect(gaps.contains { $0 > 1 }, "the marks take positions")
+        #expect(gaps.contains { $0 > 1 }, "transaction markers occupy positions")
     }
 
     @Test func `an open transaction is not read until it commits, and the split is caught up meanwhile`() throws {

@@ -94,28 +94,32 @@ import Testing
     }
 
     @Test(arguments: [
-        ("enable.auto.commit", "in its checkpoints"), ("transactional.id", "fences the old one"),
-        ("enable.idempotence", "never doubled"), ("acks", "all replicas"), ("auto.offset.reset", ":from"),
+        ("enable.auto.commit", "from its checkpoints"), ("transactional.id", "fences the old one"),
+        ("enable.idempotence", "never duplicated"), ("acks", "all replicas"), ("auto.offset.reset", ":from"),
         ("bootstrap.servers", ":brokers"), ("group.id", ":group"), ("plugin.library.paths", "other code"),
         ("sasl.kerberos.kinit.cmd", "other code"), ("dr_msg_cb", "call librdkafka"),
-        ("group.instance.id", "share the partitions out"),
+        ("group.instance.id", "assigns the partitions to its subtasks"),
     ])
     func `a property that the guarantees depend on is refused with the reason`(name: String, reason: String) {
         let error = #expect(throws: ConnectorError.self) {
             try Self.source(["brokers": .string("b:1"), "properties": .map([name: .string("1")])])
         }
 
-        #expect(error?.message.contains("\"\(name)\" in :properties can't be set: ") == true)
+        #expect(error?.message.contains("\"\(name)\" in :properties cannot be set: ") == true)
         #expect(error?.message.contains(reason) == true, "\(String(describing: error))")
     }
 
     @Test(arguments: [
         ("compresion.type", SettingValue.string("zstd"), "did you mean \"compression.type\"?"),
-        ("zzzz", .integer(1), "is no property of librdkafka"),
+        ("zzzz", .integer(1), "is not a librdkafka property"),
         ("linger.ms", .string("soon"), "\"linger.ms\" in :properties: "),
         ("linger.ms", .list([]), "must be a string, a number, true or false"),
     ])
-    func `the error for an unknown property or an invalid value names the property`(name: String, value: SettingValue, part: String) {
+    func `the error for an unknown property or an invalid value names the property`(
+        name: String,
+        value: SettingValue,
+        part: String
+    ) {
         let error = #expect(throws: ConnectorError.self) {
             try Self.source(["brokers": .string("b:1"), "properties": .map([name: value])])
         }
@@ -126,7 +130,7 @@ import Testing
     @Test func `an invalid default is reported as a default`() {
         let error = #expect(throws: ConnectorError.self) { try Self.source(Self.brokers, ["kafka.sasl.pasword": "x"]) }
 
-        #expect(error?.message.contains("the default kafka.sasl.pasword is no property") == true)
+        #expect(error?.message.contains("the default kafka.sasl.pasword is not a librdkafka property") == true)
         #expect(error?.message.contains("did you mean \"sasl.password\"?") == true)
     }
 
@@ -172,7 +176,7 @@ import Testing
         let error = #expect(throws: ConnectorError.self) {
             let source = try Self.source(["brokers": .string("b:1"), "properties": .map(properties)])
             _ = try source.makeStreamReader {}
-            Issue.record("a key that isn't one was accepted")
+            Issue.record("an invalid key was accepted")
         }
 
         #expect(error?.message.contains("correct-horse") == false, "\(String(describing: error))")
@@ -207,7 +211,7 @@ import Testing
     func `an invalid topic name is refused`(name: String) {
         let error = #expect(throws: ConnectorError.self) { try Self.source(Self.brokers, topics: [name]) }
 
-        #expect(error?.message.contains("no topic is called so") == true)
+        #expect(error?.message.contains("it is not a valid topic name") == true)
     }
 
     @Test func `a topic that is named twice is refused`() {

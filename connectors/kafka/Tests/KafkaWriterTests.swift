@@ -182,10 +182,10 @@ final class WriterDriver {
             index += try self.writer.write(block, from: index)
             if index == block.count, try self.writer.flush() { return }
             guard self.bell.wait(milliseconds: 25_000) else {
-                Issue.record("a writer that waits isn't woken; \(index) of \(block.count) records were taken")
+                Issue.record("the waiting writer was not woken; \(index) of \(block.count) records were accepted")
                 return
             }
         }
-        Issue.record("too late; \(index) of \(block.count) records were taken")
+        Issue.record("timed out; \(index) of \(block.count) records were accepted")
     }
 }

@@ -134,7 +134,7 @@ final class NativeClient {
     private func awaitResult(_ queue: OpaquePointer?, _ attempt: String) throws {
         let event = unsafe rd_kafka_queue_poll(queue, Self.timeoutMilliseconds)
         defer { unsafe rd_kafka_event_destroy(event) }
-        guard let event = unsafe event else { throw Failure(description: "\(attempt): no answer") }
+        guard let event = unsafe event else { throw Failure(description: "\(attempt): no response") }
         guard unsafe rd_kafka_event_error(event) == RD_KAFKA_RESP_ERR_NO_ERROR else {
             throw Failure(description: "\(attempt): \(unsafe String(cString: rd_kafka_event_error_string(event)))")
         }

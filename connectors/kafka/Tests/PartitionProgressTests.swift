@@ -100,7 +100,7 @@ import Testing
 
         let doubts = [unknown.doubt(), known.doubt(), known.doubt()]
 
-        #expect(doubts == [false, true, false], "the second one is in doubt already")
+        #expect(doubts == [false, true, false], "the known partition is already in doubt at the second call")
         #expect(known.start == 199)
         known.trust()
         #expect(known.start == 200)

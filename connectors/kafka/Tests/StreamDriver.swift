@@ -78,7 +78,7 @@ final class StreamDriver {
         let deadline = ContinuousClock.now + Self.timeout
         while !condition(messages) {
             guard ContinuousClock.now < deadline else {
-                Issue.record("too late; \(messages.count) messages so far: \(messages.suffix(5))")
+                Issue.record("timed out; \(messages.count) messages so far: \(messages.suffix(5))")
                 return messages
             }
             let new = try self.poll()

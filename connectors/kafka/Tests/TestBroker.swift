@@ -63,7 +63,7 @@ final class TestBroker: Sendable {
         var text = ""
         while true {
             let data = output.availableData
-            guard !data.isEmpty else { throw Missing(description: "the test broker ended: \(text)") }
+            guard !data.isEmpty else { throw Missing(description: "the test broker exited: \(text)") }
             text += String(decoding: data, as: UTF8.self)
             if let match = text.firstMatch(of: /kafka +(127\.0\.0\.1:[0-9]+)\s/) { return String(match.1) }
         }

@@ -48,7 +48,7 @@ import Testing
 
         let error = #expect(throws: ConnectorError.self) { try writer.finish() }
 
-        #expect(error?.message.contains("whoever read it has gone away (EPIPE)") == true)
+        #expect(error?.message.contains("the reader has closed the pipe (EPIPE)") == true)
         #expect(error?.domain == .reader)
         #expect(error?.retry == .never)
     }
@@ -73,7 +73,9 @@ import Testing
 
         let error = #expect(throws: ConnectorError.self) { try writer.finish() }
 
-        #expect(error?.message.contains("No space left on device (ENOSPC); free some space on the disk") == true)
+        #expect(
+            error?.message.contains("No space left on device (ENOSPC); free some space on the destination disk") == true
+        )
     }
 
     private static func writeLines(_ count: Int, partition: Int, to sink: StdoutSink) throws {
