@@ -120,7 +120,10 @@ import Testing
         (LogPosition(3, 2), true), (LogPosition(2, 3), true), (LogPosition(2, 4), true), (LogPosition(2, 2), false),
         (LogPosition(1, 9), false),
     ])
-    func `a vote is granted only to a candidate whose log is at least as up to date`(candidate: LogPosition, isGranted: Bool) {
+    func `a vote is granted only to a candidate whose log is at least as up to date`(
+        candidate: LogPosition,
+        isGranted: Bool
+    ) {
         var replica = RaftReplica.make(term: 3, terms: [2, 2])
 
         replica.receive(.requestVote(lastEntry: candidate, isTransfer: false), from: ReplicaID(2), term: 4)

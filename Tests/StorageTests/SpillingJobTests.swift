@@ -50,8 +50,7 @@ import Testing
         (FaultyDisk.Fault.creating, SpillError.Reason.failed), (.writing(call: 1), .noSpace),
         (.writing(call: 20), .noSpace), (.reading(call: 1), .failed), (.reading(call: 30), .failed),
     ])
-    func `a disk error is reported, and no file is left`(fault: FaultyDisk.Fault, reason: SpillError.Reason) throws
-    {
+    func `a disk error is reported, and no file is left`(fault: FaultyDisk.Fault, reason: SpillError.Reason) throws {
         let scratch = try ScratchDirectory()
         for reduction in Self.reductions {
             let disk = FaultyDisk(LocalDisk(), fault: fault)

@@ -41,7 +41,11 @@ import WireFormat
     }
 
     @Test(arguments: [(0, 0, 24), (1, 0, 32), (8, 0, 32), (9, 0, 40), (0, 8, 32), (0, 9, 40), (17, 1, 56)])
-    func `the size of a row is its header plus its padded key and payload`(keyBytes: Int, payloadBytes: Int, rowBytes: Int) {
+    func `the size of a row is its header plus its padded key and payload`(
+        keyBytes: Int,
+        payloadBytes: Int,
+        rowBytes: Int
+    ) {
         #expect(RecordBatch.rowBytes(keyBytes: keyBytes, payloadBytes: payloadBytes) == rowBytes)
     }
 
