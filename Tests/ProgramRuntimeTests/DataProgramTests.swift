@@ -129,7 +129,7 @@ import Testing
     }
 
     @Test(arguments: [
-        ("(put! {} :a 1)", "put! needs a distributed map, got a map: (assoc m key value)"),
+        ("(put! {} :a 1)", "put! needs a distributed map, got a map: use (assoc m key value)"),
         ("(first config)", "got a distributed map: use get, contains? or keys to read the map"),
         ("(put! config :a (get {:f println} :f))", "put! needs a value that can be stored"),
         ("(put! config (join (range 5000)) 1)", "the key is 18891 bytes, but the limit is 4096"),

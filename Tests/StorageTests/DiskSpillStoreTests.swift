@@ -100,7 +100,7 @@ import Testing
     func `a damaged block is reported and never delivered`(position: Int) throws {
         let disk = MemoryDisk()
         let store = DiskSpillStore(disk: disk, directory: "spill")
-        let text = Array("some words, and some more words, and a few that are not repeated: xyz".utf8)
+        let text = Array("some words, and some more words, and a few that aren't repeated: xyz".utf8)
         let reader = try Self.write([[text]], to: store)[0].makeReader()
         disk.file.damage(at: position, with: 0x24)
 
