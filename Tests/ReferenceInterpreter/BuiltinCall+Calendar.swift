@@ -1,7 +1,7 @@
 import FluentSyntax
 
 extension BuiltinCall {
-    /// `add-time` and `truncate-time`.
+    /// Evaluates `add-time` or `truncate-time`.
     func calendarResult() throws(EvaluationError) -> Int64 {
         let time = try self.integer(0)
         let amount = self.builtin == .addTime ? try self.integer(1) : nil
@@ -14,7 +14,7 @@ extension BuiltinCall {
                 if let amount { zone.adding(amount, unit, time, moment) } else { zone.start(of: unit, time, moment) }
         }
         guard let result, amount == nil || zone.localMoment(at: result) != nil else {
-            throw self.invalid("the year is outside 0 to 9999")
+            throw self.invalid("the year is outside the range 0 to 9999")
         }
         return result
     }

@@ -4,7 +4,9 @@ extension Interpreter {
     func performConversion(_ call: BuiltinCall) throws(EvaluationError) -> ReferenceValue {
         switch call.builtin {
         case .parseJSON:
-            guard let value = JSONReading.value(of: try call.text(0)) else { throw call.invalid("the text isn't JSON") }
+            guard let value = JSONReading.value(of: try call.text(0)) else {
+                throw call.invalid("the text is not JSON")
+            }
             return value
         case .toJSON:
             guard let text = JSONWriting.text(of: call[0]) else {
@@ -20,7 +22,7 @@ extension Interpreter {
             let milliseconds = try call.integer(0)
             let pattern = try call.pattern() ?? TimePattern("yyyy-MM-dd'T'HH:mm:ss.SSSXXX")
             guard let text = pattern?.text(of: milliseconds, in: try call.zone(2)) else {
-                throw call.invalid("the year is outside 0 to 9999")
+                throw call.invalid("the year is outside the range 0 to 9999")
             }
             return .string(text)
         default: return .integer(Self.hash(try call.key(call[0])))
@@ -37,7 +39,9 @@ extension Interpreter {
         return inner.first { JSONWriting.text(of: $0) == nil }.map(Self.firstWithoutJSON) ?? value
     }
 
-    /// Any number that is the same for equal keys will do: programs may only compare it.
+    /// Hashes a key.
+    ///
+    /// Any function that gives equal keys equal hashes is sufficient, because programs may only compare hashes.
     private static func hash(_ value: ReferenceValue) -> Int64 {
         var hash: UInt64 = 0xCBF2_9CE4_8422_2325
         for byte in Self.canonical(value.normalisedAsKey).bytes {
@@ -46,7 +50,7 @@ extension Interpreter {
         return Int64(hash >> 1)
     }
 
-    /// The same text for values that are the same key.
+    /// Returns a text that is identical for values that are the same key.
     private static func canonical(_ value: ReferenceValue) -> Text {
         switch value {
         case .keyword(let text): Self.canonical(.string(text))
@@ -65,7 +69,7 @@ extension Interpreter {
 }
 
 extension BuiltinCall {
-    /// That of `parse-time` and `format-time`, where there is one.
+    /// Returns the pattern argument of `parse-time` or `format-time`, if there is one.
     fileprivate func pattern() throws(EvaluationError) -> TimePattern? {
         guard self.count > 1 else { return nil }
         if case .nil = self[1] { return nil }

@@ -21,7 +21,7 @@ extension Interpreter {
         }
     }
 
-    /// What is stored at a key; nil when nothing is.
+    /// Returns the value for a key, or nil if there is none.
     private static func lookUp(
         _ key: ReferenceValue,
         in container: ReferenceValue,
@@ -101,7 +101,7 @@ extension Interpreter {
         case .map(var entries):
             for value in added {
                 guard case .list(let pair) = value else { throw call.mismatch(TypeName.list, value) }
-                guard pair.count == 2 else { throw call.invalid("an entry is [key value]") }
+                guard pair.count == 2 else { throw call.invalid("a map entry must have the form [key value]") }
                 entries.store(pair[1], at: try call.key(pair[0]))
             }
             return .map(entries)
@@ -118,7 +118,8 @@ extension ReferenceValue {
         }
     }
 
-    /// Whether it is the text or keyword that a symbol reads as, with or without a quote at the symbol's end.
+    /// Returns whether this value is a string or keyword with the symbol's name, ignoring a trailing quote in the
+    /// symbol.
     fileprivate func isField(calledLike symbol: Text) -> Bool {
         switch self {
         case .string(let name), .keyword(let name):

@@ -3,14 +3,16 @@ import Linearizability
 import RaftCore
 import Simulation
 
-/// Runs seeds of the simulated cluster, for `scripts/simulate`, which runs many of these: a precondition that fails ends the
-/// process, and the last line says which seed it was.
+/// The program that runs seeds of the simulated cluster.
 ///
-/// usage: simulate seeds FIRST COUNT [WHAT], simulate show SEED [WHAT], simulate shrink SEED [WHAT], simulate replay FILE,
-/// simulate mutants FIRST COUNT [SERVICE]
+/// `scripts/simulate` runs many instances of it. A failed precondition ends the process, and the last line of output
+/// names the seed.
 ///
-/// A violation is printed with the schedule that replays it, and ends with status 1. WHAT is a service (`registers`, `data`), or
-/// one of the planted bugs, whose names `simulate mutants` tells.
+/// usage: simulate seeds FIRST COUNT [WHAT], simulate show SEED [WHAT], simulate shrink SEED [WHAT], simulate replay
+/// FILE, simulate mutants FIRST COUNT [SERVICE]
+///
+/// A violation is printed with the schedule that replays it, and the exit status is 1. WHAT is a service (`registers`,
+/// `data`), or one of the planted bugs, which `simulate mutants` lists.
 @main
 enum SimulateCommand {
     private static let usage = """
@@ -18,15 +20,15 @@ enum SimulateCommand {
                simulate replay FILE, simulate mutants FIRST COUNT [SERVICE]
         """
 
-    /// Seeds of which one is run twice: both runs must come to the same.
+    /// One in this many seeds is run twice, to check that both runs are identical.
     private static let repeatEvery: UInt64 = 16
 
-    /// Lines of the log that `show` prints.
+    /// The number of log lines that `show` prints.
     private static let shownLines = 400
 
     private static let services = [SimulatedService.registers, .data]
 
-    /// What is simulated.
+    /// The service to simulate, with its planted bugs.
     private struct Subject {
         var service = SimulatedService.registers
         var bugs: [String] = []
@@ -54,12 +56,14 @@ enum SimulateCommand {
         let name = arguments[position]
         if let service = Self.services.first(where: { $0.name == name }) { return Subject(service: service) }
         guard let service = Self.services.first(where: { Self.bugs(of: $0).contains(name) }) else {
-            Self.fail("simulate: there is no service and no planted bug '\(name)'", status: 64)
+            Self.fail("simulate: unknown service or planted bug '\(name)'", status: 64)
         }
         return Subject(service: service, bugs: [name])
     }
 
-    /// Those of Raft are found with registers.
+    /// Returns the planted bugs of a service.
+    ///
+    /// Raft's bugs are tested with the registers service.
     private static func bugs(of service: SimulatedService) -> [String] {
         service.name == SimulatedService.registers.name ? PlantedBugs.catalogue.map(\.name) : service.bugs
     }
@@ -75,7 +79,7 @@ enum SimulateCommand {
             let run = subject.run(seed)
             Self.stop(at: run)
             if seed.isMultiple(of: Self.repeatEvery), subject.run(seed).digest != run.digest {
-                Self.fail("seed \(seed): two runs of it differ", status: 1)
+                Self.fail("seed \(seed): two runs gave different results", status: 1)
             }
             virtual += run.virtualMicroseconds
             if run.isUndecided { unknownCount += 1 }
@@ -83,7 +87,7 @@ enum SimulateCommand {
         }
         let seconds = start.duration(to: clock.now) / .seconds(1)
         Self.notify("ran \(seeds.count) seeds, \(virtual / 1_000_000) s simulated in \(Int(seconds * 1_000)) ms")
-        Self.notify("histories whose search was given up: \(unknownCount)")
+        Self.notify("histories whose search was aborted: \(unknownCount)")
         for (name, count) in totals.sorted(by: { $0.key < $1.key }) { Self.notify("covered \(count) \(name)") }
     }
 
@@ -104,11 +108,11 @@ enum SimulateCommand {
     }
 
     private static func replay(_ path: String) {
-        guard let text = Self.contents(of: path) else { Self.fail("simulate: can't read '\(path)'", status: 66) }
+        guard let text = Self.contents(of: path) else { Self.fail("simulate: cannot read '\(path)'", status: 66) }
         do throws(FaultScheduleError) {
             let schedule = try FaultSchedule(parsing: text)
             guard let service = Self.services.first(where: { $0.name == schedule.service }) else {
-                Self.fail("simulate: \(path): there is no service '\(schedule.service)'", status: 65)
+                Self.fail("simulate: \(path): unknown service '\(schedule.service)'", status: 65)
             }
             let run = RaftSimulationResult.run(schedule, of: service)
             Self.stop(at: run)
@@ -127,12 +131,12 @@ enum SimulateCommand {
                 if hunt.run == nil { missedCount += 1 }
             }
         }
-        if missedCount > 0 { Self.fail("\(missedCount) planted bugs weren't found", status: 1) }
+        if missedCount > 0 { Self.fail("\(missedCount) planted bugs were not found", status: 1) }
     }
 
     // MARK: Input and output
 
-    /// Bytes of a schedule at most.
+    /// The maximum size of a schedule in bytes.
     private static let scheduleLimit = 1 << 20
 
     private static func contents(of path: String) -> String? {

@@ -1,7 +1,9 @@
 import CoreTypes
 import DataCore
 
-/// Transfers between accounts, and audits that read all of them: the sum is always 0.
+/// A scenario of transfers between accounts, and audits that read all accounts.
+///
+/// The sum is always 0.
 struct AccountScenario: DataScenario {
     private enum Task {
         case transfer(from: Int, to: Int, amount: Int64)
@@ -29,7 +31,7 @@ struct AccountScenario: DataScenario {
     }
 
     mutating func take(_ reply: DataReply, by client: Int, at now: Int64) -> DataStep {
-        guard let task = self.tasks[client] else { preconditionFailure("client \(client) has asked nothing") }
+        guard let task = self.tasks[client] else { preconditionFailure("client \(client) has no pending request") }
         switch (task, reply) {
         case (.transfer(let from, let to, let amount), .found(let response)):
             let rows = DataStore.found(response)

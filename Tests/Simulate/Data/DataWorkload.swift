@@ -4,13 +4,15 @@ import DataCore
 import Simulation
 
 extension SimulatedService {
-    /// The exact data of a cluster.
+    /// The transactional store of a cluster.
     static let data = SimulatedService(name: "data", bugs: DataBug.allCases.map(\.rawValue)) { swarm, bugs in
         DataWorkload(swarm, Set(bugs.compactMap { DataBug(rawValue: $0) }))
     }
 }
 
-/// Clients of exact data: each has a session, numbers its requests, and repeats them until it has an answer.
+/// The clients of the transactional store.
+///
+/// Each has a session, numbers its requests, and retries them until it gets a response.
 struct DataWorkload: SimulatedWorkload {
     private enum Stage {
         case looking
@@ -30,7 +32,9 @@ struct DataWorkload: SimulatedWorkload {
     private let bugs: Set<DataBug>
     private let sessionMilliseconds: Int64
 
-    /// Whether commands share their entries with others, as those of nodes do: versions then run ahead of the log.
+    /// Whether commands are batched into shared log entries, as on real nodes.
+    ///
+    /// Versions then run ahead of the log index.
     private let sendsBatches: Bool
     private let usesClocks: Bool
     private var random: SplitMix64
@@ -38,7 +42,7 @@ struct DataWorkload: SimulatedWorkload {
     private var scenarios: [any DataScenario]
     private var lostSessionCount = 0
 
-    /// The first answer that can't be.
+    /// The first impossible outcome.
     private var strangeOutcome: String?
 
     private static let renewalPercent = 8
@@ -72,7 +76,9 @@ struct DataWorkload: SimulatedWorkload {
         let scenario = self.random.next(in: 0..<self.scenarios.count)
         self.clients[client].scenario = scenario
         let step = self.scenarios[scenario].begin(client, at: now, &self.random)
-        guard let request = self.request(for: step, of: client) else { preconditionFailure("a beginning is no end") }
+        guard let request = self.request(for: step, of: client) else {
+            preconditionFailure("an operation cannot start with its end")
+        }
         return request
     }
 
@@ -100,11 +106,13 @@ struct DataWorkload: SimulatedWorkload {
         self.clients[client].requestNumber = 0
         self.clients[client].stage = .opening(transaction)
         let name = [UInt8](numbers: [Int64(client), Int64(self.clients[client].sessionCount)])
-        guard let birth = IdempotencyKey(bytes: name) else { preconditionFailure("eight bytes are a name") }
+        guard let birth = IdempotencyKey(bytes: name) else { preconditionFailure("eight bytes are always a valid key") }
         return self.request(.openSession(birth: birth, milliseconds: self.sessionMilliseconds))
     }
 
-    /// In a batch it comes last, behind copies of itself, which take effect once.
+    /// Returns the request for a command.
+    ///
+    /// In a batch, the command follows duplicates of itself, and must take effect only once.
     private mutating func request(_ command: DataCommand) -> SimulatedRequest {
         guard self.sendsBatches else { return .command(command.encoded) }
         var batch = DataBatch()
@@ -119,7 +127,7 @@ struct DataWorkload: SimulatedWorkload {
             return self.request(for: step, of: client)
         }
         guard let outcome = DataOutcome(DataBatch.parts(of: reply)?.last ?? reply) else {
-            preconditionFailure("a command has an outcome")
+            preconditionFailure("every command has an outcome")
         }
         switch (self.clients[client].stage, outcome) {
         case (.opening(let transaction), .opened(let session)):
@@ -127,7 +135,7 @@ struct DataWorkload: SimulatedWorkload {
             return self.request(for: .commit(transaction), of: client)
         case (.renewing, .opened): return nil
         case (.committing, .noSession), (.renewing, .noSession):
-            // It may have happened before the session ended, where it was sent more than once.
+            // If the commit was sent more than once, it may have taken effect before the session ended.
             if case .committing = self.clients[client].stage { self.scenarios[scenario].giveUp(client, at: now) }
             self.clients[client].session = nil
             self.lostSessionCount += 1
@@ -136,7 +144,7 @@ struct DataWorkload: SimulatedWorkload {
             let step = self.scenarios[scenario].take(.outcome(outcome), by: client, at: now)
             return self.request(for: step, of: client)
         default:
-            self.strangeOutcome = self.strangeOutcome ?? "client \(client) was told \(outcome)"
+            self.strangeOutcome = self.strangeOutcome ?? "client \(client) got the unexpected outcome \(outcome)"
             return nil
         }
     }
@@ -146,10 +154,10 @@ struct DataWorkload: SimulatedWorkload {
         self.scenarios[self.clients[client].scenario].giveUp(client, at: now)
     }
 
-    // MARK: Judgement
+    // MARK: Verdict
 
     func verdict(_ machine: any SimulatedMachine) -> WorkloadVerdict {
-        guard let machine = machine as? DataMachine else { preconditionFailure("this is what was made") }
+        guard let machine = machine as? DataMachine else { preconditionFailure("the machine must be a DataMachine") }
         if let strangeOutcome { return .wrong(strangeOutcome) }
         return self.scenarios.lazy.compactMap { $0.problem(machine) }.first.map { .wrong($0) } ?? .right
     }
@@ -161,14 +169,14 @@ struct DataWorkload: SimulatedWorkload {
     var digest: UInt64 { self.scenarios.reduce(0) { $0 &* 31 &+ $1.digest } }
 }
 
-/// How long a time surely lasts that was measured by other clocks, which may be fast.
+/// The guaranteed real duration of an interval that was measured by other clocks, which may run fast.
 struct ClockAllowance {
     let driftPercent: Int
 
-    /// Clocks show whole milliseconds.
+    /// The margin in microseconds, which allows for the millisecond resolution of clocks.
     private static let margin: Int64 = 5_000
 
-    /// In microseconds.
+    /// Returns the guaranteed duration in microseconds.
     func certain(milliseconds: Int64) -> Int64 {
         max(0, 100_000 * milliseconds / Int64(100 + self.driftPercent) - Self.margin)
     }

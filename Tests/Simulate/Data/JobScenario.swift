@@ -1,7 +1,9 @@
 import CoreTypes
 import DataCore
 
-/// Work that is lent to one client after the other until somebody is done with it: nothing is lost, lent to two, or done twice.
+/// A scenario in which jobs are leased to one client at a time until one completes them.
+///
+/// No job may be lost, leased to two clients at once, or completed twice.
 struct JobScenario: DataScenario {
     private struct Loan {
         let client: Int
@@ -9,7 +11,7 @@ struct JobScenario: DataScenario {
         let number: UInt64
         let attempt: UInt16
 
-        /// When the client knew of it.
+        /// The time at which the client learned of the lease.
         let from: Int64
         let until: Int64
     }
@@ -24,15 +26,17 @@ struct JobScenario: DataScenario {
     private var tasks: [Int: Task] = [:]
     private var jobCount: Int64 = 0
 
-    /// Jobs that are surely in the log.
+    /// The jobs that are known to be in the log.
     private var added: Set<Int64> = []
 
-    /// When somebody was told that a job is done, and jobs of which nobody knows.
+    /// The time at which each job's completion was acknowledged.
+    ///
+    /// `doubtful` holds the jobs whose outcome is unknown.
     private var done: [Int64: Int64] = [:]
     private var doubtful: Set<Int64> = []
     private var loans: [Loan] = []
 
-    /// The loan that each client has not given back.
+    /// The outstanding lease of each client.
     private var open: [Int: Loan] = [:]
     private var contradiction: String?
 
@@ -84,20 +88,24 @@ struct JobScenario: DataScenario {
             self.loans.append(loan)
             self.open[client] = loan
         case (.finish(let loan, let askedAt), .outcome(.done)):
-            if self.done.updateValue(now, forKey: loan.job) != nil { self.report("job \(loan.job) is done twice") }
+            if self.done.updateValue(now, forKey: loan.job) != nil {
+                self.report("job \(loan.job) was completed twice")
+            }
             let next = self.loans.first { $0.job == loan.job && $0.attempt > loan.attempt && $0.from < askedAt }
-            if let next { self.report("client \(client) is done with what client \(next.client) has") }
+            if let next { self.report("client \(client) completed a job that is leased to client \(next.client)") }
         default: break
         }
         return .end
     }
 
     private mutating func compare(_ loan: Loan, askedAt: Int64) {
-        if let end = self.done[loan.job], end < askedAt { self.report("job \(loan.job) is lent when it is done") }
+        if let end = self.done[loan.job], end < askedAt {
+            self.report("job \(loan.job) was leased after it was completed")
+        }
         for other in self.loans where other.job == loan.job {
             let (first, second) = other.attempt < loan.attempt ? (other, loan) : (loan, other)
             guard other.attempt == loan.attempt || second.from < first.until else { continue }
-            self.report("client \(second.client) gets job \(loan.job) while client \(first.client) has it")
+            self.report("client \(second.client) leased job \(loan.job) while client \(first.client) held it")
         }
     }
 

@@ -2,14 +2,16 @@ import CoreTypes
 import DataCore
 import Linearizability
 
-/// Rows that are read, written, and compared and set: ``LinearizabilityChecker`` finds an order, or a contradiction.
+/// A scenario of reads, writes and compare-and-set on rows.
+///
+/// ``LinearizabilityChecker`` finds a linearization or a violation.
 struct RegisterScenario: DataScenario {
     private var history: [HistoryOperation] = []
 
-    /// The operation of each client, by its place in the history.
+    /// The history index of each client's current operation.
     private var places: [Int: Int] = [:]
 
-    /// What a client saw last of each key.
+    /// The last value that each client read for each key.
     private var known: [[Int]: UInt32] = [:]
 
     private static let keyCount = 2
@@ -22,7 +24,7 @@ struct RegisterScenario: DataScenario {
     mutating func begin(_ client: Int, at now: Int64, _ random: inout SplitMix64) -> DataStep {
         let number = random.next(in: 0..<Self.keyCount)
         let key = self.key(number)
-        // Unique: a value says who wrote it.
+        // Values are unique, so each identifies its write.
         let new = UInt32(self.history.count + 1)
         var operation = HistoryOperation(client: client, key: number, action: .read(nil), invokedAt: now)
         self.places[client] = self.history.count
@@ -41,7 +43,7 @@ struct RegisterScenario: DataScenario {
     }
 
     mutating func take(_ reply: DataReply, by client: Int, at now: Int64) -> DataStep {
-        guard let place = self.places[client] else { preconditionFailure("client \(client) has asked nothing") }
+        guard let place = self.places[client] else { preconditionFailure("client \(client) has no pending request") }
         let number = self.history[place].key
         let key = self.key(number)
         switch (self.history[place].action, reply) {
@@ -54,14 +56,14 @@ struct RegisterScenario: DataScenario {
             let isDone = self.value(row) == expected
             self.history[place].action = .compareAndSet(expected: expected, new: new, isDone: isDone)
             let change = DataTransaction.Operation.set(key, [UInt8](numbers: [Int64(new)]), milliseconds: nil)
-            // What was found counts if it is still so.
+            // The read is valid only if the row is still unchanged.
             let read = DataTransaction.Read(key, version: row?.version ?? 0)
             return .commit(DataTransaction(reads: [read], operations: isDone ? [change] : []))
         case (_, .outcome(.done)): break
         case (_, .outcome):
             self.giveUp(client, at: now)
             return .inspect(.row(key))
-        case (.write, .found): preconditionFailure("a write looks at nothing")
+        case (.write, .found): preconditionFailure("a write never reads")
         }
         self.history[place].returnedAt = now
         return .end
@@ -77,7 +79,7 @@ struct RegisterScenario: DataScenario {
     func problem(_ machine: DataMachine) -> String? {
         guard case .notLinearizable(let part) = LinearizabilityChecker(stepLimit: Self.searchSteps).check(self.history)
         else { return nil }
-        return "registers: no order explains\n\(part.map(\.description).joined(separator: "\n"))"
+        return "registers: no linearization exists for\n\(part.map(\.description).joined(separator: "\n"))"
     }
 
     var coverage: [(name: String, count: Int)] { [("register operations", self.history.count)] }
