@@ -78,12 +78,12 @@ import Testing
 
         #expect(unnamed == 400)
         #expect(statuses == [202, 202, 400])
-        #expect(actor.contains(#""letters":2,"delayedLetters":0,"oldest":["add","pen",2],"#))
+        #expect(actor.contains(#""mailboxSize":2,"letters":2,"scheduledMessages":0,"delayedLetters":0,"oldest":["add","pen",2],"#))
         #expect(
             types == """
-                {"types":[{"program":"shop.fl","type":"cart","actors":0,"letters":2,"deadLetters":0}],\
-                "longest":{"program":"shop.fl","type":"cart","key":"ann","letters":2,"oldest":["add","pen",2]},\
-                "oldest":{"program":"shop.fl","type":"cart","key":"ann","letters":2,"oldest":["add","pen",2]}}
+                {"types":[{"program":"shop.fl","type":"cart","actors":0,"queuedMessages":2,"letters":2,"deadLetters":0}],\
+                "longest":{"program":"shop.fl","type":"cart","key":"ann","mailboxSize":2,"letters":2,"oldest":["add","pen",2]},\
+                "oldest":{"program":"shop.fl","type":"cart","key":"ann","mailboxSize":2,"letters":2,"oldest":["add","pen",2]}}
 
                 """
         )
@@ -101,7 +101,7 @@ import Testing
         }
 
         #expect(statuses == [200, 200, 400])
-        #expect(actors == #"{"program":"shop.fl","actors":[],"longest":[{"key":"ann","letters":1}]}"# + "\n")
+        #expect(actors == #"{"program":"shop.fl","actors":[],"longest":[{"key":"ann","mailboxSize":1,"letters":1}]}"# + "\n")
     }
 
     @Test func `the reply address is not shown as part of the message`() async throws {

@@ -185,6 +185,7 @@ class OneNode(harness.WithCluster):
 
         entry = serving.eventually(counts, "the actor starts")[0]
         self.assertEqual((entry["letters"], entry["delayedLetters"]), (0, 1))
+        self.assertEqual((entry["queuedMessages"], entry["scheduledMessages"]), (0, 1))
 
     def test_slow_transactions_commit_despite_a_hot_key_and_no_write_is_lost(self):
         slow = """(define hot (distributed-map "hot"))
