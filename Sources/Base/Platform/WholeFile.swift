@@ -6,12 +6,12 @@ internal import PathCalls
 package enum WholeFile {
     /// Replaces a file atomically and durably.
     ///
-    /// Only one process at a time may write a file; see ``DirectoryLock``. A crash may leave `PATH.new`, which the next
-    /// call removes.
+    /// Only one writer at a time may use a `draftSuffix`; see ``DirectoryLock``. A crash may leave the draft, which the
+    /// next call with that suffix removes.
     ///
     /// If this throws, the previous file is unchanged, unless the failure was in syncing the directory.
-    package static func write(_ bytes: [UInt8], to path: String) throws(EnvironmentError) {
-        let temporary = "\(path).new"
+    package static func write(_ bytes: [UInt8], to path: String, draftSuffix: String = ".new") throws(EnvironmentError) {
+        let temporary = path + draftSuffix
         guard PathCalls.unlink(temporary) == 0 || errno == ENOENT else { throw .last("remove '\(temporary)'") }
         try self.create(temporary, holding: bytes)
         guard PathCalls.rename(temporary, to: path) == 0 else { throw .last("rename '\(temporary)' to '\(path)'") }

@@ -248,7 +248,9 @@ struct ClusterBuiltins {
         let name = try self.fileName(arguments.dropFirst(), .writeToDisk, at: range)
         let text = try self.json(of: arguments[0], .writeToDisk, byteLimit: Self.fileBytesLimit, at: range)
         do {
-            try WholeFile.write(text + [UInt8(ascii: "\n")], to: name)
+            // Other programs may be writing the same file.
+            let draftSuffix = ".\(String(SystemEntropy().next(), radix: 16)).new"
+            try WholeFile.write(text + [UInt8(ascii: "\n")], to: name, draftSuffix: draftSuffix)
         } catch {
             throw EvaluationError(.host(message: "\(error)"), at: range)
         }
