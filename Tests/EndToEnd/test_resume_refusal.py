@@ -33,3 +33,9 @@ class IncompatibleState(harness.WithCluster):
         self.weir("savepoint", self.stopped_job(), self.directory / "savepoint")
         done = self.resume_with_another_window(self.directory / "savepoint")
         self.assertEqual(done.returncode, 1, done.stderr)
+
+    def test_resuming_under_another_stream_name_warns(self):
+        origin = self.stopped_job()
+        done = self.weir("submit", self.write("renamed.fl", self.program("1 h").replace("sales", "orders", 1)), "--from", origin)
+        self.addCleanup(self.cancel, done.stdout.split()[0])
+        self.assertRegex(done.stderr, "warning: .* no stream sales")

@@ -25,7 +25,7 @@ extension RuntimeConfiguration {
             job.checkpoints.isEmpty || job.checkpoints.contains { $0.stream == name }
         }
         if let lost = streams.first(where: { !new.streamNames.contains($0) }) {
-            return "the new program has no stream \(lost), whose state and input positions would be lost"
+            return "\(ProgramReview.missingStreamPrefix) \(lost), whose state and input positions would be lost"
         }
         let after: StateShapes
         do { after = try self.shapes(of: new, submission, isWanted) } catch { return error.message }

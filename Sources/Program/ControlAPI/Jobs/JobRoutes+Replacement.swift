@@ -36,9 +36,16 @@ extension JobRoutes {
             try await self.checkIsUpgraded(to: "run streams together with actors or data")
         }
         let namesakes = jobs.filter { $0.program.programName == program.programName && !$0.program.showsValues }
-        guard program.replacesRunning else { return try await self.addition(of: program, review, to: namesakes) }
         let named = jobs.first { $0.id == program.predecessor }
-        guard named?.state.isTerminal != true else { return deployment }
+        let warnings = try await self.checkCanResume(named, with: program)
+        guard program.replacesRunning else {
+            var addition = try await self.addition(of: program, review, to: namesakes)
+            addition.remarks += warnings
+            return addition
+        }
+        guard named?.state.isTerminal != true else {
+            return JobDeployment(predecessor: program.predecessor, remarks: warnings)
+        }
         let open = try await self.deployed(among: named.map { [$0] } ?? namesakes)
         guard review.definesStream || review.definesTasks || open.contains(where: \.review.definesStream) else {
             return deployment
@@ -62,6 +69,18 @@ extension JobRoutes {
         }
         if await !self.jobs.supportsHandover { replacement.newestJob = nil }
         return replacement
+    }
+
+    /// Rejects a program that cannot use the checkpoints of a job that has ended.
+    ///
+    /// - Returns: A warning if the program lacks one of the job's streams, which is allowed.
+    private func checkCanResume(_ old: JobCatalog.Job?, with program: JobSubmission) async throws -> [String] {
+        guard let old, old.state.isTerminal, !old.checkpoints.isEmpty,
+            let objection = try await self.reviews.objection(toReplacing: try await self.job(old.id), with: program)
+        else { return [] }
+        guard !objection.hasPrefix(ProgramReview.missingStreamPrefix) else { return [objection] }
+        let advice = "fix the program, or submit it without --from to start from the beginning"
+        throw Problem(.conflict, "cannot resume from \(JobName.text(of: old.id)): \(objection); \(advice)")
     }
 
     /// Checks a submission without `--replace`, which may add a second copy of a stream but not of actors.

@@ -16,6 +16,9 @@ package struct ProgramReview: Sendable {
     /// Only one job with a given name may run them.
     package var definesActors = false
 
+    /// The start of the objection to a program that lacks a stream of its predecessor.
+    package static let missingStreamPrefix: String = "the new program has no stream"
+
     /// Whether the program has a service, a consumer or a health check.
     ///
     /// A failed replacement of such a program is rolled back.
