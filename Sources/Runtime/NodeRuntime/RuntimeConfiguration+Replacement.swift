@@ -2,6 +2,7 @@ internal import ConnectorKit
 internal import Engine
 internal import FluentSyntax
 internal import JobExecution
+internal import JobManagement
 internal import JobPlan
 package import JobsCore
 package import ProgramRuntime

@@ -2,6 +2,7 @@ internal import ClusterCore
 internal import ClusterService
 internal import Credentials
 internal import Engine
+internal import Environment
 internal import FluentSyntax
 internal import FoundationEssentials
 internal import JobExecution
