@@ -8,7 +8,7 @@ import Testing
 @Suite struct MergeLawTests {
     private enum Action: CaseIterable { case put, increment, remove }
 
-    /// Shards that write and record their deltas.
+    /// A set of shards that perform writes and record the resulting deltas.
     private struct History {
         var shards: [Shard]
         var deltas: [ShardDelta] = []

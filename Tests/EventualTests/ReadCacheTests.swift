@@ -37,7 +37,7 @@ import Testing
         }
     }
 
-    @Test func `more keys than the cache holds are all read`() throws {
+    @Test func `all keys can be read when there are more than the cache holds`() throws {
         let store = try LocalEventualStore(.init(directory: nil) { _ in })
         defer { store.close() }
         let collection = try store.open(EventualCollection(.map, "a"))

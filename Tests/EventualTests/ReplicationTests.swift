@@ -4,7 +4,7 @@ import Testing
 
 @testable import EventualCore
 
-/// One scenario each, on simulated nodes.
+/// Replication scenarios on simulated nodes, one per test.
 @Suite struct ReplicationTests {
     private let map = EventualCollection(.map, "map")
     private let single = EventualCollection(.map, "single", replication: 1)
@@ -89,7 +89,7 @@ import Testing
 
     // MARK: Removal and restarts
 
-    @Test func `a node that was away for a day brings nothing back, and removed keys take no memory`() throws {
+    @Test func `a node that was down for a day resurrects no keys, and removed keys use no memory`() throws {
         var cluster = SimulatedCluster(nodeCount: 3)
         for (index, key) in self.keys(40).enumerated() {
             try cluster.write(index < 20 ? self.put(1) : .increment(1), key, self.map, on: 3)
@@ -172,7 +172,7 @@ import Testing
 
     // MARK: Placement
 
-    @Test func `each key is stored on as many nodes as the replication factor says`() throws {
+    @Test func `each key is stored on as many nodes as the replication factor specifies`() throws {
         var cluster = SimulatedCluster(nodeCount: 5)
         let double = EventualCollection(.map, "double", replication: 2)
         for key in self.keys(200) { _ = cluster.submit(.write(key, self.put(1), isChecked: false), double, on: 1) }
@@ -244,7 +244,7 @@ import Testing
         #expect(try cluster.readEverywhere(self.key, self.single) == [.bytes([20])])
     }
 
-    @Test func `a watcher is told about keys that its node does not store`() throws {
+    @Test func `a watcher is notified about keys that its node does not store`() throws {
         var cluster = SimulatedCluster(nodeCount: 3)
         let (owner, other) = self.roles(in: cluster)
         let index = cluster.open(self.single, on: other)
@@ -276,7 +276,7 @@ import Testing
         return (idle, cluster.sentBytes - start - idle)
     }
 
-    @Test func `traffic follows the amount of change and not the amount of data`() throws {
+    @Test func `traffic grows with the amount of change and not with the amount of data`() throws {
         let (small, medium, large) = (
             try self.traffic(entryCount: 10), try self.traffic(entryCount: 3_000), try self.traffic(entryCount: 12_000)
         )

@@ -26,7 +26,7 @@ struct SimulatedCluster {
         var clockOffset: Int64 = 0
         var wallOffset: Int64 = 0
 
-        /// The highest stamp of a put that this node has made, or has heard of through any chain of messages.
+        /// The highest stamp of any put that this node has performed or learned of through a chain of messages.
         var knownStamp: UInt64 = 0
     }
 

@@ -31,7 +31,9 @@ import Testing
     }
 }
 
-/// One run, in which each put and each increment is one bit, so that a value tells which writes it contains.
+/// One simulation run.
+///
+/// Each put and each increment sets one bit, so a value shows which writes it contains.
 private struct ModelRun {
     private struct Key {
         let collection: EventualCollection

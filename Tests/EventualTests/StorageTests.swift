@@ -37,7 +37,7 @@ import Testing
         try self.withStore { try $0.read([key], in: $1, mayWait: true) }
     }
 
-    @Test func `many starts lose no increment and leave few files`() throws {
+    @Test func `repeated restarts lose no increment and leave few files`() throws {
         for _ in 0..<40 {
             try self.withStore { store, map in
                 try store.flush()
@@ -51,7 +51,7 @@ import Testing
         #expect(self.warnings.lines.withLock { $0 } == [])
     }
 
-    @Test func `a restart continues the identity of the writer, and a copied directory does not`() throws {
+    @Test func `a restart keeps the writer identity, and a copied directory gets a new one`() throws {
         let writers = try [1, 1, 2, 2].map { time in
             try self.withStore(changeTime: time) { store, map in
                 try store.write(.increment(1), to: [1], in: map)

@@ -6,7 +6,7 @@ import Testing
         "(define-distributed-actor counter :placement 'singleton :state 0 "
         + "(receive ((increment n) (become (+ state n))) ((get reply-to) (! reply-to state)))) "
 
-    @Test func `the specification's actors check without a word`() throws {
+    @Test func `the actors of the specification have no diagnostics`() throws {
         let source = try Fixtures.read("spec-01.fl")
 
         let checked = Frontend.check(source)
@@ -33,7 +33,7 @@ import Testing
         "(define-distributed-actor a :placement 'singleton (receive ((go) (stop)))) "
             + "(define (all) (state-of (actor a))) (define-invariant quiet (lambda () (nil? (all))))",
     ])
-    func `a right actor has no diagnostics`(text: String) {
+    func `a valid actor has no diagnostics`(text: String) {
         #expect(Self.codes(text) == [])
     }
 
@@ -94,7 +94,7 @@ import Testing
             "not-in-job"
         ),
     ])
-    func `a wrong use of actors has a diagnostic that says so`(text: String, code: String) {
+    func `an invalid use of actors gets the matching diagnostic`(text: String, code: String) {
         let codes = Self.codes(text)
 
         #expect(codes.contains(code), "\(codes)")
@@ -110,7 +110,7 @@ import Testing
             "? adds that as the last argument: write ((increment … reply-to) (! reply-to value))"
         ),
     ])
-    func `a slip comes with what was probably meant`(text: String, help: String) {
+    func `a mistake gets a suggestion`(text: String, help: String) {
         let checked = Frontend.check(.make(Self.counter + text))
 
         #expect(checked.diagnostics.map(\.help) == [help])
@@ -137,7 +137,7 @@ import Testing
         "(define self 1) (define (watch a) a) (watch self)", "(lambda (actor state) (list actor state))",
         "(define (receive x) x) (receive 1)", "(let ((actor inc)) (actor 1))",
     ])
-    func `programs without actors may use their names`(text: String) {
+    func `a program without actors can use the names of actor builtins`(text: String) {
         #expect(Self.codes(text) == [])
     }
 

@@ -31,7 +31,7 @@ import Testing
         "(string-split \"a b\" \" \") (list-ref [1] 0)",
         "()",
     ])
-    func `a right program has no diagnostics`(text: String) {
+    func `a valid program has no diagnostics`(text: String) {
         #expect(Self.codes(text) == [])
     }
 
@@ -73,7 +73,7 @@ import Testing
         ("(defn f [x] (* x y)) (println (f 1))", "unknown-name"), ("(println (g 1)) (defun g (x) x)", "unknown-name"),
         ("(let* ((a 1) (b a)) (+ a b))", "unknown-name"),
     ])
-    func `a wrong program has the one diagnostic that says so`(text: String, code: String) {
+    func `an invalid program gets exactly the matching diagnostic`(text: String, code: String) {
         let codes = Self.codes(text)
 
         #expect(codes.contains(code), "\(codes)")
@@ -94,13 +94,13 @@ import Testing
         ("(println xx)", "define it at the top level, or bind it with let"),
         ("(let ((lamda 1)) (lambd (x) x lamda))", "did you mean lambda?"),
     ])
-    func `an unknown name comes with what was probably meant`(text: String, help: String) {
+    func `an unknown name gets a suggestion`(text: String, help: String) {
         let checked = Frontend.check(.make(text))
 
         #expect(checked.diagnostics.first { $0.code == "unknown-name" }?.help == help)
     }
 
-    @Test func `all diagnostics of a file come at once, by position`() {
+    @Test func `all diagnostics of a file are reported together, ordered by position`() {
         let checked = Frontend.check(.make("(splt 1)\n(f 2x)\n(inc)\n(let ((a 1)) 2)"))
 
         #expect(
@@ -110,14 +110,14 @@ import Testing
         #expect(checked.program == nil)
     }
 
-    @Test func `warnings leave the program whole`() {
+    @Test func `warnings do not prevent a program from being produced`() {
         let checked = Frontend.check(.make("(let ((a 1)) 2)"))
 
         #expect(checked.diagnostics.map(\.severity) == [.warning])
         #expect(checked.program != nil)
     }
 
-    @Test func `a name that is only in other systems is unknown, with advice`() {
+    @Test func `a name from another system is reported as unknown, with advice`() {
         let checked = Frontend.check(.make("(println 1)\n  (delete! 2 1)"))
 
         #expect(checked.diagnostics.map(\.message) == ["unknown name delete!"])
@@ -128,15 +128,15 @@ import Testing
         #expect(Self.codes("(define (increment! xs) (take 3 xs)) (increment! [1])") == [])
     }
 
-    @Test func `a program may define words that only mean something in other forms`() {
+    @Test func `a program may define words that are special only inside other forms`() {
         #expect(Self.codes("(define (window xs) (take 3 xs)) (window [1])") == [])
     }
 
-    @Test func `names in a refused form count as used`() {
+    @Test func `names in a rejected form are treated as used`() {
         #expect(Self.codes("(let ((a 1)) (define-thing cache a {:k a}))") == ["unknown-name"])
     }
 
-    @Test func `a wrong argument count comes with how the call is written`() {
+    @Test func `a wrong argument count is reported with the usage of the function`() {
         let checked = Frontend.check(.make("(emit 1)"))
 
         let diagnostic = checked.diagnostics.first
@@ -151,14 +151,14 @@ import Testing
         let optional = words.filter { $0.hasPrefix("[") || $0.hasSuffix("…") }.count
         let repeats = words.contains { $0.hasSuffix("…") }
 
-        // "number number…" shows a second, optional one.
+        // In "number number…", the second word stands for an optional argument.
         #expect(words.count >= builtin.signature.minimumCount)
         #expect(words.count - optional <= builtin.signature.minimumCount)
         #expect(repeats == (builtin.signature.maximumCount == nil), "\(builtin.usage)")
         if let maximum = builtin.signature.maximumCount { #expect(words.count == maximum, "\(builtin.usage)") }
     }
 
-    @Test func `regular expressions are judged by whoever can compile them`() {
+    @Test func `regular expressions are validated by the closure that the caller supplies`() {
         let source = SourceFile.make("(split \"a\" #\"(\") '(#\"ok\" #\"(\")")
 
         let checked = Frontend.check(source) { $0 == "(" ? "missing )" : nil }

@@ -3,7 +3,7 @@ import FluentSyntax
 import Synchronization
 import Testing
 
-/// What the checker asks about sources and sinks, and where it puts the answers.
+/// The queries that the checker makes about sources and sinks, and where it reports the problems found.
 @Suite struct ConnectorCallTests {
     private static let map = ":map (lambda (record) (emit record 1))"
 
@@ -27,7 +27,7 @@ import Testing
         ("(define-stream-processor j :source (generate) :sink (if (param \"x\" true) USE (stdout)))", [.streamSink]),
         ("(define (make) USE) (println (make))", [nil]),
     ])
-    func `a call is asked about in each role that the text gives it`(text: String, roles: [ConnectorRole?]) {
+    func `a call is checked in each role that it has in the program`(text: String, roles: [ConnectorRole?]) {
         let connectors = Checker([])
 
         _ = Frontend.check(.make(text.replacing("USE", with: "(kafka-topic \"t\")")), connectors: connectors)
@@ -35,7 +35,7 @@ import Testing
         #expect(connectors.uses.filter { $0.name == "kafka-topic" }.map(\.role) == roles)
     }
 
-    @Test func `connectors that the language doesn't name are called like its own`() {
+    @Test func `registered connectors are called like built-in ones`() {
         let connectors = Checker([], names: ["directory", "split"])
         let map = "(define-mapreduce j :input (directory \"x\") :output (stdout) \(Self.map))"
 
@@ -48,7 +48,7 @@ import Testing
         #expect(mistaken.diagnostics.map(\.help) == ["did you mean directory?", "write (directory)"])
     }
 
-    @Test func `a format has the role of the call that it is in`() {
+    @Test func `a format has the role of the enclosing call`() {
         let connectors = Checker([])
         let output = ":output (distributed-path \"out\" :format (csv :separator \";\"))"
 
@@ -60,7 +60,7 @@ import Testing
         #expect(connectors.uses.filter { $0.name == "csv" }.map(\.role) == [.batchSink])
     }
 
-    @Test func `what only a running program knows is unknown`() throws {
+    @Test func `values that are known only at run time are passed as unknown`() throws {
         let connectors = Checker([])
         let call = "(distributed-files topic [\"a\" topic] :recursive (param \"r\" true) :format 'csv :header first)"
 
@@ -75,7 +75,7 @@ import Testing
         (ConnectorProblem.Place.call, "(distributed-files \"a\" \"b\" :recursive 7)"), (.argument(1), "\"b\""),
         (.optionName("recursive"), ":recursive"), (.optionValue("recursive"), "7"),
     ])
-    func `an answer is an error at its place`(place: ConnectorProblem.Place, marked: String) throws {
+    func `a connector problem is reported as an error at its location`(place: ConnectorProblem.Place, marked: String) throws {
         let text = "(println (distributed-files \"a\" \"b\" :recursive 7))"
 
         let checked = Frontend.check(.make(text), connectors: Checker([ConnectorProblem(place, code: "odd", "is odd")]))
@@ -87,7 +87,7 @@ import Testing
         #expect(String(decoding: bytes, as: UTF8.self) == marked)
     }
 
-    @Test func `answers come with the other errors, and not about what is wrong already`() {
+    @Test func `connector problems are reported with other errors, except on values that already have one`() {
         let replies = [
             ConnectorProblem(.optionValue("format"), code: "again", "is wrong"),
             ConnectorProblem(.optionName("recursive"), code: "odd", "is odd"),
@@ -112,7 +112,7 @@ import Testing
     }
 }
 
-/// Writes down what it is asked, and always answers the same.
+/// A connector checker that records each query and always returns the same problems.
 private final class Checker: ConnectorChecking {
     private let replies: [ConnectorProblem]
     private let asked = Mutex<[ConnectorUse]>([])

@@ -2,7 +2,7 @@ import Testing
 
 @testable import FluentSyntax
 
-/// What the checker says of exact data.
+/// The diagnostics for uses of the transactional store.
 @Suite struct DataCheckerTests {
     private static let map = "(define config (distributed-map \"app-config\" :consistency 'strong :timeout 5000))\n"
 
@@ -15,7 +15,7 @@ import Testing
         "(update! config :n inc)", "(cas! config :n 1 2)", "(println (:n config))",
         "(distributed-transaction :coordinator (cluster:leader) :timeout 30000 (lambda () (update! config :n dec 5)))",
     ])
-    func `the program reads and changes maps`(form: String) {
+    func `a program can read and modify maps`(form: String) {
         #expect(Self.diagnostics(Self.map + form).map(\.message) == [])
     }
 
@@ -40,7 +40,7 @@ import Testing
         ("(distributed-queue \"q\" :attempts 0)", "option-value"), ("(with-lock config)", "argument-count"),
         ("(map with-lock [1])", "not-a-value"),
     ])
-    func `a slip is found`(form: String, code: String) {
+    func `an invalid use of the store is reported`(form: String, code: String) {
         #expect(Self.diagnostics(Self.map + form).first { $0.severity == .error }?.code == code)
     }
 
@@ -51,14 +51,14 @@ import Testing
         "(distributed-transaction (lambda () (cluster:leader)))",
         "(distributed-transaction (lambda () (with-lock (distributed-lock \"l\") 1)))",
     ])
-    func `a transaction prints nothing and asks nobody`(form: String) {
+    func `a transaction cannot print, query the cluster or take a lock`(form: String) {
         let found = Self.diagnostics(Self.map + form).filter { $0.severity == .error }
 
         #expect(found.map(\.code) == ["not-in-transaction"])
         #expect(found.first?.help.isEmpty == false)
     }
 
-    @Test func `actors use exact data, and no locks`() {
+    @Test func `actors can use the store but not locks`() {
         let found = Self.diagnostics(
             Self.map + """
                 (define-distributed-actor a :placement 'singleton
@@ -72,7 +72,7 @@ import Testing
         #expect(found.first?.help.hasPrefix("leave it out") == true)
     }
 
-    @Test func `functions of jobs don't reach exact data`() {
+    @Test func `job functions cannot access the store`() {
         let found = Self.diagnostics(
             Self.map + """
                 (define-mapreduce job :input (distributed-files "a") :output (distributed-path "b")

@@ -2,7 +2,7 @@ import FluentSyntax
 import Testing
 
 @Suite struct DiagnosticRendererTests {
-    @Test func `a diagnostic shows its place, its line and what to do`() {
+    @Test func `a diagnostic shows its location, its source line and advice`() {
         let source = SourceFile(name: "jobs/a.fl", text: "(define x 1)\n(splt x)\n")
         let checked = Frontend.check(source)
 
@@ -28,7 +28,7 @@ import Testing
         #expect(text == "test.fl:1:6: warning[code]: message\n  \t\"é\" x\n  \t    ^\n")
     }
 
-    @Test func `a range over several lines is marked to the end of its first`() {
+    @Test func `a multi-line range is marked to the end of its first line`() {
         let diagnostic = Diagnostic(.error, "code", "message", at: SourceRange(start: 0, end: 7))
 
         let text = DiagnosticRenderer(source: .make("(f a\n b)")).text(diagnostic)
@@ -36,7 +36,7 @@ import Testing
         #expect(text.contains("  (f a\n  ^^^^\n"))
     }
 
-    @Test func `a place at the end of the file has a caret`() {
+    @Test func `a location at the end of the file has a caret`() {
         let diagnostic = Diagnostic(.error, "code", "message", at: SourceRange(start: 2, end: 2))
 
         #expect(DiagnosticRenderer(source: .make("(f")).text(diagnostic).contains("  (f\n    ^\n"))
@@ -48,7 +48,7 @@ import Testing
         (#"(define api-key "S3cret") (f "open")"#, #"(define api-key "******") (f "open")"#),
         (#"(kafka :password (param "kafka.password"))"#, #"(kafka :password (param "kafka.password"))"#),
     ])
-    func `what stands behind the name of a secret isn't shown`(program: String, shown: String) {
+    func `the value after the name of a secret is masked`(program: String, shown: String) {
         let end = program.utf8.count
         let diagnostic = Diagnostic(.error, "code", "message", at: SourceRange(start: end - 1, end: end))
 
@@ -57,7 +57,7 @@ import Testing
         #expect(text.contains("  \(shown)\n"))
     }
 
-    @Test func `a very long line is cut around the place`() {
+    @Test func `a very long line is truncated around the location`() {
         let source = SourceFile.make(String(repeating: "a ", count: 5_000) + "here")
         let diagnostic = Diagnostic(.error, "code", "message", at: SourceRange(start: 10_000, end: 10_004))
 
@@ -67,7 +67,7 @@ import Testing
         #expect(lines[1].hasSuffix("here"))
     }
 
-    @Test func `carets stand below what a terminal shows of wide and combining scalars`() {
+    @Test func `carets align with the terminal width of wide and combining scalars`() {
         let source = SourceFile.make("中文e\u{301} (f 中e\u{301})")
         let diagnostic = Diagnostic(.error, "code", "message", at: SourceRange(start: 10, end: 20))
 
@@ -76,7 +76,7 @@ import Testing
         #expect(text.hasSuffix("  中文e\u{301} (f 中e\u{301})\n        ^^^^^^^\n"))
     }
 
-    @Test func `carets end where a line was cut, and control characters aren't shown`() {
+    @Test func `carets end where a line is truncated, and control characters are replaced`() {
         let line = "(f \"" + String(repeating: "e\u{301}", count: 300) + "\u{1B}\u{9B}\")"
         let count = line.utf8.count
         let whole = Diagnostic(.error, "code", "message", at: SourceRange(start: 0, end: count))

@@ -1,7 +1,7 @@
 import FluentSyntax
 
 extension Expression {
-    /// The tree as text: variables as `name#id`, what was resolved marked as such.
+    /// The tree as a string, with variables as `name#id` and resolved names marked.
     var shape: String {
         switch self.kind {
         case .constant(let constant): constant.shape

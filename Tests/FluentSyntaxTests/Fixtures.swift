@@ -6,7 +6,7 @@ import Glibc
 import Darwin
 #endif
 
-/// The programs under `Fixtures/`: every block of the specification, and what was added.
+/// The programs under `Fixtures/`: every code block of the specification, and later additions.
 enum Fixtures {
     static let names = (1...8).map { "spec-0\($0).fl" }
 
@@ -16,7 +16,7 @@ enum Fixtures {
         guard let file = unsafe fopen(path, "r") else { throw Missing(path: path) }
         defer { _ = unsafe fclose(file) }
         var bytes: [UInt8] = []
-        // End of file is a negative byte.
+        // `fgetc` returns a negative value at the end of the file.
         while case let byte = unsafe fgetc(file), byte >= 0 { bytes.append(UInt8(byte)) }
         return SourceFile(name: name, bytes: bytes)
     }

@@ -3,7 +3,7 @@ import Testing
 
 @Suite struct FormatterTests {
     @Test(arguments: Fixtures.names)
-    func `formatting the specification keeps its trees and comments, and is done once`(name: String) throws {
+    func `formatting the specification keeps its trees and comments, and is idempotent`(name: String) throws {
         let source = try Fixtures.read(name)
 
         let once = try Formatter.formatted(source)
@@ -16,7 +16,7 @@ import Testing
         #expect(once.split(separator: "\n").allSatisfy { $0.count <= 100 })
     }
 
-    @Test func `forms that share a line get lines of their own, and comments stay`() throws {
+    @Test func `top-level forms that share a line are put on separate lines, and comments are kept`() throws {
         let text = "(define a 1)(define b 2) ; two\n;; next\n  (println a) (println b) ; end\n5 'x\n"
 
         let once = try Formatter.formatted(.make(text))
@@ -46,7 +46,7 @@ import Testing
         #expect(formatted.split(separator: "\n").map(Self.trimmedEnd) == expected.filter { !$0.isEmpty })
     }
 
-    @Test func `what is grouped stands below its key, also where that is a function`() throws {
+    @Test func `an aggregate is indented below its grouping key, even if the key is a function`() throws {
         let text =
             "(define-stream-processor p\n:source (generate)\n(window (global-window)\n"
             + "(group-by (lambda (r) (get r :x))\n(aggregate\n:n (count)))))"
@@ -67,7 +67,7 @@ import Testing
     }
 
     @Test(arguments: 0..<40)
-    func `any program keeps its tree, and formatting twice is formatting once`(block: UInt64) throws {
+    func `formatting any program keeps its tree and is idempotent`(block: UInt64) throws {
         for seed in block * 50..<block * 50 + 50 {
             var generator = ProgramGenerator(seed: seed)
             let source = SourceFile.make(generator.program())
@@ -84,7 +84,7 @@ import Testing
         }
     }
 
-    @Test func `options of a definition stand on lines of their own`() throws {
+    @Test func `each option of a definition is put on its own line`() throws {
         let source = SourceFile.make("(define-mapreduce j :input (stdout)\n  :output (stdout) :map f)")
 
         let formatted = try Formatter.formatted(source)
@@ -92,7 +92,7 @@ import Testing
         #expect(formatted == "(define-mapreduce j\n  :input (stdout)\n  :output (stdout)\n  :map f)\n")
     }
 
-    @Test func `what an actor does with messages begins a line`() throws {
+    @Test func `the receive form of an actor starts on a new line`() throws {
         let text =
             "(define-distributed-actor a :placement 'keyed :state 0 (receive ((go) (stop))\n((add n)\n(become n))))"
 
@@ -112,7 +112,7 @@ import Testing
         )
     }
 
-    @Test func `a short form that was on one line stays there`() throws {
+    @Test func `a short form that was on one line stays on one line`() throws {
         let formatted = try Formatter.formatted(.make("( let  ((a 1)   (b 2))  (+ a b) )"))
 
         #expect(formatted == "(let ((a 1) (b 2)) (+ a b))\n")
@@ -159,7 +159,7 @@ import Testing
         #expect(formatted == "{:a \"\(value)\"\n :b \"\(value)\"\n :c 1}\n")
     }
 
-    @Test func `clauses of a broken form don't share lines`() throws {
+    @Test func `each clause of a multi-line form starts on its own line`() throws {
         let formatted = try Formatter.formatted(.make("(cond ((= a 1) 1) ((= a 2)\n2) (else 3))"))
 
         #expect(formatted == "(cond\n  ((= a 1) 1)\n  ((= a 2)\n   2)\n  (else 3))\n")
@@ -179,7 +179,7 @@ import Testing
         #expect(try Formatter.formatted(.make("(f ' ; why\n x)")) == "(f\n  ; why\n  'x)\n")
     }
 
-    @Test func `a program that doesn't read isn't touched`() {
+    @Test func `a program with syntax errors is not formatted`() {
         let result = Formatter.format(.make("(f"))
 
         guard case .unreadable(let diagnostics) = result else {

@@ -2,7 +2,7 @@ import FluentSyntax
 import Testing
 
 @Suite struct JobCheckerTests {
-    @Test func `the specification's word count checks when it stands alone`() throws {
+    @Test func `the word count of the specification has no diagnostics on its own`() throws {
         let source = try Fixtures.read("spec-06.fl")
         let end = source.bytes.firstRange(of: Array(";; Streaming".utf8))?.lowerBound ?? 0
         let job = SourceFile(name: "word-count.fl", bytes: Array(source.bytes[..<end]))
@@ -21,7 +21,7 @@ import Testing
         ":reduce (lambda (k _) (emit k 1))", ":reduce (lambda (key values) nil)", ":reduce reducer",
         ":reduce (make 3)",
     ])
-    func `a right option has no diagnostics`(options: String) {
+    func `a valid option has no diagnostics`(options: String) {
         #expect(Self.check(options).map(\.code) == [])
     }
 
@@ -43,7 +43,7 @@ import Testing
         (":sorted true", "unknown-option", ":sorted"),
         (":reduce undefined", "unknown-name", "undefined"),
     ])
-    func `a wrong option is one error at its place`(options: String, code: String, place: String) {
+    func `an invalid option produces one error at its location`(options: String, code: String, place: String) {
         let (text, diagnostics) = Self.checkText(options)
 
         #expect(diagnostics.map(\.code) == [code])
@@ -51,7 +51,7 @@ import Testing
         #expect(String(decoding: marked, as: UTF8.self) == place)
     }
 
-    @Test func `an unknown option lists the right ones and the nearest`() {
+    @Test func `an unknown option lists the valid options and suggests the nearest`() {
         let help = Self.check(":partitons 3").first?.help
 
         #expect(
@@ -60,7 +60,7 @@ import Testing
         )
     }
 
-    @Test func `input, output and map are needed`() {
+    @Test func `input, output and map are required`() {
         let diagnostics = Frontend.check(.make("(define-mapreduce j :reduce (lambda (k v) (emit k v)))")).diagnostics
 
         #expect(diagnostics.map(\.message) == ["j has no :input, :output and :map"])
@@ -70,13 +70,13 @@ import Testing
         ("(stdout)", "(stdout)"), ("\"a.txt\"", "(stdout)"), ("(distributed-files \"a\")", "(generate)"),
         ("(distributed-files \"a\")", "(distributed-files \"b\")"), ("(lambda (x) x)", "(stdout)"),
     ])
-    func `what isn't a source or sink is refused as one`(input: String, output: String) {
+    func `a value that is not a source or sink is rejected as input or output`(input: String, output: String) {
         let text = "(define-mapreduce j :input \(input) :output \(output) :map (lambda (r) (emit r 1)))"
 
         #expect(CheckerTests.codes(text) == ["option-type"])
     }
 
-    @Test func `a source or option that was refused isn't refused again for its type`() {
+    @Test func `a source or option that was already rejected gets no additional type error`() {
         let text = """
             (define-mapreduce j :input (distributed-files) :output (http-sink) :map (lambda (r) (emit r 1))
               :format undefined :partitions (splt 1) :memory nothing)
@@ -104,7 +104,7 @@ import Testing
         "(define (helper k) (emit k 1)) (define (other) (helper 1))",
         "(define (make n) (lambda (k v) (emit k (+ n (sum v))))) (define made (make 3))",
     ])
-    func `a helper that emits is fine where only jobs use it`(text: String) {
+    func `a helper that emits is accepted if only jobs use it`(text: String) {
         #expect(CheckerTests.codes(text) == [])
     }
 
@@ -119,7 +119,7 @@ import Testing
         #expect(CheckerTests.codes(text) == [])
     }
 
-    @Test func `a combiner can't emit`() {
+    @Test func `a combiner cannot emit`() {
         #expect(Self.check(":combiner (lambda (vs) (emit 1 vs))").map(\.code) == ["emit-outside-job"])
     }
 
@@ -131,7 +131,7 @@ import Testing
             + ":map (let ((h (submit-job first))) (lambda (r) (emit (job:id h) r))))",
         "(define-mapreduce j :input (generate) :output (stdout) :map (lambda (r) (emit first r)))",
     ])
-    func `a job handle can't travel with a job's function`(text: String) {
+    func `a job function cannot capture a job handle`(text: String) {
         let first = "(define-mapreduce first :input (generate) :output (stdout) :map (lambda (r) (emit r 1)))\n"
         let codes = CheckerTests.codes(first + text)
 
@@ -150,7 +150,7 @@ import Testing
         ("(emit r (if r 1 parse))", "parse is a function", "parse"),
         ("(emit r (let ((f inc)) (f 1) f))", "f is a function", "f"),
     ])
-    func `a function or pattern that is emitted is found where it is written`(
+    func `an emitted function or pattern is reported where it is written`(
         emission: String,
         message: String,
         place: String
@@ -179,7 +179,7 @@ import Testing
         "(emit r (map parse [r]))", "(emit (parse r) (limit 2))", "(emit r (get table :sizes))",
         "(let ((f (lambda (x) x))) (emit r (f r)))", "(emit r (re-match pattern r))", "(emit 'inc \"#a\")",
     ])
-    func `what functions give can be emitted`(emission: String) {
+    func `the results of functions can be emitted`(emission: String) {
         let text = """
             (define (parse x) (parse-int x))
             (define limit (lambda (x) (> x 1)))
@@ -204,7 +204,7 @@ import Testing
         ),
         (":map (lambda (r) (when (= r 1) (alert r)) (emit r 1))", "alert works only where a stream's windows"),
     ])
-    func `what prints works in the program only`(functions: String, message: String) throws {
+    func `builtins that print cannot be used inside a job`(functions: String, message: String) throws {
         let text = """
             (define (inner r) (log-info (str r)) r)
             (define (outer r) (emit (inner r) 1))
@@ -221,7 +221,7 @@ import Testing
     }
 
     @Test(arguments: ["job:status", "job:wait-completion", "job:get-results", "job:cancel", "job:id", "await"])
-    func `a job must be submitted before it is asked`(builtin: String) throws {
+    func `a job must be submitted before it is queried`(builtin: String) throws {
         let job = "(define-mapreduce j :input (generate) :output (stdout) :map (lambda (r) (emit r 1)))"
 
         let wrong = Frontend.check(.make("\(job) (println (\(builtin) j))")).diagnostics
@@ -233,7 +233,7 @@ import Testing
         #expect(right == [])
     }
 
-    @Test func `jobs aren't submitted inside jobs`() {
+    @Test func `a job cannot be awaited inside a job`() {
         let text = "(define-mapreduce j :input (generate) :output (stdout) :map (lambda (r) (emit (await r) 1)))"
 
         #expect(CheckerTests.codes(text) == ["not-in-job"])

@@ -55,7 +55,7 @@ import Testing
         ("(join (:orders :id) (:payments :id) :to 1 (lambda (a b) (set-state a)))", "no-state", "(set-state a)"),
         ("(key-by :id) (join (:orders a) (:payments b))", "malformed-form", "(join (:orders a) (:payments b))"),
     ])
-    func `a wrong join is one error at its place`(clauses: String, code: String, place: String) {
+    func `an invalid join produces one error at its location`(clauses: String, code: String, place: String) {
         let text = Self.text(clauses)
 
         let diagnostics = Frontend.check(.make(text)).diagnostics
@@ -72,13 +72,13 @@ import Testing
         ("(union :orders (kafka-topic \"o\") :payments (kafka-topic \"p\") :more (generate))", "option-value"),
         ("(stdout)", "option-type"),
     ])
-    func `every source of a join is on one of its sides`(source: String, code: String) {
+    func `every source of a join must belong to one of its sides`(source: String, code: String) {
         let text = Self.text("(join (:orders :id) (:payments :id) :to 1)", source: source)
 
         #expect(CheckerTests.codes(text) == [code])
     }
 
-    @Test func `a side may be several sources, and a union may lie in another`() {
+    @Test func `a side may consist of several sources, and unions may be nested`() {
         let orders = "(union :orders (union (kafka-topic \"o\") :old (kafka-topic \"x\")))"
         let parts = "(union \(orders) :payments (generate))"
         let text = Self.text("(join (:orders :id) (:payments :id) :to 1)", source: parts)
@@ -86,7 +86,7 @@ import Testing
         #expect(CheckerTests.codes(text) == [])
     }
 
-    @Test func `a join in a program reads as it is formatted`() throws {
+    @Test func `a formatted join is still valid`() throws {
         let clause =
             "(join (:orders :id) (:payments :order-id) :from \"-5 min\" :to \"1 h\" (lambda (order payment) "
             + "{:id (get order :id) :paid-after (- (get payment :ts) (get order :ts)) :by (get payment :by)}))"

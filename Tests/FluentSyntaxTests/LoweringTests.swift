@@ -33,7 +33,7 @@ import Testing
         #expect(Self.shapes(text) == [shape])
     }
 
-    @Test func `definitions name their functions, and globals are seen everywhere`() {
+    @Test func `a definition names its function, and globals are visible everywhere`() {
         let shapes = Self.shapes("(define (f a) (g a)) (define g (lambda (a) (f a))) (define x f)")
 
         #expect(
@@ -44,25 +44,25 @@ import Testing
         )
     }
 
-    @Test func `a local hides a global and a builtin`() {
+    @Test func `a local shadows a global and a builtin`() {
         let shapes = Self.shapes("(define x 1) (let ((x 2) (count inc)) (count x))")
 
         #expect(shapes[1] == "(let [x#0 2 count#1 builtin:inc] (call count#1 x#0))")
     }
 
-    @Test func `a function captures what it uses of the functions around it, in order of first use`() {
+    @Test func `a function captures the outer variables that it uses, in order of first use`() {
         let shapes = Self.shapes("(let ((a 1) (b 2) (_c 3)) (fn (x) (+ b x a b)))")
 
         #expect(shapes == ["(let [a#0 1 b#1 2 _c#2 3] (fn [x#3] ^b#1,a#0 (+ b#1 x#3 a#0 b#1)))"])
     }
 
-    @Test func `what an inner function captures, the functions between capture too`() {
+    @Test func `intermediate functions also capture the variables that an inner function captures`() {
         let shapes = Self.shapes("(fn (a) (fn (b) (fn (_c) (+ a b))))")
 
         #expect(shapes == ["(fn [a#0] (fn [b#1] ^a#0 (fn [_c#2] ^a#0,b#1 (+ a#0 b#1))))"])
     }
 
-    @Test func `a function captures neither globals nor what it binds itself`() {
+    @Test func `a function captures neither globals nor its own bindings`() {
         let shapes = Self.shapes("(define g 1) (fn (a) (let ((b g)) (for (c [a]) (+ b c))))")
 
         #expect(shapes[1] == "(fn [a#0] (let [b#1 global:g] (for c#2 [a#0] (+ b#1 c#2))))")
@@ -93,7 +93,7 @@ import Testing
         )
     }
 
-    @Test func `forms know their places after lowering`() {
+    @Test func `forms keep their source ranges after lowering`() {
         let program = Frontend.check(.make("(println (+ 1 2))")).program
 
         guard case .builtin(_, let arguments) = program?.forms.first?.kind else {
@@ -108,20 +108,20 @@ import Testing
         "(cond" + String(repeating: " (nil 1)", count: 5_000) + ")",
         "(for (" + String(repeating: "x [1] ", count: 5_000) + ") x)",
     ])
-    func `what expands to a deep tree is refused, not walked`(text: String) {
+    func `a form that expands to a very deep tree is rejected without being traversed`(text: String) {
         #expect(Frontend.check(.make(text)).diagnostics.contains { $0.code == "nesting-limit" })
     }
 
     @Test(arguments: [
         ("(inc ", ")"), ("[", "]"), ("(when true ", ")"), ("(fn (x) x ", ")"), ("(let ((a 1)) a ", ")"),
     ])
-    func `five hundred levels of forms check and lower`(open: String, close: String) {
+    func `forms nested five hundred levels deep are checked and lowered`(open: String, close: String) {
         let text = String(repeating: open, count: 500) + "1" + String(repeating: close, count: 500)
 
         #expect(Frontend.check(.make(text)).program != nil)
     }
 
-    @Test func `a chain of nine hundred calls is fine`() {
+    @Test func `a chain of nine hundred calls is accepted`() {
         let text = "(-> 1" + String(repeating: " inc", count: 900) + ")"
 
         #expect(Frontend.check(.make(text)).program != nil)

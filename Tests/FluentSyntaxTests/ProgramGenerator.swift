@@ -1,7 +1,7 @@
 import CoreTypes
 import FluentSyntax
 
-/// Random program text: any forms, white space and comments.
+/// A generator of random program text with arbitrary forms, white space and comments.
 struct ProgramGenerator {
     private var random: SplitMix64
     private static let atoms = [
@@ -63,7 +63,7 @@ struct ProgramGenerator {
 }
 
 extension SyntaxNode {
-    /// The tree without places.
+    /// The tree as a string, without source ranges.
     var shape: String {
         switch self.kind {
         case .nil: "nil"

@@ -2,10 +2,10 @@ import CoreTypes
 import FluentSyntax
 import Testing
 
-/// Whatever the bytes are, reading, checking, rendering and formatting come to an end.
+/// Tests that reading, checking, rendering and formatting terminate for any input.
 @Suite struct RandomTextTests {
     @Test(arguments: 0..<10)
-    func `random bytes are survived`(block: UInt64) {
+    func `random bytes cause no crash`(block: UInt64) {
         for seed in block * 15..<block * 15 + 15 {
             var random = SplitMix64(seed: seed)
             let bytes = (0..<random.next(in: 0..<300)).map { _ in UInt8(truncatingIfNeeded: random.next()) }
@@ -15,7 +15,7 @@ import Testing
     }
 
     @Test(arguments: 0..<10)
-    func `random words of the language are survived`(block: UInt64) {
+    func `random tokens of the language cause no crash`(block: UInt64) {
         let words = [
             "(", ")", "[", "]", "{", "}", "'", "\"", "#\"", ";", "\n", " ", ":a", "1", "let", "lambda", "match", "for",
             "cond", "define", "define-mapreduce", ":map", "emit", "->", "try", "catch", "x", "_", "\\", "when",
@@ -30,7 +30,7 @@ import Testing
     }
 
     @Test(arguments: 0..<10)
-    func `random programs are survived`(block: UInt64) {
+    func `random programs cause no crash`(block: UInt64) {
         for seed in block * 15..<block * 15 + 15 {
             var generator = ProgramGenerator(seed: seed)
 
@@ -39,7 +39,7 @@ import Testing
     }
 
     @Test(arguments: Fixtures.names)
-    func `a program cut anywhere is survived`(name: String) throws {
+    func `a program truncated at any point causes no crash`(name: String) throws {
         let source = try Fixtures.read(name)
 
         for length in stride(from: 0, to: source.bytes.count, by: 5) {
@@ -47,7 +47,7 @@ import Testing
         }
     }
 
-    /// Runs everything that takes outside text, and checks what must always hold.
+    /// Runs every stage that accepts external text, and checks the invariants.
     private static func exercise(_ source: SourceFile) {
         let checked = Frontend.check(source)
         let rendered = DiagnosticRenderer(source: source).text(checked.diagnostics)

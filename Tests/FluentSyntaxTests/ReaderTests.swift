@@ -11,7 +11,7 @@ import Testing
         ("->", "->"), ("|>", "|>"), ("cluster:join", "cluster:join"), ("x'", "x'"), ("-", "-"), ("set!", "set!"),
         ("<=", "<="), ("a.b/c", "a.b/c"), ("...", "..."),
     ])
-    func `an atom is read as what it is`(text: String, shape: String) {
+    func `each kind of atom is read correctly`(text: String, shape: String) {
         let result = Reader.read(.make(text))
 
         #expect(result.diagnostics == [])
@@ -34,21 +34,21 @@ import Testing
     @Test(arguments: [
         (##"#"\s+""##, #"\s+"#), (##"#"a\"b""##, #"a"b"#), (##"#"\\""##, #"\\"#), (##"#"[^\"\]]""##, #"[^"\]]"#),
     ])
-    func `a regular expression is raw but for the quote`(text: String, pattern: String) {
+    func `a regular expression is raw except for the escaped quote`(text: String, pattern: String) {
         let result = Reader.read(.make(text))
 
         #expect(result.diagnostics == [])
         #expect(result.shape == ["#\"\(pattern)\""])
     }
 
-    @Test func `comments are kept apart with their places`() {
+    @Test func `comments are collected separately with their ranges`() {
         let result = Reader.read(.make("; one\n(f ; two\r\n 1)\n\"; no\""))
 
         #expect(result.shape == ["(f 1)", "\"; no\""])
         #expect(result.comments == [SourceRange(start: 0, end: 5), SourceRange(start: 9, end: 14)])
     }
 
-    @Test func `forms know their places`() {
+    @Test func `forms record their source ranges`() {
         let forms = Reader.read(.make("(f 'x)\n[1]")).forms
 
         #expect(forms.map(\.range) == [SourceRange(start: 0, end: 6), SourceRange(start: 7, end: 10)])
@@ -64,11 +64,11 @@ import Testing
     }
 
     @Test(arguments: [
-        // What Notepad and PowerShell write, and the same without a mark.
+        // UTF-16 as Notepad and PowerShell write it, and the same without a byte order mark.
         [0xFF, 0xFE, 0x22, 0, 0xE9, 0, 0x22, 0], [0xFE, 0xFF, 0, 0x22, 0, 0xE9, 0, 0x22], [0x22, 0, 0xE9, 0, 0x22, 0],
         [0, 0x22, 0, 0xE9, 0, 0x22],
     ])
-    func `a program in UTF-16 is read as what it says`(bytes: [UInt8]) {
+    func `a program in UTF-16 is decoded`(bytes: [UInt8]) {
         let source = SourceFile(name: "notepad.fl", bytes: bytes)
 
         let result = Reader.read(source)
@@ -78,7 +78,7 @@ import Testing
         #expect(source.bytes == Array("\"é\"".utf8))
     }
 
-    @Test func `what is no text at all is told once`() {
+    @Test func `a binary file is reported once`() {
         let bytes: [UInt8] = [0x7F, 0x45, 0x4C, 0x46] + (0..<400).map { $0 % 3 == 0 ? 0 : 0xD8 }
 
         let result = Reader.read(SourceFile(name: "ls", bytes: bytes))
@@ -87,7 +87,7 @@ import Testing
         #expect(result.diagnostics.first?.help.contains("save the file as UTF-8") == true)
     }
 
-    @Test func `a program in another encoding is told in few places`() {
+    @Test func `a program in another encoding produces only a few errors`() {
         let latin = Array("; caf".utf8) + [0xE9, 0x0A]
 
         let result = Reader.read(SourceFile(name: "latin.fl", bytes: Array(repeatElement(latin, count: 100).joined())))
@@ -108,7 +108,7 @@ import Testing
         ("(')", "unfinished-quote"), (")", "unexpected-bracket"), ("(f", "unclosed-bracket"),
         ("(f]", "unclosed-bracket"),
     ])
-    func `what isn't in the language is one error at its place`(text: String, code: String) {
+    func `invalid syntax is reported at its location`(text: String, code: String) {
         let result = Reader.read(.make(text))
 
         #expect(result.diagnostics.first?.code == code)
@@ -133,7 +133,7 @@ import Testing
         #expect(!result.isBalanced)
     }
 
-    @Test func `a missing bracket is looked for before the next form at the margin`() {
+    @Test func `a missing bracket is suggested before the next unindented form`() {
         let result = Reader.read(.make("(define (f x)\n  (g x)\n(define y 2)\n(define z 3)\n"))
 
         #expect(result.diagnostics.map(\.message) == ["this ( is never closed"])
@@ -150,7 +150,7 @@ import Testing
         ("(f [1 2]\n  3)\n(g 1)\n(h\n  (i\n   {:a 1}\n  2)\n", "(i", "7:3"),
         ("(println 1)\n\n(define (f x)\n  '(g\n    x\n\n; more\n(println (f 1))\n", "(g", "8:1"),
     ])
-    func `a bracket that indentation shows to be open is pointed at`(
+    func `indentation identifies the bracket that is unclosed`(
         text: String,
         culprit: String,
         place: String
@@ -167,7 +167,7 @@ import Testing
         ("(define-mapreduce j\n  :input (a)\n  :map (lambda (l)\n    (emit l 1))\n", "4:5"),
         ("(define-mapreduce j\n:input (a)\n:output (b)\n:map f\n", "2:1"),
     ])
-    func `where the style of the program decides, the end and the form further left are both named`(
+    func `if indentation is ambiguous, the help names both the end and the less indented form`(
         text: String,
         place: String
     ) throws {
@@ -179,11 +179,11 @@ import Testing
     }
 
     @Test(arguments: ["(f\n(g\n(h 1)))\n", "(f (g\n1\n)\n)\n", "(f\n  [\n1\n])", "(f \"a\nb\"\nc)"])
-    func `indentation alone is no error`(text: String) {
+    func `unusual indentation alone is not an error`(text: String) {
         #expect(Reader.read(.make(text)).diagnostics == [])
     }
 
-    @Test func `whatever float is written reads back`() {
+    @Test func `every finite float round-trips through its text form`() {
         for seed in UInt64(0)..<20_000 {
             var random = SplitMix64(seed: seed)
             let value = Double(bitPattern: random.next())
@@ -207,7 +207,7 @@ import Testing
         #expect(FloatText.text(of: value) == text)
     }
 
-    @Test func `bytes that aren't UTF-8 are an error at their place, once for a run`() {
+    @Test func `each run of invalid UTF-8 bytes produces one error at its location`() {
         let bytes = Array("(f \"".utf8) + [0xFF, 0xFE] + Array("\" ".utf8) + [0xC3] + Array(")".utf8)
 
         let result = Reader.read(SourceFile(name: "bad.fl", bytes: bytes))
@@ -220,13 +220,13 @@ import Testing
     @Test(
         arguments: [[0xC0, 0x80], [0xED, 0xA0, 0x80], [0xF4, 0x90, 0x80, 0x80], [0xE2, 0x82], [0x80]] as [[UInt8]]
     )
-    func `overlong forms, surrogates and cut scalars aren't UTF-8`(bytes: [UInt8]) {
+    func `overlong forms, surrogates and truncated scalars are invalid UTF-8`(bytes: [UInt8]) {
         let result = Reader.read(SourceFile(name: "bad.fl", bytes: [UInt8(ascii: ";")] + bytes))
 
         #expect(result.diagnostics.map(\.code) == ["invalid-utf8"])
     }
 
-    @Test func `five hundred and twelve levels read, one more is an error`() {
+    @Test func `nesting of 512 levels is read, and one more level is an error`() {
         let fitting = String(repeating: "(", count: 512) + String(repeating: ")", count: 512)
         let deeper = "[" + fitting + "]"
 
@@ -235,14 +235,14 @@ import Testing
     }
 
     @Test(arguments: ["(", "[", "{", "'", "(f '", "[{"])
-    func `a hundred thousand open brackets are one error and no overflow`(unit: String) {
+    func `a hundred thousand open brackets produce an error and no stack overflow`(unit: String) {
         let result = Reader.read(.make(String(repeating: unit, count: 100_000)))
 
         #expect(result.diagnostics.contains { $0.code == "nesting-limit" })
         #expect(result.diagnostics.count <= 201)
     }
 
-    @Test func `more errors than anybody reads are counted`() {
+    @Test func `errors beyond the display limit are only counted`() {
         let result = Reader.read(.make(String(repeating: ", ", count: 1_000)))
 
         #expect(result.diagnostics.count == 201)

@@ -3,7 +3,7 @@ import Testing
 
 @Suite struct SpecificationTests {
     @Test(arguments: Fixtures.names)
-    func `every block of the specification reads without a word`(name: String) throws {
+    func `every block of the specification is read without diagnostics`(name: String) throws {
         let source = try Fixtures.read(name)
 
         let result = Reader.read(source)
@@ -25,7 +25,7 @@ import Testing
     }
 
     @Test(arguments: ["spec-01.fl", "spec-06.fl", "spec-08.fl"])
-    func `the specification's actors and jobs check without a word`(name: String) throws {
+    func `the actors and jobs of the specification have no diagnostics`(name: String) throws {
         let source = try Fixtures.read(name)
 
         let checked = Frontend.check(source)

@@ -12,7 +12,7 @@ import Testing
         ":reduce (lambda (key values) (emit key [(window-start) (window-end) (pane)]))",
         ":reduce (lambda (key values) (alert \"high\" key))", ":reduce asking", ":idle-after (param \"idle\" 10)",
     ])
-    func `a right option of a streaming job has no diagnostics`(options: String) {
+    func `a valid option of a streaming job has no diagnostics`(options: String) {
         #expect(Self.check(options).map(\.code) == [])
     }
 
@@ -22,7 +22,7 @@ import Testing
         "(count-window 100 10)",
         "(global-window)", "minute", "(sized 5)", "(tumbling-window (param \"size\" 5))",
     ])
-    func `every window can be written`(window: String) {
+    func `every kind of window is accepted`(window: String) {
         #expect(Self.check(window: window).map(\.code) == [])
     }
 
@@ -41,7 +41,7 @@ import Testing
         ("(global-window 1)", "argument-count", "(global-window 1)"),
         ("(tumbling-windw 1)", "unknown-name", "tumbling-windw"), ("tumbling-window", "not-a-value", "tumbling-window"),
     ])
-    func `a wrong window is one error at its place`(window: String, code: String, place: String) {
+    func `an invalid window produces one error at its location`(window: String, code: String, place: String) {
         let text = Self.text(window: window, "")
         let diagnostics = Frontend.check(.make(text)).diagnostics
 
@@ -68,7 +68,7 @@ import Testing
         (":combiner mean :reduce reducer", "not-combinable", "mean"),
         (":reduce (lambda (k) (emit k 1))", "argument-count", "(lambda (k) (emit k 1))"),
     ])
-    func `a wrong option of a streaming job is one error at its place`(options: String, code: String, place: String) {
+    func `an invalid option of a streaming job produces one error at its location`(options: String, code: String, place: String) {
         let text = Self.text(options)
         let diagnostics = Frontend.check(.make(text)).diagnostics
 
@@ -76,7 +76,7 @@ import Testing
         #expect(Self.marked(text, diagnostics.first) == place)
     }
 
-    @Test func `input, window and map are needed`() {
+    @Test func `input, window and map are required`() {
         let diagnostics = Frontend.check(.make("(define-streaming-job j :alerts (stdout))")).diagnostics
 
         #expect(diagnostics.map(\.message) == ["j has no :input, :window and :map"])
@@ -91,7 +91,7 @@ import Testing
             ("(union :a (generate) :a (generate))", ["duplicate-option"], ":a"),
         ] as [(String, [String], String?)]
     )
-    func `a union consists of sources, some of them with names`(source: String, codes: [String], place: String?) {
+    func `a union consists of sources, which may be named`(source: String, codes: [String], place: String?) {
         let functions = ":window (global-window) :map (lambda (event) (emit event 1))"
         let text = "(define-streaming-job j :input \(source) \(functions))"
         let diagnostics = Frontend.check(.make(text)).diagnostics
@@ -100,14 +100,14 @@ import Testing
         #expect(place == nil || Self.marked(text, diagnostics.first) == place)
     }
 
-    @Test func `a batch job can't read a union, and no job writes to one`() {
+    @Test func `a batch job cannot read a union, and no job writes to one`() {
         let batch = "(define-mapreduce b :input (union (generate)) :output (stdout) :map (lambda (r) (emit r 1)))"
 
         #expect(CheckerTests.codes(batch) == ["option-type"])
         #expect(Self.check(":output (union (kafka-topic \"a\"))").map(\.code) == ["option-type"])
     }
 
-    @Test func `all that is wrong is said at once`() {
+    @Test func `all errors are reported together`() {
         let codes = Self.check(":watermark 5 :idle-after -1 :late 3 :redcue reducer").map(\.code)
 
         #expect(codes == ["option-type", "option-value", "option-type", "unknown-option"])
@@ -124,11 +124,11 @@ import Testing
         "(define-streaming-job s :input (generate) :window (global-window) :time (lambda (r) (+ r (window-end))) "
             + ":map (lambda (r) (emit r 1)))",
     ])
-    func `the window is only known to the reduce of a stream`(text: String) {
+    func `window builtins are available only in the reduce of a stream`(text: String) {
         #expect(CheckerTests.codes(text) == ["no-window"])
     }
 
-    @Test func `streams are submitted and can't be called or travel`() {
+    @Test func `a stream can be submitted but cannot be called or captured by a job function`() {
         let job = Self.text("")
 
         #expect(CheckerTests.codes(job + " (submit-job j)") == [])
@@ -168,7 +168,7 @@ import Testing
         ":a (top 3 :x) :b (quantile 0.95 :x) :c (quantile 1 :x)", ":a (sum (lambda (r) (* 2 (get r :x))))",
         ":a (sum price)", ":a (top (param \"n\" 3) :x)",
     ])
-    func `every aggregate can be written`(aggregates: String) {
+    func `every kind of aggregate is accepted`(aggregates: String) {
         #expect(Self.check(aggregates).map(\.code) == [])
     }
 
@@ -182,7 +182,7 @@ import Testing
         ("(sum (lambda (r) (emit r 1)))", "emit-outside-job", "(emit r 1)"),
         ("(sum (lambda (r) (+ r (pane))))", "no-window", "(pane)"),
     ])
-    func `a wrong aggregate is one error at its place`(aggregate: String, code: String, place: String) {
+    func `an invalid aggregate produces one error at its location`(aggregate: String, code: String, place: String) {
         let text = Self.text(":n \(aggregate)")
         let diagnostics = Frontend.check(.make(text)).diagnostics
 
@@ -206,7 +206,7 @@ import Testing
         ("(window (global-window) (group-by :k (aggregate :n (count))))", "malformed-form"),
         (":input (stdout)", "unknown-option"), (":map inc", "unknown-option"),
     ])
-    func `a wrong step is one error`(steps: String, code: String) {
+    func `an invalid step produces one error`(steps: String, code: String) {
         #expect(Self.check(":n (count)", steps: steps).map(\.code) == (code.isEmpty ? [] : [code]))
     }
 
@@ -239,19 +239,19 @@ import Testing
         ("(table (union (generate)) :key :id)", "option-type"),
         ("(table (generate) :key :id :kee 1)", "unknown-option"),
     ])
-    func `a wrong table is one error`(table: String, code: String) {
+    func `an invalid table produces one error`(table: String, code: String) {
         #expect(CheckerTests.codes("(define t \(table))") == [code])
     }
 
     @Test(arguments: ["(message-key)", "(lookup 1 2)", "(define (f) (message-offset)) (f)"])
-    func `a record is only at hand in the functions of a stream`(call: String) {
+    func `record builtins are available only in the functions of a stream`(call: String) {
         let batch = "(define-mapreduce b :input (generate) :output (stdout) :map (lambda (r) (emit r (message-key))))"
 
         #expect(CheckerTests.codes(call) == ["no-record"])
         #expect(CheckerTests.codes(batch) == ["no-record"])
     }
 
-    @Test func `a misspelt clause comes with the right one`() {
+    @Test func `a misspelt clause gets a suggestion`() {
         let help = Self.check(":n (count)", steps: "(fliter big)").first?.help
 
         #expect(help?.hasPrefix("did you mean filter?") == true)
@@ -266,11 +266,11 @@ import Testing
         ("\"user\"", "option-type"), ("[:a 1]", "option-type"), ("[:a :a]", "duplicate-name"), (":n", "duplicate-name"),
         (":window-start", "duplicate-name"), ("(lambda (a b) (+ a b))", "argument-count"),
     ])
-    func `a wrong key is one error`(key: String, code: String) {
+    func `an invalid key produces one error`(key: String, code: String) {
         #expect(Self.check(":n (count)", key: key).map(\.code) == [code])
     }
 
-    @Test func `two fields of an output record can't share a name`() {
+    @Test func `two fields of an output record cannot share a name`() {
         #expect(Self.check(":n (count) :n (sum :x)").map(\.code) == ["duplicate-option"])
         #expect(Self.check(":key (count)", key: "big").map(\.code) == ["duplicate-name"])
         #expect(Self.check(":window-end (count)").map(\.code) == ["duplicate-name"])
@@ -284,13 +284,13 @@ import Testing
         ("(window (global-window) (group-by :k (aggregate)))", "malformed-form"),
         ("(window 5 (group-by :k (aggregate :n (count))))", "option-type"),
     ])
-    func `a window is whole`(window: String, code: String) {
+    func `an incomplete window clause is rejected`(window: String, code: String) {
         let text = "(define-stream-processor p :source (kafka-topic \"clicks\") \(window))"
 
         #expect(CheckerTests.codes(text) == [code])
     }
 
-    @Test func `limits are named`() {
+    @Test func `the error for an exceeded limit states the limit`() {
         let steps = String(repeating: "(filter big) ", count: 65)
         let aggregates = (0..<101).map { ":a\($0) (count)" }.joined(separator: " ")
 
@@ -338,21 +338,21 @@ import Testing
         ("1 Min", 60_000),
         ("2 weeks", 1_209_600_000), ("1h30m", 5_400_000), ("1 h 30 min", 5_400_000), (" 1.001 s ", 1001),
     ])
-    func `spans are read as they are written`(text: String, milliseconds: Int64) {
+    func `valid spans are parsed`(text: String, milliseconds: Int64) {
         #expect(TimeSpan.milliseconds(of: .string(Array(text.utf8))) == milliseconds)
     }
 
     @Test(arguments: [
         ("-5 min", Int64(-300_000)), ("5 min", 300_000), ("-0 s", 0), ("-36525 d", -TimeSpan.millisecondsLimit),
     ])
-    func `a span may have a sign where it is a distance`(text: String, milliseconds: Int64) {
+    func `a span may have a sign if it is an offset`(text: String, milliseconds: Int64) {
         #expect(TimeSpan.offsetMilliseconds(of: .string(Array(text.utf8))) == milliseconds)
         #expect(TimeSpan.offsetMilliseconds(of: .integer(milliseconds)) == milliseconds)
         #expect(TimeSpan.text(of: milliseconds).hasPrefix("-") == (milliseconds < 0))
     }
 
     @Test(arguments: ["", "-", "--5 s", "- 5 s", "-36526 d", "-9223372036854775808 ms"])
-    func `what isn't a span with a sign is refused`(text: String) {
+    func `an invalid signed span is rejected`(text: String) {
         #expect(TimeSpan.offsetMilliseconds(of: .string(Array(text.utf8))) == nil)
         #expect(TimeSpan.offsetMilliseconds(of: .integer(-TimeSpan.millisecondsLimit - 1)) == nil)
     }
@@ -362,7 +362,7 @@ import Testing
         "1,5 h",
         "36526 d", "9223372036854775807 d", "1.0000000000 s",
     ])
-    func `what isn't a span is refused`(text: String) {
+    func `an invalid span is rejected`(text: String) {
         #expect(TimeSpan.milliseconds(of: .string(Array(text.utf8))) == nil)
     }
 

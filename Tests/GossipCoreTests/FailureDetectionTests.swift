@@ -31,7 +31,7 @@ import Testing
     }
 
     @Test(arguments: Self.seeds)
-    func `a voter that is cut off knows it before the others declare it unreachable`(seed: UInt64) {
+    func `an isolated voter detects its isolation before the others declare it unreachable`(seed: UInt64) {
         var world = Self.world(seed: seed)
         let end = world.now + Self.detectionLimit
 

@@ -3,7 +3,7 @@ import Testing
 
 @testable import GossipCore
 
-/// Membership as SWIM and Lifeguard describe it, in whole clusters.
+/// Cluster-wide tests of membership as SWIM and Lifeguard describe it.
 @Suite struct GossipMemberTests {
     @Test(arguments: [2, 3, 10, 50])
     func `members that know one seed find each other`(count: Int) {
@@ -16,7 +16,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(10))
-    func `a member that stopped is unreachable to all in bounded time, and nobody else is`(seed: UInt64) {
+    func `a crashed member, and no other, becomes unreachable to all in bounded time`(seed: UInt64) {
         var world = GossipWorld(count: 5, seed: seed)
         world.run(until: 10_000)
         world.crash(3)
@@ -29,7 +29,7 @@ import Testing
     }
 
     @Test(arguments: 0..<UInt64(10))
-    func `a tenth of lost messages makes nobody unreachable`(seed: UInt64) {
+    func `ten percent message loss makes no member unreachable`(seed: UInt64) {
         var world = GossipWorld(count: 8, seed: seed)
         world.run(until: 10_000)
         world.lossPercent = 10
@@ -54,7 +54,7 @@ import Testing
         #expect(world.isWhole)
     }
 
-    @Test func `a member that goes in order is neither suspected nor asked`() {
+    @Test func `a member that leaves gracefully is never suspected`() {
         var world = GossipWorld(count: 5, seed: 8)
         world.run(until: 10_000)
 
@@ -67,7 +67,7 @@ import Testing
         #expect(!world.changes.contains { $0.record.id.node == 2 && $0.record.status == .suspect })
     }
 
-    @Test func `a paused member that wakes refutes what was said about it`() {
+    @Test func `a paused member that resumes refutes the accusations against it`() {
         var world = GossipWorld(count: 5, seed: 9)
         world.run(until: 10_000)
         world.crash(1)
@@ -80,7 +80,7 @@ import Testing
         #expect(world.members[1].refutation > 0)
     }
 
-    @Test func `a refused connection is evidence at once`() {
+    @Test func `a refused connection marks a member unreachable immediately`() {
         var world = GossipWorld(count: 3, seed: 10)
         world.run(until: 10_000)
 
@@ -89,7 +89,7 @@ import Testing
         #expect(world.members[0].members.first { $0.id.node == 2 }?.status == .unreachable)
     }
 
-    @Test func `a later life of a node takes the place of an earlier one`() {
+    @Test func `a later incarnation of a node replaces an earlier one`() {
         var world = GossipWorld(count: 4, seed: 11)
         world.run(until: 10_000)
         world.crash(3)
@@ -104,7 +104,7 @@ import Testing
         #expect(world.isWhole)
     }
 
-    @Test func `whoever hears nobody doubts itself, and judges others slower`() {
+    @Test func `a member that receives nothing raises its awareness score`() {
         var world = GossipWorld(count: 5, seed: 12)
         world.run(until: 10_000)
         world.hears = { $1.node != 4 }
@@ -137,8 +137,9 @@ import Testing
 }
 
 @Suite struct SuspicionTests {
-    /// Lifeguard, §IV-B: from the longest time to the shortest, by the logarithm of the confirmations.
-    @Test func `each confirmation makes a suspicion shorter`() {
+    /// Lifeguard, §IV-B: the timeout falls from its maximum to its minimum with the logarithm of the confirmation
+    /// count.
+    @Test func `each confirmation shortens the suspicion timeout`() {
         let nodes = (1..<6).map { NodeID(node: UInt32($0)) }
         var suspicion = Suspicion(by: nodes[0], at: 0, memberCount: 9, configuration: GossipConfiguration())
         var deadlines = [suspicion.deadline]
@@ -153,7 +154,7 @@ import Testing
         #expect(Array(deadlines[3...]) == [3_200, 3_200, 3_200])
     }
 
-    @Test func `among two nobody can confirm, and the shortest time counts`() {
+    @Test func `with two members no confirmation is possible, so the minimum timeout applies`() {
         let suspicion = Suspicion(by: NodeID(node: 1), at: 500, memberCount: 2, configuration: GossipConfiguration())
 
         #expect(suspicion.deadline == 3_700)
@@ -166,13 +167,13 @@ import Testing
             (0, 0.0), (500, 0.0), (1_000, 0.3), (1_200, 1.6), (1_400, 4.7), (1_600, 10.8), (1_700, 15.3),
         ] as [(Double, Double)]
     )
-    func `phi grows with the silence as the normal distribution says`(silence: Double, expected: Double) {
+    func `phi grows with the silence according to the normal distribution`(silence: Double, expected: Double) {
         let phi = PhiAccrualDetector.phi(silence: silence, mean: 1_000, deviation: 100)
 
         #expect(abs(phi - expected) < 0.1)
     }
 
-    @Test func `a silence longer than all before is unusual, and one like those before isn't`() {
+    @Test func `phi is high after an unusually long silence and low after a typical one`() {
         var detector = PhiAccrualDetector(expectedInterval: 1_000, toleratedPause: 0)
         for beat in 0..<Int64(100) { detector.heard(at: beat * 1_000) }
 
@@ -180,7 +181,7 @@ import Testing
         #expect(detector.phi(at: 99_000 + 3_000) > 8)
     }
 
-    @Test func `a pause that is tolerated is no evidence`() {
+    @Test func `a pause within the tolerance does not raise phi above the threshold`() {
         var detector = PhiAccrualDetector(expectedInterval: 1_000)
         for beat in 0..<Int64(100) { detector.heard(at: beat * 1_000) }
 

@@ -3,7 +3,7 @@ import Testing
 
 @testable import GossipCore
 
-/// One rule at a time: what a single member says.
+/// Tests of individual protocol rules, based on the messages that a single member sends.
 @Suite struct GossipRuleTests {
     private static let own = NodeID(node: 0)
 
@@ -17,7 +17,7 @@ import Testing
         GossipMessage(sender: Self.node(sender), receiver: Self.own, body: body, updates: updates)
     }
 
-    /// A member that knows so many others, at time 0.
+    /// Returns a member that knows `count` other members at time 0.
     private static func member(knowing count: UInt32) -> GossipMember {
         var member = GossipMember(id: Self.own, seed: 5)
         let others = (1..<(count + 1)).map { MemberRecord(id: Self.node($0)) }
@@ -29,7 +29,7 @@ import Testing
         effects.compactMap { if case .send(let message) = $0 { message } else { nil } }
     }
 
-    /// Ticks from one time to another, and what was sent.
+    /// Ticks the member through `times` and returns the messages that it sent.
     private static func tick(_ member: inout GossipMember, _ times: Range<Int64>) -> [GossipMessage] {
         var messages: [GossipMessage] = []
         for now in stride(from: times.lowerBound, to: times.upperBound, by: 50) {
@@ -58,7 +58,7 @@ import Testing
     }
 
     /// SWIM §3.1.
-    @Test func `where no answer comes in time, three others are asked to probe`() throws {
+    @Test func `if no acknowledgement arrives in time, three other members are asked to probe`() throws {
         var member = Self.member(knowing: 7)
 
         let messages = Self.tick(&member, 0..<700)
@@ -73,7 +73,7 @@ import Testing
         }
     }
 
-    @Test func `an answer that comes through somebody else is an answer`() throws {
+    @Test func `an acknowledgement relayed by another member is accepted`() throws {
         var member = Self.member(knowing: 3)
         let ping = try #require(Self.tick(&member, 0..<700).first { if case .ping = $0.body { true } else { false } })
         guard case .ping(let sequence) = ping.body else { return }
@@ -86,7 +86,7 @@ import Testing
     }
 
     /// Lifeguard, LHA-Probe.
-    @Test func `who is asked to probe passes the answer on, or says that there is none`() {
+    @Test func `a member that is asked to probe relays the acknowledgement or sends a negative one`() {
         var member = Self.member(knowing: 3)
         let asked = Self.sent(
             member.step(.received(Self.message(.pingRequest(target: Self.node(2), sequence: 9), from: 1)))
@@ -104,8 +104,8 @@ import Testing
         #expect(late.contains { $0.body == .negativeAcknowledgement(sequence: 10) })
     }
 
-    /// Lifeguard, LHA-Probe: a probe that fails, and helpers that say nothing, speak against this member.
-    @Test func `silence of the helpers makes a member doubt itself, and an answer makes it confident`() {
+    /// Lifeguard, LHA-Probe: a failed probe and silent helpers suggest that this member itself is unhealthy.
+    @Test func `silent helpers raise the awareness score, and acknowledgements lower it`() {
         var member = Self.member(knowing: 5)
         _ = Self.tick(&member, 0..<1_100)
         let doubtful = member.awareness
@@ -123,7 +123,7 @@ import Testing
     }
 
     /// SWIM §4.2.
-    @Test func `a suspected member refutes with a higher number, also what is old`() {
+    @Test func `a suspected member refutes with a higher number, even if the suspicion is stale`() {
         var member = Self.member(knowing: 3)
         let suspicion = MemberRecord(id: Self.own, status: .suspect, refutation: 4, accuser: Self.node(2))
 
@@ -191,11 +191,11 @@ import Testing
     }
 
     /// Lifeguard, the buddy system.
-    @Test func `a suspect hears of it with the next message to it`() {
+    @Test func `a suspected member learns of the suspicion from the next message sent to it`() {
         var member = Self.member(knowing: 2)
         let suspicion = MemberRecord(id: Self.node(2), status: .suspect, accuser: Self.node(1))
         _ = member.step(.received(Self.message(.ping(sequence: 1), from: 1, [suspicion])))
-        // Whatever was new has gone out to others by then.
+        // After these pings, all pending updates have been sent to other members.
         for sequence in 2..<UInt64(12) { _ = member.step(.received(Self.message(.ping(sequence: sequence), from: 1))) }
 
         let reply = Self.sent(member.step(.received(Self.message(.ping(sequence: 99), from: 2))))
@@ -204,7 +204,7 @@ import Testing
     }
 
     /// SWIM §4.1.
-    @Test func `news goes out a few times, and then no more`() {
+    @Test func `an update is retransmitted a limited number of times`() {
         var member = Self.member(knowing: 8)
         for sequence in 0..<UInt64(50) { _ = member.step(.received(Self.message(.ping(sequence: sequence), from: 1))) }
         _ = member.step(.received(Self.message(.ping(sequence: 60), from: 1, [MemberRecord(id: Self.node(9))])))
@@ -225,7 +225,7 @@ import Testing
         (.alive, 1, .unreachable, 0, true), (.suspect, 1, .left, 0, false), (.left, 0, .alive, 9, true),
         (.alive, 0, .alive, 0, false),
     ])
-    func `later refutations override, and of equal ones the worse news`(
+    func `a later refutation overrides, and for equal refutations the worse status wins`(
         status: MemberRecord.Status,
         refutation: UInt64,
         other: MemberRecord.Status,

@@ -2,7 +2,7 @@ import CoreTypes
 
 @testable import GossipCore
 
-/// Members that hear each other through a network that delays and loses.
+/// A set of members connected by a simulated network that delays and drops messages.
 struct GossipWorld {
     private(set) var now: Int64 = 0
     private(set) var members: [GossipMember] = []
@@ -15,7 +15,7 @@ struct GossipWorld {
     var lossPercent = 0
     var delayMaximum: Int64 = 20
 
-    /// Whether one hears another.
+    /// Whether messages from the first node reach the second.
     var hears: @Sendable (NodeID, NodeID) -> Bool = { _, _ in true }
 
     /// The time of each change that a member saw.
@@ -84,13 +84,13 @@ struct GossipWorld {
         }
     }
 
-    /// How everybody who runs sees a member.
+    /// Returns the status of `node` as each other running member sees it.
     func views(of node: NodeID) -> [MemberRecord.Status?] {
         self.members.indices.filter { self.isRunning[$0] && self.members[$0].id != node }
             .map { index in self.members[index].members.first { $0.id == node }?.status }
     }
 
-    /// Whether all who run see all who run as alive.
+    /// Whether every running member considers every other running member alive.
     var isWhole: Bool {
         self.members.indices.filter { self.isRunning[$0] }
             .allSatisfy { index in self.views(of: self.members[index].id).allSatisfy { $0 == .alive } }

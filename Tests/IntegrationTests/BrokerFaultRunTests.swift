@@ -3,7 +3,7 @@ import Foundation
 import KafkaTestKit
 import Testing
 
-/// Streams over brokers in the process of the test that go away, are slow and refuse requests while a job runs.
+/// Streams over in-process brokers that go down, respond slowly and refuse requests while a job runs.
 @Suite struct BrokerFaultRunTests {
     private let folder: TemporaryFolder
     private let cluster = MockCluster()
@@ -53,13 +53,13 @@ import Testing
         }
     }
 
-    /// Whether the running stream says that something hinders it.
+    /// Returns whether the status of the running stream contains a warning.
     private func isWarning() -> Bool {
         guard let status = try? self.folder.read("state/copy/status") else { return false }
         return String(decoding: status, as: UTF8.self).contains("\nwarning ")
     }
 
-    @Test func `a stream between topics loses nothing while brokers refuse, are slow and go away`() throws {
+    @Test func `a stream between topics loses nothing while brokers refuse requests, are slow and go down`() throws {
         #expect(try self.start("fill.fl").wait().code == 0)
         let process = try self.start(
             "copy.fl",
@@ -84,7 +84,7 @@ import Testing
 
         #expect(outcome.code == 0, "\(outcome.notes)")
         #expect(collected.code == 0, "\(collected.notes)")
-        // At least once: what was acknowledged to nobody is written again.
+        // Delivery is at least once, so unacknowledged records are written again.
         let ids = try self.folder.lines().compactMap { Int($0) }
         #expect(Set(ids) == Set(0..<Self.count))
     }

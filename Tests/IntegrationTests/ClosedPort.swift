@@ -1,6 +1,6 @@
 import Foundation
 
-/// A port of this machine that is the test's, and at which nobody takes connections.
+/// A local port that is reserved for the test and refuses connections.
 final class ClosedPort {
     let number: UInt16
     private let descriptor: Int32

@@ -1,6 +1,8 @@
 import Testing
 
-/// Jobs whose combiner isn't the aggregate of their reduce: it changes what is shuffled, and never the result.
+/// Jobs whose combiner differs from the aggregate in their reduce.
+///
+/// The combiner changes what is shuffled, but never the result.
 @Suite struct CombinerRunTests {
     private let folder: TemporaryFolder
 
@@ -8,7 +10,7 @@ import Testing
         self.folder = try TemporaryFolder()
     }
 
-    /// Joins summaries `[lowest highest count total]`.
+    /// A function that merges summaries of the form `[lowest highest count total]`.
     private static let joined = """
         (define (joined summaries)
           (reduce (lambda (a b)
@@ -21,7 +23,7 @@ import Testing
     private static let numberMap =
         #"(let ((fields (split line " "))) (emit (nth fields 0) (parse-int (nth fields 1))))"#
 
-    /// Lets a reduce that isn't recognised as an aggregate see its values.
+    /// A sum that the planner does not recognise as an aggregate, so the reduce receives the values.
     private static let sumByHand = "(emit key (reduce + 0 values))"
 
     private func writeSummary(combiner: String) throws {
@@ -34,7 +36,7 @@ import Testing
         )
     }
 
-    @Test func `a lambda combiner gives the same result at any parallelism and memory, of far fewer rows`() throws {
+    @Test func `a lambda combiner shuffles far fewer rows and gives the same result with any settings`() throws {
         try self.writePairs(count: 60_000, keyCount: 500)
         try self.writeSummary(combiner: "")
         let plain = try self.folder.summary("--parallelism", "2")
@@ -71,7 +73,7 @@ import Testing
     }
 
     @Test(arguments: ["sum", "first"])
-    func `a builtin combiner runs before a reduce that walks over its values`(combiner: String) throws {
+    func `a builtin combiner runs before a reduce that iterates over its values`(combiner: String) throws {
         let isSum = combiner == "sum"
         try self.writePairs(count: 20_000, keyCount: 100)
         let map = isSum ? Self.numberMap : #"(emit (nth (split line " ") 0) 1)"#
@@ -90,7 +92,7 @@ import Testing
         #expect(machined.shuffledRows == combined.shuffledRows)
     }
 
-    @Test func `what a builtin can't combine reaches the reduce as it is`() throws {
+    @Test func `values that a builtin cannot combine reach the reduce unchanged`() throws {
         try self.folder.write("a 1\na x\nb 2\na 3\nb 5\n", to: "in/text")
         let map = #"""
             (let ((fields (split line " ")))
@@ -107,7 +109,7 @@ import Testing
         #expect(try self.folder.lines() == ["a\t1", "a\t4", "b\t0", "b\t7"])
     }
 
-    @Test func `a combiner that fails ends the job with its place`() throws {
+    @Test func `a failing combiner fails the job and reports its location`() throws {
         try self.folder.write("a 1\na 2\n", to: "in/text")
         try self.folder.writeJob(
             map: Self.numberMap,
@@ -126,7 +128,7 @@ import Testing
     }
 
     @Test(arguments: ["'skip", #"(dead-letter (distributed-path "rejected"))"#])
-    func `where records may fail, values of a combiner that fails aren't lost`(policy: String) throws {
+    func `under a tolerant error policy, the values of a failing combiner are not lost`(policy: String) throws {
         try self.folder.write("a 1\na 2\nb 3\nb 4\n", to: "in/text")
         try self.folder.writeJob(
             map: Self.numberMap,
@@ -142,7 +144,7 @@ import Testing
 
     // MARK: Input
 
-    /// Lines `key number`, the keys in turn.
+    /// Writes lines of the form `key number`, cycling through the keys.
     private func writePairs(count: Int, keyCount: Int) throws {
         var text = ""
         for number in 0..<count { text += "key\(number % keyCount) \(number * 7 % 10_007 - 5_000)\n" }

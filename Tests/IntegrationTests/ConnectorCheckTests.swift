@@ -1,6 +1,6 @@
 import Testing
 
-/// What `weir check` says about sources and sinks, before anything runs.
+/// The diagnostics of `weir check` for sources and sinks.
 @Suite struct ConnectorCheckTests {
     private let folder: TemporaryFolder
 
@@ -8,7 +8,7 @@ import Testing
         self.folder = try TemporaryFolder()
     }
 
-    @Test func `all wrong settings of a program are told at once, each at its place`() throws {
+    @Test func `all invalid settings of a program are reported together, each at its location`() throws {
         try self.folder.write(
             """
             (define-mapreduce words
@@ -62,7 +62,7 @@ import Testing
         )
     }
 
-    @Test func `editors get the same as JSON`() throws {
+    @Test func `the same diagnostics are available as JSON`() throws {
         try self.folder.writeJob(map: "(emit line 1)", sink: ":sortd true")
 
         let outcome = try self.check("--json")
@@ -71,7 +71,7 @@ import Testing
         expect(outcome.results, contains: ["\"unknown-option\"", "has no option :sortd", "did you mean :sorted?"])
     }
 
-    @Test func `a run refuses what the check does, and touches nothing`() throws {
+    @Test func `a run rejects the same settings as the check and writes nothing`() throws {
         try self.folder.write("a\n", to: "in/text")
         try self.folder.writeJob(map: "(emit line 1)", sink: ":sortd true")
 
@@ -82,7 +82,7 @@ import Testing
         #expect(self.folder.isWithoutOutput)
     }
 
-    @Test func `what only a run can know is left to it`() throws {
+    @Test func `settings that are known only at run time are checked at run time`() throws {
         try self.folder.write("a\n", to: "in/text")
         try self.folder.write(
             """

@@ -1,6 +1,6 @@
 import Testing
 
-/// What `(count …)` counts in the windows of a processor.
+/// The semantics of `(count …)` in the windows of a processor.
 @Suite struct CountedRecordsTests {
     private let folder: TemporaryFolder
 
@@ -27,7 +27,7 @@ import Testing
         return try self.folder.lines()
     }
 
-    @Test func `a function is a condition, and a field counts where it isn't nil`() throws {
+    @Test func `count treats a function as a condition and counts a field if it is not nil`() throws {
         let lines = try self.run(
             """
             :all (count) :cheap (count (lambda (bid) (< (get bid :price) 10))) :known (count :ok)

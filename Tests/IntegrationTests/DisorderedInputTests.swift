@@ -1,14 +1,14 @@
 import Foundation
 import Testing
 
-/// Streams over files that end, of which nobody says how late their records may be.
+/// Streams over finite files that specify no bound on out-of-orderness.
 @Suite struct DisorderedInputTests {
-    /// In what order a file has its events.
+    /// The order of the events in a file.
     enum Order: CaseIterable {
         case sorted
         case newestFirst
         case shuffled
-        /// One event of the beginning at the very end.
+        /// Sorted, except that the earliest event comes last.
         case oneAtTheEnd
     }
 
@@ -18,7 +18,7 @@ import Testing
         self.folder = try TemporaryFolder()
     }
 
-    /// Enough for many steps of reading.
+    /// Enough events to need many read steps.
     private static let events = ShopEvents(count: 20_000, seed: 11)
 
     private static func events(in order: Order) -> ShopEvents {
@@ -46,7 +46,7 @@ import Testing
     private static let results = Self.events.results(size: 60_000, slide: 60_000)
 
     @Test(arguments: Order.allCases, [[], ["--parallelism", "1"], ["--state", "state"]])
-    func `windows hold all records of a file, whatever their order`(order: Order, options: [String]) throws {
+    func `windows contain all records of a file, in whatever order they appear`(order: Order, options: [String]) throws {
         try self.folder.write(Self.events(in: order).lines, to: "in/events.jsonl")
         try self.folder.write(Self.program(), to: "job.fl")
 
@@ -55,7 +55,7 @@ import Testing
         #expect(outcome.code == 0, "\(outcome.notes)")
         #expect(try self.folder.lines().sorted() == Self.results)
         let tells = outcome.notes.contains("isn't in order of time")
-        // Where records are out of order from the beginning, time stays behind far enough by itself.
+        // If records are out of order from the start, the watermark already lags far enough.
         guard order != .shuffled else { return }
         #expect(tells == (order != .sorted && !options.contains("--state")), "\(outcome.notes)")
     }
@@ -72,7 +72,7 @@ import Testing
         #expect(lines.sorted() == Self.results)
     }
 
-    @Test func `what a program says of late records holds`() throws {
+    @Test func `an explicit watermark still makes records late`() throws {
         try self.folder.write(Self.events(in: .newestFirst).lines, to: "in/events.jsonl")
         let program = Self.program().replacing(":time :ts", with: ":time :ts :watermark (bounded-out-of-orderness 0)")
         try self.folder.write(program, to: "job.fl")

@@ -1,8 +1,8 @@
 import CoreTypes
 import Testing
 
-/// Exact distinct counts of values that hardly ever repeat, which reading subtasks ship without looking for repeats, and of
-/// values that do.
+/// Exact distinct counts of values that rarely repeat, which source subtasks ship without deduplicating, and of values
+/// that repeat often.
 @Suite struct DistinctRunTests {
     private let folder: TemporaryFolder
     private static let size = 40_000
@@ -22,7 +22,9 @@ import Testing
         }
     }
 
-    /// `pageCount` of some slices, in turn: few pages repeat often, many hardly ever.
+    /// Returns visits whose page count cycles through `pageCounts` every four slides.
+    ///
+    /// With few pages, values repeat often.
     private static func visits(pageCounts: [Int], seed: UInt64) -> [Visit] {
         var random = SplitMix64(seed: seed)
         return (0..<24_000).map { number in

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// What is said of fields before a job runs, from the first records of its files.
+/// The field warnings that are derived from the first records of the input before a job runs.
 @Suite struct FieldCheckRunTests {
     private let folder: TemporaryFolder
 
@@ -26,7 +26,7 @@ import Testing
     }
 
     @Test(arguments: ["check", "run"])
-    func `a misspelled field of JSON is told once, and doesn't stop the job`(command: String) throws {
+    func `a misspelt JSON field is reported once and does not stop the job`(command: String) throws {
         try self.write(map: "(emit (get (get order :user) :nmae) (get (get order :user) :nmae))")
 
         let outcome = try WeirProcess([command, "job.fl"], in: self.folder).wait()
@@ -37,7 +37,7 @@ import Testing
         expect(outcome.notes, contains: ["did you mean 'name'?"])
     }
 
-    @Test func `a number that is text is told, also where the command line names the files`() throws {
+    @Test func `a string used as a number is reported, even if the command line names the files`() throws {
         try self.write(map: "(when (= (get order :cents) 5) (emit 1 1))", input: "none")
 
         let outcome = try WeirProcess(["check", "job.fl", "-D", "input=in/a.json"], in: self.folder).wait()

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// Streams that go on with what comes, and runs that read a pipe.
+/// Streams that follow growing files, and runs that read a pipe.
 @Suite struct FollowedFilesRunTests {
     private let folder: TemporaryFolder
 
@@ -38,7 +38,7 @@ import Testing
 
     private func isWritten(_ count: Int) -> Bool { (try? self.folder.lines().count) == count }
 
-    @Test func `a log that grows and is rotated counts once, whenever the stream is killed`() throws {
+    @Test func `each line of a growing, rotated log is processed once, whenever the stream is killed`() throws {
         let options = ["run", "job.fl", "--state", "state", "--checkpoint-interval", "50ms"]
         try self.folder.write(Self.lines(1...1_000), to: "in/app.json")
         let first = try WeirProcess(options, in: self.folder)
@@ -69,7 +69,7 @@ import Testing
           (filter (lambda (event) true)))
         """,
     ])
-    func `what is piped in is read to its end`(program: String) throws {
+    func `piped input is read to its end`(program: String) throws {
         try self.folder.write(program, to: "pipe.fl")
         try self.folder.write(Self.lines(1...20_000) + Self.line(20_001), to: "input")
         let input = try #require(FileHandle(forReadingAtPath: self.folder.file("input")))
@@ -81,7 +81,7 @@ import Testing
         #expect(lines == (1...20_001).map(Self.line).sorted())
     }
 
-    @Test func `nobody writes into a directory that is called like another place`() throws {
+    @Test func `an output path that looks like a URL, a Windows path or a variable is refused`() throws {
         try self.folder.write("a\n", to: "input")
         try self.folder.write(
             """

@@ -1,7 +1,9 @@
 import Foundation
 import Testing
 
-/// Inputs that can't be read: the run fails, says which file and what to do, and leaves nothing.
+/// Unreadable inputs.
+///
+/// The run fails, reports the file and a remedy, and leaves no output.
 @Suite struct InputFaultTests {
     private let folder: TemporaryFolder
 
@@ -10,7 +12,7 @@ import Testing
         try self.folder.write("a b a\n", to: "in/text")
     }
 
-    @Test func `a pattern without files says how far the path exists`() throws {
+    @Test func `a pattern that matches no files reports how much of the path exists`() throws {
         try self.folder.writeWordCount(input: "in/*.txt")
 
         try self.expectFailure([
@@ -18,14 +20,14 @@ import Testing
         ])
     }
 
-    @Test func `a directory without files is no missing one`() throws {
+    @Test func `an empty directory is distinguished from a missing one`() throws {
         try FileManager.default.createDirectory(atPath: self.folder.file("empty"), withIntermediateDirectories: true)
         try self.folder.writeWordCount(input: "empty")
 
         try self.expectFailure(["can't read 'empty': the directory holds no files", "name another directory"])
     }
 
-    @Test func `a file that several names stand for is counted once`() throws {
+    @Test func `a file that is reached through several names is read once`() throws {
         try FileManager.default.createSymbolicLink(
             atPath: self.folder.file("link"),
             withDestinationPath: self.folder.file("in/text")
@@ -42,24 +44,24 @@ import Testing
         )
     }
 
-    @Test func `what stands behind a gzip stream is an error also where records may be skipped`() throws {
+    @Test func `data after the end of a gzip stream is an error even if records may be skipped`() throws {
         try self.folder.write(self.folder.compressed("a b\n", "gzip") + Array("garbage".utf8), to: "in/text")
         try self.folder.writeJob(map: "(emit line 1)", options: ":on-error 'skip")
 
         try self.expectFailure(["can't decompress 'in/text' (gzip)", "fetch the file again"])
     }
 
-    @Test func `a path without its directory says which one exists`() throws {
+    @Test func `a path with a missing directory reports that directory`() throws {
         try self.folder.writeWordCount(input: "in/books/*.txt")
 
         try self.expectFailure(["no file matches 'in/books/*.txt'", "'in/books' isn't a directory", "check the path"])
     }
 
     @Test(.enabled(if: FileManager.default.isExecutableFile(atPath: "/usr/bin/setpriv") || geteuid() != 0))
-    func `a file without permission is named`() throws {
+    func `a file without read permission is reported`() throws {
         try self.folder.writeWordCount()
         unsafe chmod(self.folder.file("in/text"), 0)
-        // Root may read everything, unless this right is taken away.
+        // Root can read every file unless these capabilities are dropped.
         let prefix = geteuid() == 0 ? ["/usr/bin/setpriv", "--bounding-set=-dac_override,-dac_read_search"] : []
 
         try self.expectFailure(
@@ -68,7 +70,7 @@ import Testing
         )
     }
 
-    @Test func `a directory that a wildcard matches is passed over`() throws {
+    @Test func `a directory that a wildcard matches is skipped`() throws {
         try self.folder.write("not counted\n", to: "in/directory/text")
         try self.folder.writeWordCount()
 
@@ -82,7 +84,7 @@ import Testing
         #expect(try self.folder.lines() == ["a\t2", "b\t1"])
     }
 
-    @Test func `a program that says so passes directories over without a warning`() throws {
+    @Test func `with :recursive false, directories are skipped without a warning`() throws {
         try self.folder.write("not counted\n", to: "in/directory/text")
         try self.folder.write(
             """
@@ -100,7 +102,7 @@ import Testing
         #expect(!outcome.notes.contains("warning"))
     }
 
-    @Test func `a wildcard that matches directories only says how to read them`() throws {
+    @Test func `a wildcard that matches only directories reports how to read them`() throws {
         try self.folder.write("not counted\n", to: "in/directory/text")
         try self.folder.writeWordCount(input: "in/d*")
 
@@ -108,7 +110,7 @@ import Testing
     }
 
     @Test(arguments: ["gzip", "zstd"])
-    func `a truncated file is named with the byte where it ends`(format: String) throws {
+    func `a truncated file is reported with the byte at which it ends`(format: String) throws {
         let text = (0..<20_000).map { "\($0 &* 2_654_435_761)\n" }.joined()
         let whole = try self.folder.compressed(text, format)
         try self.folder.write(whole.prefix(whole.count / 2), to: "in/text")
@@ -121,7 +123,7 @@ import Testing
     }
 
     @Test(arguments: [("gz", [0x1F, 0x8B, 8]), ("zst", [0x28, 0xB5, 0x2F])], 1...3)
-    func `what is left of a compressed file is no text`(file: (ending: String, bytes: [UInt8]), count: Int) throws {
+    func `a compressed file truncated within its magic number is not read as text`(file: (ending: String, bytes: [UInt8]), count: Int) throws {
         try self.folder.write(file.bytes.prefix(count), to: "in/text.\(file.ending)")
         try self.folder.writeWordCount(input: "in/*.\(file.ending)")
 
@@ -130,7 +132,7 @@ import Testing
         ])
     }
 
-    @Test func `a short text with the name of a compressed file is a text, and nothing is nothing`() throws {
+    @Test func `a short or empty file with the extension of a compressed file is read as text`() throws {
         try self.folder.write("a\n", to: "in/text.gz")
         try self.folder.write("", to: "in/empty.gz")
         try self.folder.write("", to: "in/empty.zst")
@@ -141,14 +143,14 @@ import Testing
         #expect(try self.folder.lines() == ["a\t1"])
     }
 
-    @Test func `a column that the header lacks is named with the nearest one`() throws {
+    @Test func `a column that is missing from the header is reported with the nearest name`() throws {
         try self.folder.write("user,cents\nann,5\n", to: "in/text")
         try self.folder.writeJob(map: "(emit (get line :usr) 1)", options: ":format (csv :header true)")
 
         try self.expectFailure(["in/text: there is no column 'usr'", "'user', 'cents'", "did you mean 'user'?"])
     }
 
-    @Test func `a broken record of CSV is shown with its line`() throws {
+    @Test func `a malformed CSV record is reported with its line`() throws {
         try self.folder.write("x,y\n1,2\n\"a\nb\",3\n4\n", to: "in/text")
         try self.folder.writeJob(map: #"(emit (get line "x") 1)"#, options: ":format (csv :header true)")
 
@@ -167,21 +169,21 @@ import Testing
         #expect(try self.folder.lines() == ["rows\t\(count)"])
     }
 
-    @Test func `a number beyond the range of floats is an error at its byte, used or not`() throws {
+    @Test func `a number outside the range of floats is an error at its byte, even if it is unused`() throws {
         try self.folder.write("{\"x\":1}\n{\"x\":2,\"y\":1e400}\n", to: "in/text")
         try self.folder.writeJob(map: #"(emit (get line "x") 1)"#, options: ":format 'json")
 
         try self.expectFailure(["in/text", "byte 11 of the JSON text: expected a number within the range of floats"])
     }
 
-    @Test func `a record that isn't JSON is named with its offset`() throws {
+    @Test func `a record that is not JSON is reported with its offset`() throws {
         try self.folder.write("{\"a\": 1}\n{\"a\": \n", to: "in/text")
         try self.folder.writeJob(map: "(emit (get line :a) 1)", options: ":format 'json")
 
         try self.expectFailure(["in/text, offset 9", ":on-error 'skip"])
     }
 
-    /// Runs the job and demands that it fails as it should.
+    /// Runs the job and checks that it fails with a message that contains `pieces`.
     private func expectFailure(
         _ pieces: [String],
         prefix: [String] = [],

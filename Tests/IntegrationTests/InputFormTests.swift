@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// Inputs of all shapes, against counts that these tests make themselves.
+/// Inputs of many forms, compared with counts that the tests compute independently.
 @Suite struct InputFormTests {
     private let folder: TemporaryFolder
 
@@ -9,7 +9,7 @@ import Testing
         self.folder = try TemporaryFolder()
     }
 
-    @Test func `line ends and missing ones don't matter`() throws {
+    @Test func `CRLF and missing line endings do not affect the result`() throws {
         try self.folder.write("a b\r\nb\r\n", to: "in/windows")
         try self.folder.write("a\nb", to: "in/without-end")
         try self.folder.write("", to: "in/empty")
@@ -24,7 +24,7 @@ import Testing
     }
 
     @Test(arguments: ["plain", "gzip", "zstd"])
-    func `a byte order mark isn't part of the first line, and offsets stay those of the file`(form: String) throws {
+    func `a byte order mark is not part of the first line, and offsets refer to the file`(form: String) throws {
         let text = "\u{FEFF}a b\n\u{FEFF}a\n"
         if form == "plain" {
             try self.folder.write(text, to: "in/text")
@@ -47,7 +47,7 @@ import Testing
         #expect(try self.folder.lines() == ["3\ta b", "7\t\u{FEFF}a"])
     }
 
-    @Test func `lines of JSON may begin with a byte order mark`() throws {
+    @Test func `a JSON lines file may start with a byte order mark`() throws {
         try self.folder.write("\u{FEFF}{\"a\": \"x\"}\n{\"a\": \"y\"}\n", to: "in/text")
         try self.folder.writeJob(map: "(emit (get line :a) 1)", options: ":format 'json")
 
@@ -57,7 +57,7 @@ import Testing
     }
 
     @Test(arguments: ["(get line :a)", "(str line)"])
-    func `lines without content are no records of JSON`(key: String) throws {
+    func `blank lines are not JSON records`(key: String) throws {
         try self.folder.write("{\"a\": 1}\n\n  \n\t\r\n\r\n{\"a\": 1} \n ", to: "in/text")
         try self.folder.writeJob(map: "(emit \(key) 1)", options: ":format 'json")
 
@@ -78,7 +78,7 @@ import Testing
         #expect(try self.folder.lines() == [])
     }
 
-    @Test func `bytes that aren't UTF-8 are counted as bytes`() throws {
+    @Test func `bytes that are not UTF-8 are counted as bytes`() throws {
         try self.folder.write([0x61, 0x20, 0xFF, 0xFE, 0x0A, 0xFF, 0xFE, 0x20, 0x80, 0x0A], to: "in/text")
         try self.folder.writeWordCount()
 
@@ -89,7 +89,7 @@ import Testing
         #expect(lines == [[0xFF, 0xFE, 0x09, 0x32], [0x61, 0x09, 0x31], [0x80, 0x09, 0x31]])
     }
 
-    @Test func `a NUL byte is a part of a key like any other`() throws {
+    @Test func `a NUL byte is an ordinary part of a key`() throws {
         try self.folder.write("a a\0 a \0a\n", to: "in/text")
         try self.folder.writeWordCount()
 
@@ -126,7 +126,7 @@ import Testing
         #expect(Set(["even\t800", "odd\t1000", "1999\t1", "2\t1"]).isSubset(of: lines))
     }
 
-    /// Splits have 16 MiB, and lines of 1,001 bytes lie across all their edges.
+    /// A split has 16 MiB, and lines of up to 1,001 bytes cross every split boundary.
     @Test func `a file in many splits is read exactly once`() throws {
         let padding = String(repeating: "x", count: 992)
         let block = (0..<1_000).map { "key-\(String(1_000 + $0)) \(padding)".prefix(1_000 - $0 % 7) + "\n" }.joined()
@@ -143,7 +143,7 @@ import Testing
         #expect(job.inputBytes == 70 * bytes.count)
     }
 
-    @Test func `files that the system makes when they are read have their content`() throws {
+    @Test func `files that the kernel generates on reading are read in full`() throws {
         try self.folder.writeWordCount(input: "/proc/sys/kernel/ostype")
 
         let job = try self.folder.summary()
@@ -152,7 +152,7 @@ import Testing
         #expect(job.inputRecords == 1)
     }
 
-    @Test func `compressed files are known by their content`() throws {
+    @Test func `compressed files are recognised by their content`() throws {
         let text = (0..<5_000).map { "w\($0 % 7) w\($0 % 11)\n" }.joined()
         var expected: [String: Int] = [:]
         for word in text.split(whereSeparator: { $0 == " " || $0 == "\n" }) { expected[String(word), default: 0] += 3 }
@@ -169,7 +169,7 @@ import Testing
 }
 
 extension TemporaryFolder {
-    /// A text, compressed by the program of that name.
+    /// Returns `text` compressed by the named program.
     func compressed(_ text: String, _ program: String) throws -> Data {
         try self.write(text, to: "plain.txt")
         let process = Process()

@@ -37,7 +37,8 @@ import Testing
         """
     }
 
-    /// The lines of ``program(_:options:)``, sorted: every left event with every right one.
+    /// Returns the sorted output that ``program(_:options:)`` must produce, by comparing every left event with every
+    /// right event.
     private func pairs(where isWanted: (ShopEvents.Event, ShopEvents.Event) -> Bool = { _, _ in true }) -> [String] {
         self.left.events.flatMap { l in
             self.right.events.filter { r in
@@ -61,7 +62,7 @@ import Testing
         #expect(try self.folder.lines().sorted() == pairs)
     }
 
-    @Test func `windows behind a join see each pair at the later of its times`() throws {
+    @Test func `a window after a join sees each pair at the later of its two times`() throws {
         let clauses = """
             \(Self.join)
             (window (tumbling-window 60000) (group-by :user (aggregate :pairs (count))))
@@ -87,7 +88,7 @@ import Testing
         #expect(try self.folder.lines().sorted() == lines.sorted())
     }
 
-    /// Runs a program that takes its time until it has a checkpoint, and stops it.
+    /// Runs a slowed-down program until it has a checkpoint, and then stops it.
     private func stop(_ program: String) throws {
         let slow = program.replacing("(join", with: "(filter (lambda (e) (spin 3_000))) (join")
         try self.folder.write(SlowFunction.definition + slow, to: "job.fl")
@@ -100,9 +101,9 @@ import Testing
         #expect(try process.wait().code == 0)
     }
 
-    @Test func `a stream that is stopped goes on at another parallelism, with another function`() throws {
+    @Test func `a stopped stream resumes with another parallelism and another function`() throws {
         try self.stop(Self.program())
-        // A comment is no change, and neither is another name for a parameter.
+        // Neither a comment nor a renamed parameter is a change.
         try self.folder.write(Self.program().replacing("(l r)", with: "(l r) ; a pair\n"), to: "job.fl")
 
         let outcome = try self.folder.run("--state", "state", "--resume", "--parallelism", "3")
@@ -111,7 +112,7 @@ import Testing
         #expect(try self.folder.lines().sorted() == self.pairs())
     }
 
-    @Test func `another key or interval is refused with both`() throws {
+    @Test func `resuming with another key or interval is refused, and the error shows the stored one`() throws {
         try self.stop(Self.program())
 
         for (old, new) in [("(:right :user)", "(:right :page)"), ("\"1 min\"", "\"2 min\"")] {
@@ -124,7 +125,7 @@ import Testing
         }
     }
 
-    @Test func `a pair that can't be made is left out where errors are passed over`() throws {
+    @Test func `a pair whose join function fails is omitted if errors are skipped`() throws {
         let join = Self.join.replacing("{:user", with: "(when (= (get l :page) \"/p/3\") (throw \"three\")) {:user")
         try self.folder.write(Self.program(join, options: ":on-error 'skip"), to: "job.fl")
 
@@ -134,7 +135,7 @@ import Testing
         #expect(try self.folder.lines().sorted() == self.pairs { l, _ in l.page != "/p/3" })
     }
 
-    @Test func `a pair that can't be made stops the stream with its key`() throws {
+    @Test func `a pair whose join function fails stops the stream and reports its key`() throws {
         let join = Self.join.replacing("{:user", with: "(throw \"three\") {:user")
         try self.folder.write(Self.program(join), to: "job.fl")
 

@@ -1,12 +1,12 @@
 import Foundation
 import Testing
 
-/// Streams with keyed stages before their window: what they write, and what is left after they were stopped and killed.
+/// Streams with keyed stages before their window: their output, and their state after they are stopped or killed.
 @Suite struct KeyedStreamRunTests {
     private let folder: TemporaryFolder
     private let events = ShopEvents(count: 10_000, seed: 5)
 
-    /// Makes a stream slow, so that it takes checkpoints before it ends.
+    /// A step that slows a stream down, so that it takes checkpoints before it ends.
     private static let slow = "(filter (lambda (e) (spin 3_000)))"
     private static let often = ["--state", "state", "--checkpoint-interval", "20ms"]
 
@@ -39,8 +39,8 @@ import Testing
         #expect(try self.folder.lines().sorted() == self.events.results(size: 300_000, slide: 60_000))
     }
 
-    @Test func `keyed stages and the window behind them go on from one checkpoint when they are killed`() throws {
-        // Every event twice; the process numbers a user's events.
+    @Test func `keyed stages and the window after them resume from one checkpoint after a kill`() throws {
+        // Every event appears twice, and the process step numbers the events of each user.
         let lines = self.events.lines.split(separator: "\n").flatMap { ["\($0)\n", "\($0)\n"] }
         try self.folder.write(lines.joined(), to: "in/events.jsonl")
         let steps = """

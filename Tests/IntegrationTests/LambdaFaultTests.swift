@@ -1,6 +1,8 @@
 import Testing
 
-/// Lambdas that go wrong: the run fails with the place in the program and in the input, and leaves nothing.
+/// Lambdas that fail.
+///
+/// The run reports the location in the program and in the input, and leaves no output.
 @Suite struct LambdaFaultTests {
     struct Fault: Sendable, CustomTestStringConvertible {
         let name: String
@@ -8,7 +10,7 @@ import Testing
         let map: String
         var arguments: [String] = []
 
-        /// The code of the error and what it says to do.
+        /// The error code; `advice` is the remedy that the message must contain.
         let code: String
         let advice: String
 
@@ -67,7 +69,7 @@ import Testing
     ]
 
     @Test(arguments: faults, [[], ["--no-kernels"]])
-    func `a fault in a map says where in the program and in the input`(fault: Fault, engine: [String]) throws {
+    func `an error in a map reports its location in the program and in the input`(fault: Fault, engine: [String]) throws {
         let folder = try TemporaryFolder()
         try folder.write("two\n", to: "in/text")
         try folder.writeJob(map: fault.map, definitions: fault.definitions)
@@ -87,7 +89,7 @@ import Testing
     }
 
     @Test(arguments: ["(emit x line)", "(try (emit x line) (catch e nil))"])
-    func `pairs that one record emits without end are stopped`(emit: String) throws {
+    func `a record that emits too many pairs hits the memory limit`(emit: String) throws {
         let folder = try TemporaryFolder()
         try folder.write("two\n", to: "in/text")
         try folder.writeJob(map: "(for (x (range 1000000)) \(emit))", reduce: "(emit key (count (str values)))")
@@ -99,7 +101,7 @@ import Testing
         #expect(folder.isWithoutOutput)
     }
 
-    @Test func `a fault in a reduce says which key`() throws {
+    @Test func `an error in a reduce reports the key`() throws {
         let folder = try TemporaryFolder()
         try folder.write("a\nb\nb\n", to: "in/text")
         try folder.writeJob(map: "(emit line 1)", reduce: "(emit key (quot 1 (- (sum values) 2)))")
@@ -114,7 +116,7 @@ import Testing
         #expect(folder.isWithoutOutput)
     }
 
-    @Test func `a limit is that of a record, a key or a form`() throws {
+    @Test func `the step limit applies per record, per key or per top-level form`() throws {
         let folder = try TemporaryFolder()
         try folder.write("a\n", to: "in/text")
         let endless = "(define (f n) (f (+ n 1)))"
@@ -133,7 +135,7 @@ import Testing
         #expect([ofMap, ofReduce, ofForm].map(\.code) == [1, 1, 1])
     }
 
-    @Test func `all mistakes of a program are shown before anything runs`() throws {
+    @Test func `all errors in a program are reported before anything runs`() throws {
         let folder = try TemporaryFolder()
         try folder.write("a\n", to: "in/text")
         try folder.writeJob(map: "(emitt line 1)", options: ":partition 3")

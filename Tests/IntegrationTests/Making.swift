@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// Programs and runs, as the tests need them.
+/// Helpers that write and run programs.
 extension TemporaryFolder {
     /// Writes a job `job.fl` that reads `in/*` and writes `out`.
     func writeJob(
@@ -26,7 +26,7 @@ extension TemporaryFolder {
         )
     }
 
-    /// A job that counts words between blanks.
+    /// Writes a job that counts words separated by white space.
     func writeWordCount(input: String = "in/*", sink: String = "") throws {
         try self.writeJob(
             map: #"(for (word (split line #"\s+")) (emit word 1))"#,
@@ -36,7 +36,7 @@ extension TemporaryFolder {
         )
     }
 
-    /// Runs `weir run job.fl` to its end.
+    /// Runs `weir run job.fl` to completion.
     func run(
         _ arguments: String...,
         prefix: [String] = [],
@@ -58,16 +58,18 @@ extension TemporaryFolder {
         return try #require(try outcome.report().jobs.first, sourceLocation: sourceLocation)
     }
 
-    /// Whether a run left nothing: neither output nor traces of it.
+    /// Whether the run left neither output nor temporary files.
     var isWithoutOutput: Bool { self.names(in: "out") == nil }
 }
 
-/// `(spin n)` for programs that are to be stopped in the middle: a third of a microsecond or so for each of `n`.
+/// The function `(spin n)`, which slows down programs that a test interrupts.
+///
+/// Each unit of `n` takes about a third of a microsecond.
 enum SlowFunction {
     #if DEBUG
     private static let factor = 1
     #else
-    /// Optimised code takes so many steps in the time of one.
+    /// The number of steps that an optimised build runs in the time of one debug step.
     private static let factor = 16
     #endif
 
@@ -78,7 +80,7 @@ enum SlowFunction {
         """
 }
 
-/// Whether a text has all of these pieces, for messages that say what, where and what to do.
+/// Checks that `text` contains each of `pieces`.
 func expect(
     _ text: String,
     contains pieces: [String],

@@ -1,11 +1,11 @@
 import Foundation
 import Testing
 
-/// Jobs whose keys or values don't fit in the memory they may use.
+/// Jobs whose keys or values do not fit in their memory limit.
 @Suite struct MemoryLimitTests {
     private static let limit = 16 << 20
 
-    /// What design and tests promise: a quarter more than the limit, and 64 MiB for the program itself.
+    /// The guaranteed bound: the limit plus a quarter, plus 64 MiB for the program itself.
     private static let anonymousLimit = limit + limit / 4 + (64 << 20)
 
     private let folder: TemporaryFolder
@@ -29,7 +29,7 @@ import Testing
         #expect(report.peakAnonymousBytes < Self.anonymousLimit)
     }
 
-    @Test func `all values of 200,000 keys reach a reduce that doesn't aggregate`() throws {
+    @Test func `all values of 200,000 keys reach a reduce that does not aggregate`() throws {
         try self.writeKeys()
         try self.folder.writeJob(map: Self.map, reduce: #"(emit key (join "," (sort values)))"#, sink: ":sorted true")
 
@@ -62,7 +62,7 @@ import Testing
         #expect(report.peakAnonymousBytes < Self.anonymousLimit)
     }
 
-    @Test func `a line as long as the limit, as key and as value, stays within the rule`() throws {
+    @Test func `a line as long as the limit, used as key and value, stays within the memory bound`() throws {
         let line = String(repeating: "0123456789abcdef", count: (16 << 20) / 16 - 1)
         try self.folder.write(line + "\n", to: "in/text")
         try self.folder.writeJob(map: "(emit line line)", reduce: "(for (value values) (emit key value))")
@@ -74,11 +74,11 @@ import Testing
         #expect(report.peakAnonymousBytes < Self.anonymousLimit)
     }
 
-    @Test func `distinct values of one giant key are counted though they don't fit`() throws {
+    @Test func `distinct values of one giant key are counted although they do not fit in memory`() throws {
         let padding = String(repeating: "d", count: 50)
         let file = try self.folder.open("in/text")
         for round in 0..<40 {
-            // Every value twice: 200,000 different ones.
+            // There are 200,000 distinct values, and each appears twice.
             let first = round % 20 * 10_000
             let block = (first..<(first + 10_000)).map { "\(padding)\($0)\n" }.joined()
             try file.write(contentsOf: Data(block.utf8))
@@ -91,7 +91,7 @@ import Testing
         #expect(report.peakAnonymousBytes < Self.anonymousLimit)
     }
 
-    @Test func `values of one giant key that are gathered are refused with the key and the limit`() throws {
+    @Test func `collecting the values of one giant key fails and reports the key and the limit`() throws {
         let block = Data((0..<10_000).map { "\(100_000 + $0)\(String(repeating: "s", count: 90))\n" }.joined().utf8)
         let file = try self.folder.open("in/text")
         for _ in 0..<60 { try file.write(contentsOf: block) }
@@ -124,7 +124,7 @@ import Testing
         #expect(self.folder.isWithoutOutput)
     }
 
-    @Test func `lines as long as the limit that are skipped stay within the rule`() throws {
+    @Test func `skipped lines as long as the limit stay within the memory bound`() throws {
         let line = Data((String(repeating: "0123456789abcdef", count: (16 << 20) / 16 - 1) + "\n").utf8)
         let file = try self.folder.open("in/text")
         for _ in 0..<6 { try file.write(contentsOf: line) }
@@ -147,7 +147,7 @@ import Testing
     private static let padding = String(repeating: "k", count: 60)
     private static let map = #"(let ((fields (split line " "))) (emit (nth fields 0) (parse-int (nth fields 1))))"#
 
-    /// 200,000 keys of about 70 bytes, a quarter of them twice: more than the limit.
+    /// Writes 200,000 keys of about 70 bytes, a quarter of them twice, which exceeds the limit.
     private func writeKeys() throws {
         var text = ""
         for number in 0..<250_000 {

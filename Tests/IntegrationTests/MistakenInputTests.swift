@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// Input that isn't what the user meant.
+/// Input that is not what the user intended.
 @Suite struct MistakenInputTests {
     private let folder: TemporaryFolder
     private let events = ShopEvents(count: 1_000, seed: 8)
@@ -13,7 +13,7 @@ import Testing
         try self.folder.write(program, to: "job.fl")
     }
 
-    @Test func `a stream without input leaves the output that it was to replace`() throws {
+    @Test func `a stream without input keeps the output that it would have replaced`() throws {
         #expect(try self.folder.run().code == 0)
 
         let outcome = try self.folder.run("--overwrite", "-D", "input=other/*")
@@ -22,7 +22,7 @@ import Testing
         #expect(try self.folder.lines() == self.events.results(size: 300_000, slide: 60_000))
     }
 
-    @Test func `a stream that goes on with its files by another path says that it reads them again`() throws {
+    @Test func `a stream that resumes with another path to its files warns that it reads them again`() throws {
         let outcome = try self.folder.run("--state", "state")
         #expect(outcome.code == 0 && !outcome.notes.contains("as new"), "\(outcome.notes)")
 
@@ -31,7 +31,7 @@ import Testing
         expect(resumed.notes, contains: ["under its name, such as 'in/events.jsonl", "name it as before"])
     }
 
-    @Test func `a stream says once that a file isn't in UTF-8`() throws {
+    @Test func `a stream reports once that a file is not UTF-8`() throws {
         try self.folder.write(Array("a\ncaf".utf8) + [0xE9, 0x0A], to: "in/latin")
         try self.folder.write(
             """
@@ -52,7 +52,7 @@ import Testing
         expect(outcome.notes, contains: ["stream job: 'in/latin' isn't in UTF-8 (byte E9 in line 2)"])
     }
 
-    @Test func `weir submit refuses a parameter that the program doesn't read`() throws {
+    @Test func `weir submit refuses a parameter that the program does not read`() throws {
         let outcome = try WeirProcess(["submit", "job.fl", "-D", "inptu=in/*"], in: self.folder).wait()
 
         #expect(outcome.code == 2)

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// What the commands that ask a node tell of its jobs.
+/// The information about jobs that client commands obtain from a node.
 @Suite struct NodeCommandRunTests {
     private let folder: TemporaryFolder
 
@@ -20,12 +20,12 @@ import Testing
         return (node, String(words[1].trimmingPrefix("http://")))
     }
 
-    /// What a command that asks the node prints.
+    /// Runs a command against the node and returns its outcome.
     private func ask(_ http: String, _ arguments: String...) throws -> WeirProcess.Outcome {
         try WeirProcess(arguments + ["--server", http], in: try TemporaryFolder()).wait()
     }
 
-    @Test func `a stream that fails again and again says at which record, also to who hasn't seen it run`() throws {
+    @Test func `a stream that fails repeatedly reports the failing record to a later client`() throws {
         try self.folder.write("{\"ts\":1700000000000}\n", to: "in/events.json")
         try self.folder.write(
             """
@@ -54,7 +54,7 @@ import Testing
         try file.seekToEnd()
         try file.write(contentsOf: Data("oops {not json\n".utf8))
         var text = ""
-        // The reason comes through the log, a moment after the run.
+        // The reason arrives through the log, shortly after the run ends.
         try node.wait(until: "the job has begun again, and says why") {
             text = (try? self.ask(http, "job", job).results) ?? ""
             return text.contains(" restart") && text.contains("offset 21")
@@ -72,7 +72,7 @@ import Testing
         #expect(list.contains("\(job)  running, failing") && words.contains("offset 21"), "\(list)")
     }
 
-    @Test func `a program that goes on from a job has the parameters of that one`() throws {
+    @Test func `a program that resumes from a job inherits its parameters`() throws {
         try self.folder.write("{\"ts\":1700000000000}\n", to: "in/events.json")
         try self.folder.write(
             """
@@ -106,7 +106,7 @@ import Testing
         #expect(try node.wait().code == 0)
     }
 
-    @Test func `what a batch job writes to standard output is its result, and not the node's log`() throws {
+    @Test func `the standard output of a batch job goes to its results and not to the node's log`() throws {
         try self.folder.write((0..<50).map { "word\($0)\n" }.joined(), to: "in/words")
         try self.folder.write(
             """
@@ -131,7 +131,7 @@ import Testing
         #expect(!(log.results + log.notes).contains("word7"))
     }
 
-    @Test func `where a node is gone the next one of a list is asked`() throws {
+    @Test func `if a node is down, the next one in the list is tried`() throws {
         let port = try ClosedPort()
         let (node, http) = try self.start()
 

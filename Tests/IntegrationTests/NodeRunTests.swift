@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// `weir node` and the commands that ask it, as processes.
+/// `weir node` and its client commands, run as processes.
 @Suite struct NodeRunTests {
     private let folder: TemporaryFolder
 
@@ -23,7 +23,7 @@ import Testing
         return (node, String(words[1].trimmingPrefix("http://")))
     }
 
-    @Test func `a submitted program doesn't reach what is its node's own, by whatever path`() throws {
+    @Test func `a submitted program cannot read the private files of its node by any path`() throws {
         let (node, http) = try self.start(["--http", "127.0.0.1:0"])
         try FileManager.default.createSymbolicLink(
             atPath: self.folder.file("link"),
@@ -49,7 +49,7 @@ import Testing
         #expect(try node.wait().code == 0)
     }
 
-    @Test func `whoever waits for a job still does when the node was killed and started again`() throws {
+    @Test func `a client keeps waiting for a job when the node is killed and restarted`() throws {
         try self.folder.write((0..<400).map { "\($0)\n" }.joined(), to: "in/lines")
         try self.folder.write(
             """

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// Places that can't be written to.
+/// Output locations that cannot be written to.
 @Suite struct OutputFaultTests {
     private let folder: TemporaryFolder
 
@@ -10,7 +10,7 @@ import Testing
         try self.folder.write("a b a\n", to: "in/text")
     }
 
-    @Test func `a directory that isn't empty is refused and left alone`() throws {
+    @Test func `a directory that is not empty is refused and left alone`() throws {
         try self.folder.write("mine", to: "out/notes")
         try self.folder.writeWordCount()
 
@@ -81,7 +81,7 @@ import Testing
         #expect(self.folder.names(in: "in") == names)
     }
 
-    @Test func `two jobs of a program that write into one directory at once are told so`() throws {
+    @Test func `two jobs of a program that write to one directory concurrently get a clear error`() throws {
         let job = """
             (define-mapreduce NAME
               :input (distributed-files "in/*")
@@ -95,7 +95,7 @@ import Testing
 
         #expect(outcome.code == 1)
         #expect(!outcome.notes.contains("EEXIST"))
-        // The second may come so late that the first has ended.
+        // The second job may start after the first has ended.
         if !outcome.notes.contains("isn't empty") {
             expect(outcome.notes, contains: ["can't write to 'out'", "writing there"])
         }
@@ -115,7 +115,7 @@ import Testing
         #expect(self.folder.isWithoutOutput)
     }
 
-    @Test func `a job that fails leaves the output that it was to overwrite`() throws {
+    @Test func `a failed job keeps the output that it would have overwritten`() throws {
         try self.folder.writeWordCount()
         try self.folder.summary()
         try self.folder.writeJob(map: "(emit line (quot 1 0))", options: "")
@@ -128,7 +128,7 @@ import Testing
     }
 
     @Test(.enabled(if: SmallDisk.isPossible, "only root may mount"))
-    func `a disk that is full in the middle is named, and nothing is left`() throws {
+    func `a disk that fills up during a job is reported, and no output is left`() throws {
         let disk = try SmallDisk(path: self.folder.file("disk"), bytes: 1 << 20)
         try self.folder.writeLines(30_000)
         try self.folder.writeJob(map: "(emit line 1)", reduce: nil)
@@ -150,7 +150,7 @@ import Testing
         withExtendedLifetime(disk) {}
     }
 
-    @Test func `a file size limit is named, and nothing is left`() throws {
+    @Test func `a file size limit is reported, and no output is left`() throws {
         try self.folder.writeLines(30_000)
         try self.folder.writeJob(map: "(emit line 1)", reduce: nil)
 
@@ -163,7 +163,7 @@ import Testing
     }
 
     @Test(.enabled(if: SmallDisk.isPossible, "only root may mount"))
-    func `a disk without room for what doesn't fit in memory is named`() throws {
+    func `a full spill disk is reported`() throws {
         let disk = try SmallDisk(path: self.folder.file("disk"), bytes: 64 << 10)
         try self.folder.writeLines(150_000)
         try self.folder.writeJob(map: "(emit line 1)")
@@ -181,7 +181,7 @@ import Testing
         withExtendedLifetime(disk) {}
     }
 
-    @Test func `a full disk behind standard output is named`() throws {
+    @Test func `a full disk on standard output is reported`() throws {
         try self.writePrintingJob()
 
         let outcome = try self.folder.run(prefix: ["/bin/sh", "-c", #""$0" "$@" > /dev/full"#])
@@ -205,7 +205,7 @@ import Testing
         )
     }
 
-    @Test func `a reader that goes away ends the run without a word, as other programs do`() throws {
+    @Test func `a closed pipe ends the run silently, as it does for other programs`() throws {
         try self.folder.writeLines(30_000)
         try self.writePrintingJob()
 
@@ -218,7 +218,7 @@ import Testing
 }
 
 extension TemporaryFolder {
-    /// Different lines of about 70 bytes.
+    /// Writes `count` distinct lines of about 70 bytes.
     func writeLines(_ count: Int) throws {
         let padding = String(repeating: "x", count: 60)
         try self.write((0..<count).map { "\($0)\(padding)\n" }.joined(), to: "in/text")

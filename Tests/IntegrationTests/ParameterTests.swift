@@ -1,10 +1,10 @@
 import Testing
 
-/// What `-D` gives and what `(param …)` reads.
+/// Parameters that are set with `-D` and read with `(param …)`.
 @Suite struct ParameterTests {
     private let folder: TemporaryFolder
 
-    /// A job that reads one parameter at the top level, one in a branch, and one in a map.
+    /// Writes a job that reads one parameter at the top level, one in a branch, and one in a map.
     init() throws {
         self.folder = try TemporaryFolder()
         try self.folder.write("a\nerror b\n", to: "in/text")
@@ -20,7 +20,7 @@ import Testing
         )
     }
 
-    @Test func `a name that nothing reads is refused with the nearest one`() throws {
+    @Test func `a parameter that the program does not read is refused, with a suggestion`() throws {
         let outcome = try self.folder.run("-D", "wrod=b")
 
         #expect(outcome.code == 2)
@@ -34,14 +34,14 @@ import Testing
     }
 
     @Test(arguments: ["explain", "check"])
-    func `other commands refuse it too`(command: String) throws {
+    func `explain and check also refuse an unread parameter`(command: String) throws {
         let outcome = try WeirProcess([command, "job.fl", "-D", "wrod=b"], in: self.folder).wait()
 
         #expect(outcome.code == 2)
         expect(outcome.notes, contains: ["did you mean 'word'?"])
     }
 
-    @Test func `a summary for programs holds the refusal`() throws {
+    @Test func `the JSON summary contains the refusal`() throws {
         let outcome = try self.folder.run("-D", "wrod=b", "--json")
 
         #expect(outcome.code == 2)
@@ -49,7 +49,7 @@ import Testing
         expect(try outcome.report().failure ?? "", contains: ["wrod", "word"])
     }
 
-    @Test func `a name that is only read in a branch is known, and so is one for connectors`() throws {
+    @Test func `a parameter that is read only in a branch, or by a connector, is accepted`() throws {
         try self.folder.summary("-D", "pattern=nothing/*", "-D", "kafka.brokers=localhost:9092", "-D", "word=a")
 
         #expect(try self.folder.lines() == ["a\t1"])
@@ -63,7 +63,7 @@ import Testing
         #expect(self.folder.isWithoutOutput)
     }
 
-    @Test func `a secret that is given twice isn't shown`() throws {
+    @Test func `a secret that is given twice is not shown`() throws {
         let outcome = try self.folder.run("-D", "db-password=hunter2", "-D", "db-password=hunter3")
 
         #expect(outcome.code == 2)
@@ -72,7 +72,7 @@ import Testing
     }
 
     @Test(arguments: ["run", "explain"])
-    func `a parameter without a value is refused with what to pass`(command: String) throws {
+    func `an unset parameter is refused with advice on how to set it`(command: String) throws {
         let outcome = try WeirProcess([command, "job.fl", "-D", "mode=some"], in: self.folder).wait()
 
         #expect(outcome.code == 2)
@@ -84,7 +84,7 @@ import Testing
     }
 
     @Test(arguments: ["run", "explain"])
-    func `one that a map reads for every record is refused before the job starts`(command: String) throws {
+    func `an unset parameter that a map reads for every record is refused before the job starts`(command: String) throws {
         try self.folder.writeJob(map: #"(when (contains? line (param "word")) (emit line 1))"#)
 
         let outcome = try WeirProcess([command, "job.fl"], in: self.folder).wait()
@@ -94,7 +94,7 @@ import Testing
         #expect(!outcome.notes.contains("failed after"))
     }
 
-    @Test func `one that only some records come to fails with them`() throws {
+    @Test func `an unset parameter that only some records need fails on those records`() throws {
         try self.folder.writeJob(map: #"(when (contains? line "error") (emit (param "word") 1))"#)
 
         let outcome = try self.folder.run()

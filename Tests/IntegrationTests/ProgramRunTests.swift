@@ -1,6 +1,6 @@
 import Testing
 
-/// Whole programs: several jobs, results, and what the shell learns.
+/// Complete programs: several jobs, their results, and the exit code and output.
 @Suite struct ProgramRunTests {
     private let folder: TemporaryFolder
 
@@ -9,7 +9,7 @@ import Testing
         try self.folder.write("a b a\nc a\n", to: "in/text")
     }
 
-    /// Counts words, then groups them by their number.
+    /// A program that counts words and then groups them by their count.
     private static let twoJobs = #"""
         (define-mapreduce counts
           :input (distributed-files "in/*")
@@ -25,7 +25,7 @@ import Testing
         """#
 
     @Test(arguments: ["(if false (submit-job lines) nil)", "(define go (lambda () (submit-job lines)))"])
-    func `a job that the program decides not to submit isn't run`(form: String) throws {
+    func `a job that the program decides not to submit is not run`(form: String) throws {
         try self.folder.write(
             """
             (define-mapreduce lines
@@ -65,7 +65,7 @@ import Testing
     }
 
     @Test(arguments: ["check", "explain"])
-    func `who looks at a program of several jobs that submits none is warned`(command: String) throws {
+    func `check and explain warn about a program of several jobs that submits none`(command: String) throws {
         try self.folder.write(Self.twoJobs, to: "job.fl")
 
         let outcome = try WeirProcess([command, "job.fl"], in: self.folder).wait()
@@ -74,7 +74,7 @@ import Testing
         expect(outcome.notes, contains: ["job.fl:1:1: warning[no-submission]: the program defines 2 jobs"])
     }
 
-    @Test func `a definition that is asked like a job says how to submit it`() throws {
+    @Test func `querying a job definition reports how to submit it`() throws {
         try self.folder.write(
             Self.twoJobs + "(define (state job) (job:status job))\n(println (state counts))\n(submit-job ranks)",
             to: "job.fl"
@@ -91,7 +91,7 @@ import Testing
         )
     }
 
-    @Test func `a function that is defined behind its job is advised to move`() throws {
+    @Test func `a function that is defined after its job gets the advice to move it`() throws {
         try self.folder.write(
             """
             (define-mapreduce job
@@ -111,7 +111,7 @@ import Testing
     }
 
     @Test(arguments: ["", "(await (job:wait-completion first))"])
-    func `a job that is submitted twice says that this program writes there`(between: String) throws {
+    func `a job that is submitted twice reports that this program already writes to its output`(between: String) throws {
         try self.folder.write(
             Self.twoJobs + """
                 (let ((first (submit-job counts)))
@@ -144,7 +144,7 @@ import Testing
         #expect(try self.folder.lines(of: "out/ranks") == ["1\tb,c", "3\ta"])
     }
 
-    @Test func `results come back to the program, which prints`() throws {
+    @Test func `the program receives the results of a job and prints them`() throws {
         try self.folder.write(
             Self.twoJobs + #"""
                 (let ((job (submit-job counts)))
@@ -164,7 +164,7 @@ import Testing
         #expect(outcome.notes == "")
     }
 
-    @Test func `a job that fails ends the program where it waits`() throws {
+    @Test func `a failed job ends the program at the await`() throws {
         try self.folder.write(
             Self.twoJobs.replacing("(sum ones)", with: "(quot 1 0)") + """
                 (await (job:wait-completion (submit-job counts)))
@@ -183,7 +183,7 @@ import Testing
         #expect(self.folder.names(in: "out") == nil)
     }
 
-    @Test func `a summary for programs holds the failure`() throws {
+    @Test func `the JSON summary contains the failure`() throws {
         try self.folder.writeJob(map: "(emit line (quot 1 0))")
 
         let outcome = try self.folder.run("--json", "--quiet")

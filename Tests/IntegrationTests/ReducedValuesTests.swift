@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// What a reduce may do with the sequence of its values beside folding it.
+/// The operations other than folding that a reduce can apply to its sequence of values.
 @Suite struct ReducedValuesTests {
     private let folder: TemporaryFolder
 
@@ -30,7 +30,7 @@ import Testing
         (#"(emit key (if (= values ["2"]) "two" "others"))"#, "others", "two"),
         ("(emit key (for (x [1 2]) values))", #"[["1","3"],["1","3"]]"#, #"[["2"],["2"]]"#),
     ])
-    func `values are a list wherever they are kept, compared or written`(reduce: String, a: String, b: String) throws {
+    func `the values behave as a list when they are stored, compared or written`(reduce: String, a: String, b: String) throws {
         for options in [[], ["--no-kernels"]] {
             try? FileManager.default.removeItem(atPath: self.folder.file("out"))
             #expect(try self.lines(reduce: reduce, options.first ?? "--quiet") == ["a\t\(a)", "b\t\(b)"])
@@ -38,7 +38,7 @@ import Testing
     }
 
     @Test(arguments: ["(emit key inc)", "(emit key #\"a\")", "(emit key [1 inc])", "(emit {:f inc} 1)"])
-    func `what can't be written is refused where it is emitted`(reduce: String) throws {
+    func `a value that cannot be serialised is refused where it is emitted`(reduce: String) throws {
         try self.folder.writeJob(map: #"(emit (first (split line " ")) 1)"#, reduce: reduce)
 
         let outcome = try self.folder.run()
@@ -48,7 +48,7 @@ import Testing
         #expect(self.folder.isWithoutOutput)
     }
 
-    @Test func `a file whose name isn't UTF-8 is in nobody's way unless it is asked for`() throws {
+    @Test func `a file whose name is not UTF-8 is an error only if the pattern matches it`() throws {
         let script = "touch \"$(printf 'in/b\\377.bin')\""
         let made = Process()
         made.executableURL = URL(fileURLWithPath: "/bin/sh")

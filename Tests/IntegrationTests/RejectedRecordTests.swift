@@ -26,7 +26,7 @@ import Testing
         #expect(try self.folder.lines() == ["all\t180"])
     }
 
-    @Test func `a fault of the program is none of its records, and ends the job under every policy`() throws {
+    @Test func `an error in the program rather than in a record fails the job under every policy`() throws {
         try self.folder.write(
             """
             (define-mapreduce j
@@ -46,7 +46,7 @@ import Testing
         #expect(self.folder.names(in: "out") == nil)
     }
 
-    @Test func `dead letters hold the file, the offset, the record and the error`() throws {
+    @Test func `dead letters contain the file, the offset, the record and the error`() throws {
         try self.folder.write([UInt8(ascii: "x"), 0xFF, UInt8(ascii: "\n")] + Array("5\n".utf8), to: "in/text")
         try self.folder.writeJob(
             map: #"(emit "all" (quot 100 (parse-int line)))"#,
@@ -82,7 +82,7 @@ import Testing
         #expect(parts.flatMap { $0 }.count == 8)
     }
 
-    @Test func `dead letters may lie in the output's directory`() throws {
+    @Test func `dead letters may be stored inside the output directory`() throws {
         try self.folder.writeJob(
             map: #"(emit "all" (quot 100 (parse-int line)))"#,
             options: #":on-error (dead-letter (distributed-path "out/rejected"))"#
@@ -109,7 +109,7 @@ import Testing
         #expect(self.folder.isWithoutOutput)
     }
 
-    @Test func `dead letters hold the keys whose reduce fails, with what is known of them`() throws {
+    @Test func `dead letters contain the keys whose reduce fails, with the details that are known`() throws {
         try self.folder.writeJob(
             map: "(emit line 1)",
             reduce: "(emit key (quot 12 (- (reduce + 0 values) 6)))",
@@ -140,7 +140,7 @@ import Testing
         #expect(deadLetters.first?.contains(#""values":6"#) == reduce.contains("count"))
     }
 
-    @Test func `a key whose values were spilled is a dead letter with their number`() throws {
+    @Test func `the dead letter of a key whose values were spilled contains their count`() throws {
         let padding = String(repeating: "x", count: 500)
         let text = (0..<60_000).map { "\($0 % 3)\(padding)\n" }.joined()
         try self.folder.write(text, to: "in/text")

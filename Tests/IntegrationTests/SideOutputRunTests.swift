@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// Streams that write to side outputs and look up in tables.
+/// Streams that write to side outputs and look up values in tables.
 @Suite struct SideOutputRunTests {
     private let folder: TemporaryFolder
     private let events = ShopEvents(count: 3_000, seed: 21)
@@ -20,7 +20,7 @@ import Testing
             .sorted()
     }
 
-    @Test func `a side output has the records for which its function holds, as they are there`() throws {
+    @Test func `a side output receives the records that satisfy its predicate, as they are at that step`() throws {
         let steps = """
             (side :all (distributed-path "all"))
             (map (lambda (e) (assoc e :double (* 2 (get e :spent)))))
@@ -38,7 +38,7 @@ import Testing
         #expect(try self.lines(in: "much") == zip(much, spent).map { "\($0)\($1)" }.sorted())
     }
 
-    @Test func `a record that is skipped takes back what it wrote`() throws {
+    @Test func `a skipped record leaves nothing in a side output`() throws {
         let steps = """
             (side :all (distributed-path "all"))
             (filter (lambda (e) (if (< (get e :spent) 100) (throw "cheap") true)))
@@ -76,7 +76,7 @@ import Testing
         #expect(try self.folder.lines() == ["all\t\(self.events.events.count { $0.user != "u7" })"])
     }
 
-    @Test func `a side output that isn't there is an error with those that are`() throws {
+    @Test func `an unknown side output is an error that lists the existing ones`() throws {
         try self.writeJob("(emit-to :even e)")
 
         let outcome = try self.folder.run()
@@ -85,7 +85,7 @@ import Testing
         expect(outcome.notes, contains: ["no side output is called :even", "there are :odd"])
     }
 
-    @Test func `a table that can't be made stops the stream with the place in it`() throws {
+    @Test func `a table that cannot be built stops the stream and reports the location in its input`() throws {
         try self.folder.write("{\"user\":\"u1\"}\n{\"name\":\"u2\"}\n", to: "users.json")
         let table = "(define users (table (distributed-files \"users.json\") :key :user))"
         try self.writeJob("(emit (get (lookup users (get e :user)) :user) 1)", before: table)
@@ -96,7 +96,7 @@ import Testing
         expect(outcome.notes, contains: ["users.json at offset 14", "has no field user"])
     }
 
-    @Test func `tables are looked up in and behind keyed stages too`() throws {
+    @Test func `tables can be looked up in and after keyed stages`() throws {
         let users = Set(self.events.events.map(\.user)).sorted()
         let rows = users.enumerated().map { "{\"user\":\"\($1)\",\"age\":\($0)}\n" }
         try self.folder.write(rows.joined(), to: "users.json")

@@ -1,6 +1,7 @@
 import Testing
 
-/// What functions reach beside the record: its file, what its folders say, and tables.
+/// The context that functions can access in addition to the record: its file, the fields in its folder names, and
+/// tables.
 @Suite struct SourcePlaceRunTests {
     private let folder: TemporaryFolder
 
@@ -33,7 +34,7 @@ import Testing
         """
     }
 
-    @Test func `a map of a batch job is told the file and the fields of its folders`() throws {
+    @Test func `the map of a batch job can access the file name and the fields of its folders`() throws {
         let map = "(emit (str (source-file) \" \" (file-name) \" \" (get sale :day)) (get sale :cents)))"
 
         let lines = try self.run(Self.batch(map))
@@ -46,7 +47,7 @@ import Testing
         )
     }
 
-    @Test func `whole records have the fields of folders, and defaults stand where there are none`() throws {
+    @Test func `whole records include the fields of folders, and defaults apply without them`() throws {
         let whole = try self.run(Self.batch("(emit (count sale) (to-json sale)))"))
         let without = try self.run(Self.batch("(emit (get sale :day \"none\") 1))", options: ""))
 
@@ -55,7 +56,7 @@ import Testing
         #expect(without == ["none\t1", "none\t1", "own\t1"])
     }
 
-    @Test func `a stream groups by what folders say`() throws {
+    @Test func `a stream can group by a field of its folders`() throws {
         let text = """
             (define-stream-processor sales
               :source (distributed-files "in/*/sales.json" :folders true)
@@ -74,7 +75,7 @@ import Testing
     }
 
     @Test(arguments: [[], ["--processes", "2"], ["--parallelism", "3"]] as [[String]])
-    func `map and reduce of a batch job look up in tables`(arguments: [String]) throws {
+    func `the map and reduce of a batch job can look up values in tables`(arguments: [String]) throws {
         let functions = """
             (emit (get (lookup shops (get sale :shop)) :town) (get sale :cents)))
               :reduce (lambda (town cents) (emit [town (get (lookup shops 7) :town)] (sum cents)))
@@ -87,7 +88,7 @@ import Testing
         #expect(try self.folder.lines() == ["[\"Bonn\",\"Kiel\"]\t5", "[\"Ulm\",\"Kiel\"]\t17"])
     }
 
-    @Test func `a table that can't be read fails the job, which leaves no output`() throws {
+    @Test func `a table that cannot be read fails the job, which leaves no output`() throws {
         try self.folder.write("name,town\na,Ulm\n", to: "shops.csv")
         try self.folder.write(Self.batch("(emit (lookup shops 1) 1))"), to: "job.fl")
 

@@ -1,12 +1,12 @@
 import Foundation
 import Testing
 
-/// Streams whose states of keys don't fit in the memory they may use.
+/// Streams whose keyed state does not fit in their memory limit.
 @Suite struct SpilledKeysRunTests {
     private let folder: TemporaryFolder
     private let events = ShopEvents(count: 10_000, seed: 11)
 
-    /// A user's events are numbered; a timer forgets who was silent.
+    /// Steps that number the events of each user, with a timer for inactive users.
     private static let steps = """
         (process :user
           (on-event (lambda (e)
@@ -17,7 +17,7 @@ import Testing
           (on-timer (lambda (time) (when (and state (< state 0)) (set-state nil)))))
         """
 
-    /// Makes a stream slow, so that it takes checkpoints before it ends.
+    /// A step that slows a stream down, so that it takes checkpoints before it ends.
     private static let slow = "(filter (lambda (e) (spin 2_000)))"
     private static let small = ["--memory", "16MiB", "--table-memory", "1KiB"]
 
@@ -32,7 +32,7 @@ import Testing
 
     private var scratch: String { self.folder.file("scratch") }
 
-    @Test func `states on disk survive a process that is killed, which leaves nothing that stays`() throws {
+    @Test func `state on disk survives a killed process, whose scratch files are removed later`() throws {
         let options = ["--state", "state", "--checkpoint-interval", "20ms", "--parallelism", "1"]
         try self.folder.write(SlowFunction.definition + ShopEvents.program(steps: Self.slow + Self.steps), to: "job.fl")
         for round in 0..<3 {
@@ -63,7 +63,7 @@ import Testing
         Set((self.folder.names(in: "state/shop") ?? []).filter { $0.hasSuffix("/manifest") })
     }
 
-    @Test func `states that were in memory go on on disk, and say how much is there`() throws {
+    @Test func `state spills from memory to disk, and the summary reports the spilled bytes`() throws {
         try self.folder.write(ShopEvents.program(steps: Self.steps), to: "job.fl")
 
         let outcome = try WeirProcess(
@@ -78,7 +78,7 @@ import Testing
         #expect(self.folder.names(in: "scratch") == [])
     }
 
-    @Test func `a place for states that can't be written to fails the stream, and is named`() throws {
+    @Test func `a spill directory that cannot be written to fails the stream and is reported`() throws {
         try self.folder.write(ShopEvents.program(steps: Self.steps), to: "job.fl")
         try self.folder.write("", to: "file")
 

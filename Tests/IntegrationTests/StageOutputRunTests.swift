@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// What several stages of a stream write to one sink: alerts, and what they left out.
+/// Output that several stages of a stream write to one sink: alerts and dead letters.
 @Suite struct StageOutputRunTests {
     private let folder: TemporaryFolder
 
@@ -25,7 +25,7 @@ import Testing
     }
 
     @Test(arguments: [1, 3])
-    func `every stage that alerts is heard`(parallelism: Int) throws {
+    func `the alerts of every stage are written`(parallelism: Int) throws {
         try self.write((0..<500).map { #"{"user":"u\#($0 % 40)","page":"p\#($0 % 7)","ts":\#($0)}"# })
         let steps = """
             (process :user (on-event (lambda (e) (alert "user" (get e :ts)) (emit e))))
@@ -46,7 +46,7 @@ import Testing
         }
     }
 
-    @Test func `dead letters have the key, the time and the record of what a keyed stage left out`() throws {
+    @Test func `the dead letters of a keyed stage contain the key, the time and the record`() throws {
         try self.write([
             #"{"user":"ann","spent":2,"ts":1000}"#, #"{"user":"bob","spent":0,"ts":2000}"#, "not json",
             #"{"user":"eve","spent":5,"ts":3000}"#,
@@ -75,7 +75,7 @@ import Testing
         #expect(deadLetters.contains { $0.contains(#""record":"not json""#) && $0.contains("in/events.jsonl") })
     }
 
-    @Test func `a window that is left out is a dead letter with its key and bounds`() throws {
+    @Test func `a rejected window becomes a dead letter with its key and bounds`() throws {
         try self.write((0..<5).map { #"{"user":"\#($0 < 3 ? "ann" : "bob")","ts":\#($0)}"# })
         let program = """
             (define-streaming-job counts

@@ -1,11 +1,11 @@
 import Foundation
 import Testing
 
-/// Runs that are stopped or disturbed in the middle.
+/// Runs that are stopped or disturbed while in progress.
 @Suite struct StoppedRunTests {
     private let folder: TemporaryFolder
 
-    /// A job that has written some of its output and would take long for the rest.
+    /// Writes a job that produces some output early and takes long to finish.
     init() throws {
         self.folder = try TemporaryFolder()
         let padding = String(repeating: "x", count: 1_000)
@@ -70,7 +70,7 @@ import Testing
         #expect(self.folder.isWithoutOutput)
     }
 
-    @Test func `a skipped record isn't how a cancelled lambda ends`() throws {
+    @Test func `a cancellation is not caught or treated as a skipped record`() throws {
         try self.folder.write("a\n", to: "in/text")
         try self.folder.writeJob(
             map: "(try (emit line (spin 900_000_000_000)) (catch error (emit line 0)))",
@@ -111,7 +111,7 @@ import Testing
         #expect(outcome.results == "begun\n")
     }
 
-    @Test func `a second run into the same directory is refused while the first is at work`() throws {
+    @Test func `a second run into the same directory is refused while the first is running`() throws {
         let process = try WeirProcess(["run", "job.fl"], in: self.folder)
         try process.wait(until: "a part was begun") { self.isWriting }
         try self.folder.writeWordCount()
@@ -131,7 +131,7 @@ import Testing
         expect(outcome.notes, contains: ["can't write to 'out'", "another run is writing there", "wait for its end"])
     }
 
-    @Test func `a file that shrinks while it is read is named`() throws {
+    @Test func `a file that shrinks while it is read is reported`() throws {
         let process = try WeirProcess(["run", "job.fl"], in: self.folder)
         try process.wait(until: "a part was begun") { self.isWriting }
 
@@ -146,7 +146,7 @@ import Testing
         #expect(self.folder.isWithoutOutput)
     }
 
-    /// Whether the run has begun to write.
+    /// Whether the run has started to write.
     private var isWriting: Bool {
         self.folder.names(in: "out")?.contains { $0.hasPrefix(".weir-tmp-") && $0.contains("/part-") } == true
     }

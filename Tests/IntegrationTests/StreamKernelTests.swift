@@ -1,7 +1,9 @@
 import CoreTypes
 import Testing
 
-/// Streams whose pairs and records are made without the machine: they write what it would.
+/// Streams whose pairs and records are produced by kernels.
+///
+/// Their output must equal that of the virtual machine.
 @Suite struct StreamKernelTests {
     private let folder: TemporaryFolder
 
@@ -9,7 +11,7 @@ import Testing
         self.folder = try TemporaryFolder()
     }
 
-    /// JSON values of every kind, among them keys too long for a slot, text that needs escapes, and what isn't there.
+    /// JSON values of every kind, including keys too long for a slot, strings that need escapes, and null.
     private static let values = [
         #""a""#, #""quote \" backslash \\ tab \t""#, #""\u0001\u001f/ü€😀""#, #""fifteen bytes..""#,
         #""a key that is longer than the fifteen bytes of a slot, with \"quotes\" behind""#, #""""#, "null", "true",
@@ -61,7 +63,7 @@ import Testing
     ]
 
     @Test(arguments: Self.windows, Self.groups)
-    func `what is emitted and written is the machine's, whatever the values are`(
+    func `kernels emit and write the same as the virtual machine for all kinds of values`(
         window: String,
         group: String
     ) throws {

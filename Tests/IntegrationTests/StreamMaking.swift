@@ -1,6 +1,6 @@
 import Foundation
 
-/// Events of a web shop, out of order by up to two seconds, and what a stream must make of them.
+/// Web shop events that are out of order by up to two seconds, and the results that a stream must compute from them.
 struct ShopEvents {
     struct Event {
         let user: String
@@ -16,7 +16,7 @@ struct ShopEvents {
         self.events = events
     }
 
-    /// The same events, in which `spent` says how many of their user there were by then.
+    /// The same events, with `spent` replaced by the running count of the user's events.
     var numbered: ShopEvents {
         var numbers: [String: Int64] = [:]
         return ShopEvents(
@@ -27,11 +27,13 @@ struct ShopEvents {
         )
     }
 
-    /// Events whose times lie 0 to 400 ms apart; equal seeds give equal events.
+    /// Creates events that are 0 to 400 ms apart.
+    ///
+    /// Equal seeds give equal events.
     init(count: Int, seed: UInt64) {
         var state = seed
         func next(_ limit: UInt64) -> Int64 {
-            // SplitMix64, as CoreTypes has it.
+            // The same SplitMix64 as in CoreTypes.
             state &+= 0x9E37_79B9_7F4A_7C15
             var word = state
             word = (word ^ word >> 30) &* 0xBF58_476D_1CE4_E5B9
@@ -46,14 +48,14 @@ struct ShopEvents {
         }
     }
 
-    /// A JSON object a line.
+    /// The events as one JSON object per line.
     var lines: String {
         self.events.map { event in
             #"{"user":"\#(event.user)","page":"\#(event.page)","spent":\#(event.spent),"ts":\#(event.time)}"# + "\n"
         }.joined()
     }
 
-    /// The lines of ``program(window:)`` for windows of one size and slide, sorted.
+    /// Returns the sorted output that ``program(window:)`` must produce for windows of this size and slide.
     func results(size: Int64, slide: Int64) -> [String] {
         struct Group: Hashable {
             let user: String
@@ -76,7 +78,7 @@ struct ShopEvents {
         }.sorted()
     }
 
-    /// A processor over `in/*` that writes `out`.
+    /// Returns a processor that reads `in/*` and writes to `out`.
     static func program(
         window: String = "(sliding-window 300000 60000)",
         steps: String = "",

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// What can be seen of streams that run and are stopped, early results, and splits that wait for each other.
+/// Observability of running and stopped streams, early results, and split alignment.
 @Suite struct StreamOperationTests {
     private let folder: TemporaryFolder
     private let events = ShopEvents(count: 4_000, seed: 2)
@@ -17,7 +17,7 @@ import Testing
         try self.folder.write(SlowFunction.definition + ShopEvents.program(steps: steps), to: "job.fl")
     }
 
-    /// To go on where a checkpoint is, and to begin anew where none is.
+    /// The options that resume if a checkpoint exists, and otherwise start from the beginning.
     private var resuming: [String] {
         let hasState = (self.folder.names(in: "state/shop") ?? []).contains { $0.hasSuffix("/manifest") }
         return hasState ? ["--resume"] : ["--overwrite"]
@@ -28,7 +28,7 @@ import Testing
         return text?.contains("state \(state)\n") ?? false
     }
 
-    @Test func `a stream says what SIGTERM does, and weir why what it does and did`() throws {
+    @Test func `a stream reports the effect of SIGTERM, and weir why reports its state before and after`() throws {
         try self.writeSlowJob()
         let process = try WeirProcess(["run", "job.fl", "--state", "state"], in: self.folder)
         try process.wait(until: "its figures are there") { self.hasStatus("running") }
@@ -44,7 +44,7 @@ import Testing
         #expect(after.results == "shop: finished\n  it has ended: finished\n")
     }
 
-    @Test func `a savepoint of a stream that runs is gone on from, though the stream goes on`() throws {
+    @Test func `a savepoint copied from a running stream can be resumed from`() throws {
         let events = ShopEvents(count: 20_000, seed: 5)
         try self.folder.write(events.lines, to: "in/events.jsonl")
         try self.writeSlowJob(stepsPerRecord: 500)
@@ -89,14 +89,14 @@ import Testing
         expect(outcome.notes, contains: ["there is no checkpoint in 'state/shop' yet"])
     }
 
-    @Test func `weir why says where there is nothing to read`() throws {
+    @Test func `weir why reports a directory that contains no metrics`() throws {
         let outcome = try WeirProcess(["why", "in"], in: self.folder).wait()
 
         #expect(outcome.code == 1)
         expect(outcome.notes, contains: ["can't find a stream's figures in 'in'", "--state"])
     }
 
-    @Test func `watched figures come an object a line, and the summary last`() throws {
+    @Test func `watched metrics are printed as one object per line, followed by the summary`() throws {
         try self.writeSlowJob()
 
         let process = try WeirProcess(["run", "job.fl", "--json", "--watch", "--parallelism", "1"], in: self.folder)
@@ -120,9 +120,11 @@ import Testing
         #expect((written - lines.count...written).contains(bytes), "\(bytes) of \(written)")
     }
 
-    /// Each file is a time of its own: without a limit two subtasks would read both at once.
+    /// Each file covers its own time range.
+    ///
+    /// Without a drift limit, two subtasks would read two ranges concurrently.
     @Test(arguments: ["1", "2", "3"])
-    func `splits that wait for each other change no result`(parallelism: String) throws {
+    func `split alignment does not change the results`(parallelism: String) throws {
         let lines = self.events.lines.split(separator: "\n").map { $0 + "\n" }
         for part in 0..<4 {
             let share = lines[(part * 1_000)..<(part * 1_000 + 1_000)].joined()
@@ -138,7 +140,7 @@ import Testing
     }
 
     @Test(arguments: ["parts-collected", "state-written", "manifest-written", "sinks-committed", "removal-begun"])
-    func `a stream that ends at a failpoint goes on as if it were killed there`(point: String) throws {
+    func `a stream that is killed at a failpoint resumes with correct results`(point: String) throws {
         let events = ShopEvents(count: 10_000, seed: 3)
         try self.folder.write(events.lines, to: "in/events.jsonl")
         try self.writeSlowJob(stepsPerRecord: 500)
@@ -156,7 +158,7 @@ import Testing
         #expect(try self.folder.lines().sorted() == events.results(size: 300_000, slide: 60_000))
     }
 
-    @Test func `a failpoint that doesn't exist is refused with the names of those that do`() throws {
+    @Test func `an unknown failpoint is refused with a list of the valid names`() throws {
         let process = try WeirProcess(["run", "job.fl"], in: self.folder, environment: ["WEIR_FAILPOINT": "nowhere"])
         let outcome = try process.wait()
 
@@ -185,8 +187,9 @@ import Testing
         #expect(try self.folder.lines().sorted() == self.events.results(size: 300_000, slide: 60_000))
     }
 
-    @Test func `a table is what a topic holds when the stream begins`() throws {
-        // One record for each user: those without a key go to any partition, and between these there is no order.
+    @Test func `a table holds the contents of a topic at the start of the stream`() throws {
+        // There is one record per user, because records without a key go to any partition and partitions are not
+        // ordered.
         let users = (0..<40).map { #"{"id":"u\#($0)","team":"t\#($0)"}"# + "\n" }
         try self.folder.write(users.joined(), to: "users.jsonl")
         let program = """
@@ -214,7 +217,7 @@ import Testing
         }
     }
 
-    @Test func `a stream without an end has a checkpoint at once, whatever the interval`() throws {
+    @Test func `an unbounded stream takes its first checkpoint immediately, whatever the interval`() throws {
         let program = ShopEvents.program().replacing(
             "(distributed-files \"in/*\")",
             with: "(kafka-topic \"shop\" :format 'json)"
@@ -233,8 +236,8 @@ import Testing
         #expect(isComplete())
     }
 
-    /// With so little fetched ahead the library asks the broker once a second, which is far longer than the idle time.
-    @Test func `a stream isn't idle before it has read what the brokers had`() throws {
+    /// With so little prefetching, the library polls the broker once a second, which is far longer than the idle time.
+    @Test func `a stream is not idle until it has read all records on the brokers`() throws {
         let many = ShopEvents(count: 40_000, seed: 3)
         try self.folder.write(many.lines, to: "in/events.jsonl")
         let program = ShopEvents.program().replacing(
@@ -276,7 +279,7 @@ import Testing
         #expect(try self.folder.lines().sorted() == expected)
     }
 
-    @Test func `a window gives early results as its records come, and the last one at its end`() throws {
+    @Test func `a window emits early results as records arrive, and a final result at its end`() throws {
         let count = 7
         let records = (1...count).map { #"{"user":"a","ts":\#($0)}"# + "\n" }.joined()
         try self.folder.write(records, to: "in/events.jsonl")
@@ -301,7 +304,7 @@ import Testing
     }
 }
 
-/// What the processes of a test have written so far.
+/// Access to what the processes of a test have written so far.
 extension TemporaryFolder {
     func hasText(_ name: String, _ text: String) -> Bool {
         (try? self.read(name)).map { String(decoding: $0, as: UTF8.self).contains(text) } ?? false

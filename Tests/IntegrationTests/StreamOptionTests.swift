@@ -1,6 +1,6 @@
 import Testing
 
-/// Options of `weir run` that only streams heed.
+/// Options of `weir run` that apply only to streams.
 @Suite struct StreamOptionTests {
     private let folder: TemporaryFolder
 
@@ -16,7 +16,7 @@ import Testing
         ["--from", "state/job/checkpoint-1"],
         ["--until-idle", "1s"], ["--drain"], ["--allow-drop"], ["--allow-duplicates"], ["--dev-broker"],
     ])
-    func `a program without a stream refuses them`(options: [String]) throws {
+    func `a program without a stream refuses stream options`(options: [String]) throws {
         let outcome = try WeirProcess(["run", "job.fl"] + options, in: self.folder).wait()
 
         #expect(outcome.code == 2)
@@ -30,7 +30,7 @@ import Testing
         #expect(self.folder.names(in: "state") == nil)
     }
 
-    @Test func `all that were given are named, also in the summary for programs`() throws {
+    @Test func `all refused options are listed, also in the JSON summary`() throws {
         let outcome = try self.folder.run("--state", "state", "--resume", "--json", "--watch")
 
         #expect(outcome.code == 2)
@@ -39,7 +39,7 @@ import Testing
         expect(failure, contains: ["can't use --state, --resume, --watch: only streams heed them"])
     }
 
-    @Test func `a development broker isn't started for a program that has no use for it`() throws {
+    @Test func `a development broker is not started for a program without a stream`() throws {
         let outcome = try self.folder.run("--dev-broker", "--fill", "topic=none.jsonl")
 
         #expect(outcome.code == 2)
@@ -48,7 +48,7 @@ import Testing
         #expect(!outcome.notes.contains("none.jsonl"))
     }
 
-    @Test func `a program that has a stream beside a job that ends takes them`() throws {
+    @Test func `a program with both a stream and a batch job accepts stream options`() throws {
         let job = String(decoding: try self.folder.read("job.fl"), as: UTF8.self)
         try self.folder.write(
             """

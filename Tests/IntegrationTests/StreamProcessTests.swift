@@ -6,10 +6,10 @@ import Testing
     private let folder: TemporaryFolder
     private let events = ShopEvents(count: 10_000, seed: 29)
 
-    /// Numbers a user's events.
+    /// Returns steps that number the events of each user.
     ///
-    /// They are read so slowly that a process can be killed in the middle: a checkpoint that overtakes nothing comes behind all that
-    /// was read before it.
+    /// Reading is slow enough that a process can be killed midway, because an aligned checkpoint completes only after
+    /// all records that were read before it.
     private static func steps(spin: Int) -> String {
         """
         (filter (lambda (e) (spin \(spin))))
@@ -25,7 +25,7 @@ import Testing
 
     init() throws {
         self.folder = try TemporaryFolder()
-        // Files that overlap in time, and lines that can't be read: each process has some of both.
+        // Each process gets files that overlap in time, and some malformed lines.
         let lines = self.events.lines.split(separator: "\n").map { $0 + "\n" }
         for part in 0..<4 {
             let share = lines.indices.filter { $0 % 4 == part }.map { lines[$0] }.joined()
@@ -52,7 +52,7 @@ import Testing
     }
 
     @Test(arguments: [("2", "2"), ("3", "4"), ("2", "5")])
-    func `a stream over several processes writes and counts what one process does`(
+    func `a stream on several processes has the same output and counts as on one process`(
         processes: String,
         parallelism: String
     ) throws {
@@ -66,7 +66,7 @@ import Testing
     }
 
     @Test(arguments: [["--unaligned-after", "never"], ["--unaligned-after", "1ms"]])
-    func `a stream goes on from its newest checkpoint when one process after the other is killed`(
+    func `a stream resumes from its newest checkpoint when its processes are killed in turn`(
         unaligned: [String]
     ) throws {
         try self.write(spin: 1_000)
@@ -92,7 +92,7 @@ import Testing
         return names.compactMap { Int($0.dropFirst("checkpoint-".count).dropLast("/manifest".count)) }.max() ?? 0
     }
 
-    @Test func `a checkpoint of three processes is gone on from by one, and the other way round`() throws {
+    @Test func `one process can resume from a checkpoint of three processes, and vice versa`() throws {
         try self.write(spin: 1_000)
         for (round, processes) in ["3", "1", "2"].enumerated() {
             let resumes = round == 0 ? [] : ["--resume"]
@@ -111,7 +111,7 @@ import Testing
         try self.expectAllOnce()
     }
 
-    @Test func `a stream goes on without a process that is frozen`() throws {
+    @Test func `a stream resumes without a process that is frozen`() throws {
         try self.write(spin: 1_000)
         let arguments = ["run", "job.fl", "--processes", "2", "--parallelism", "2"] + Self.state
         let process = try WeirProcess(arguments, in: self.folder)
@@ -125,7 +125,7 @@ import Testing
         try self.expectAllOnce()
     }
 
-    @Test func `a stream that goes on keeps its parallelism unless another is asked for`() throws {
+    @Test func `a resumed stream keeps its parallelism unless another is requested`() throws {
         let folder = self.folder
         func parallelism() throws -> String? {
             let outcome = try WeirProcess(["checkpoint", "inspect", "state/shop"], in: folder).wait()
@@ -145,7 +145,7 @@ import Testing
         }
     }
 
-    @Test func `a process that is lost is replaced also where the state directory is named with dots`() throws {
+    @Test func `a lost process is replaced even if the path of the state directory contains dots`() throws {
         try self.write(spin: 1_000)
         let name = URL(filePath: self.folder.path).lastPathComponent
         let options = ["--state", "../\(name)/state", "--checkpoint-interval", "50ms"]
@@ -162,7 +162,7 @@ import Testing
         try self.expectAllOnce()
     }
 
-    @Test func `without a place for checkpoints the loss of a process ends the stream, and says what would help`()
+    @Test func `without a state directory, the loss of a process fails the stream with advice`()
         throws
     {
         try self.write(spin: 100_000)
@@ -179,7 +179,7 @@ import Testing
     /// Whether a sink was opened.
     private var isWriting: Bool { self.folder.names(in: "out") != nil }
 
-    @Test func `a function that fails in another process fails the stream with its place in the program`() throws {
+    @Test func `a function that fails in another process fails the stream and reports its location`() throws {
         let steps = #"(filter (lambda (e) (if (= (get e :user) "u7") (get 5 :x) true)))"#
         try self.folder.write(ShopEvents.program(steps: steps), to: "job.fl")
         // Only the second process reads anything.
@@ -193,7 +193,7 @@ import Testing
         expect(outcome.notes, contains: ["of in/b.jsonl, offset", "job.fl:"])
     }
 
-    @Test func `results of all processes come out on standard output line by line`() throws {
+    @Test func `results of all processes appear on standard output as whole lines`() throws {
         let program = ShopEvents.program(options: ":on-error 'skip")
             .replacing(#"(distributed-path "out")"#, with: "(stdout)")
         try self.folder.write(program, to: "job.fl")

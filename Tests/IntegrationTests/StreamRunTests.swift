@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// Streams over files: what they write, and what is left after they were stopped, killed, damaged and changed.
+/// Streams over files: their output, and their recovery after they are stopped, killed, damaged or changed.
 @Suite struct StreamRunTests {
     private let folder: TemporaryFolder
     private let events = ShopEvents(count: 20_000, seed: 1)
@@ -16,7 +16,7 @@ import Testing
 
     private static let often = ["--state", "state", "--checkpoint-interval", "20ms"]
 
-    /// A processor so slow that it takes many checkpoints, and doesn't end by itself soon.
+    /// Writes a processor that is slow enough to take many checkpoints before it ends.
     private func writeSlowJob() throws {
         try self.folder.write(
             SlowFunction.definition + ShopEvents.program(steps: "(filter (lambda (e) (spin 500)))"),
@@ -29,7 +29,7 @@ import Testing
     }
 
     @Test(arguments: ["1", "2", "4"])
-    func `windows are those of a recomputation at any parallelism`(parallelism: String) throws {
+    func `window results equal a reference computation at any parallelism`(parallelism: String) throws {
         let outcome = try self.folder.run("--parallelism", parallelism)
 
         #expect(outcome.code == 0, "\(outcome.notes)")
@@ -64,7 +64,7 @@ import Testing
     }
 
     @Test(arguments: ["gzip", "zstd"])
-    func `a stream goes on in the middle of a compressed file`(tool: String) throws {
+    func `a stream resumes in the middle of a compressed file`(tool: String) throws {
         try self.folder.write(self.folder.compressed(self.events.lines, tool), to: "in/events.jsonl")
         try self.writeSlowJob()
         let process = try WeirProcess(["run", "job.fl"] + Self.often, in: self.folder)
@@ -79,7 +79,7 @@ import Testing
         #expect(try self.folder.lines().sorted() == self.expected)
     }
 
-    @Test func `a stream that is killed again and again writes each result once`() throws {
+    @Test func `a stream that is killed repeatedly writes each result once`() throws {
         try self.writeSlowJob()
         for round in 0..<3 {
             let resumes = round == 0 ? [] : ["--resume"]
@@ -100,7 +100,7 @@ import Testing
         #expect(places.count == 2, "what a killed run left is gone, and the end counts: \(names)")
     }
 
-    @Test func `a stream that is terminated takes a savepoint, ends with 0 and goes on at another parallelism`() throws
+    @Test func `a terminated stream takes a savepoint, exits with 0 and resumes at another parallelism`() throws
     {
         try self.writeSlowJob()
         let process = try WeirProcess(["run", "job.fl", "--parallelism", "2"] + Self.often, in: self.folder)
@@ -121,7 +121,7 @@ import Testing
         #expect(try self.folder.lines().sorted() == self.expected)
     }
 
-    @Test func `a stream goes on from its savepoint, and then from a checkpoint that needs nothing of it`() throws {
+    @Test func `a stream resumes from its savepoint, and later from a checkpoint that does not depend on it`() throws {
         try self.writeSlowJob()
         let options = ["run", "job.fl", "--parallelism", "2", "--retained-checkpoints", "1"] + Self.often
         let first = try WeirProcess(options, in: self.folder)
@@ -153,7 +153,7 @@ import Testing
         expect(outcome.notes, contains: ["checkpoint", "--resume", "--state"])
     }
 
-    @Test func `a stream that has come to its end has nothing to do when it resumes`() throws {
+    @Test func `a finished stream has nothing to do when it resumes`() throws {
         #expect(try self.folder.run("--state", "state").code == 0)
 
         let outcome = try self.folder.run("--state", "state", "--resume")
@@ -162,7 +162,7 @@ import Testing
         #expect(try self.folder.lines().sorted() == self.expected)
     }
 
-    /// Stops the slow job, so that there is a savepoint of it.
+    /// Stops the slow job so that it leaves a savepoint.
     private func stopEarly() throws {
         try self.writeSlowJob()
         let process = try WeirProcess(["run", "job.fl", "--parallelism", "2"] + Self.often, in: self.folder)
@@ -172,7 +172,7 @@ import Testing
     }
 
     @Test
-    func `a stream without a state directory that is terminated keeps what it wrote, and doesn't call it complete`()
+    func `a terminated stream without a state directory keeps its output but does not mark it complete`()
         throws
     {
         try self.writeSlowJob()
@@ -187,7 +187,7 @@ import Testing
         #expect(!(self.folder.names(in: "out") ?? []).contains("_SUCCESS"))
     }
 
-    @Test func `a change of what the state means is refused with both meanings`() throws {
+    @Test func `an incompatible state change is refused, and the error shows both definitions`() throws {
         try self.stopEarly()
         try self.folder.write(ShopEvents.program(window: "(tumbling-window 60000)"), to: "job.fl")
 
@@ -200,7 +200,7 @@ import Testing
     @Test(arguments: [
         (":user", ":page", "by :user", "by :page"), ("(sum :spent)", "(sum :ts)", "sum of :spent", "sum of :ts"),
     ])
-    func `another key, or another field of an aggregate, is a change of what the state means`(
+    func `a different key or aggregate field is an incompatible state change`(
         old: String,
         new: String,
         wasText: String,
@@ -217,7 +217,7 @@ import Testing
         expect(outcome.notes, contains: [wasText, isText, "--allow-drop"])
     }
 
-    @Test func `a damaged checkpoint is left for the one before it, and that is said`() throws {
+    @Test func `a stream falls back from a damaged checkpoint to the previous one and reports it`() throws {
         try self.stopEarly()
         let numbers = (self.folder.names(in: "state/shop") ?? [])
             .compactMap { $0.hasPrefix("checkpoint-") ? Int($0.dropFirst("checkpoint-".count)) : nil }
@@ -234,7 +234,7 @@ import Testing
         #expect(Set(try self.folder.lines()) == Set(self.expected))
     }
 
-    @Test func `going on from a checkpoint whose successor's output is there is refused`() throws {
+    @Test func `resuming from a checkpoint is refused if the output of its successor exists`() throws {
         try self.stopEarly()
         try self.folder.write(ShopEvents.program(steps: "(filter (lambda (e) true))"), to: "job.fl")
         #expect(try self.folder.run("--state", "state", "--resume").code == 0)
@@ -251,13 +251,13 @@ import Testing
     }
 
     @Test(.enabled(if: SmallDisk.isPossible, "only root may mount"), arguments: [16, 24])
-    func `a disk too full for checkpoints costs no result`(kibibytes: Int) throws {
+    func `no result is lost if the disk is too full for checkpoints`(kibibytes: Int) throws {
         let disk = try SmallDisk(path: self.folder.file("state"), bytes: kibibytes << 10)
         try self.writeSlowJob()
 
         let first = try self.folder.run("--state", "state", "--checkpoint-interval", "100ms", "--parallelism", "2")
         #expect(first.notes.contains("given up"), "\(first.notes)")
-        // Where not even the end can be written, it fails, and goes on when there is room.
+        // If even the final checkpoint cannot be written, the run fails, and it resumes once there is space.
         if first.code != 0 {
             expect(first.notes, contains: ["No space left on device", "free some space"])
             try disk.resize(bytes: 8 << 20)
@@ -272,7 +272,7 @@ import Testing
         try self.writeSlowJob()
         let process = try WeirProcess(["run", "job.fl"] + Self.often, in: self.folder)
         try process.wait(until: "a checkpoint is complete") { self.hasCheckpoint(self.folder) }
-        // It must not come to its end before the second one has given up.
+        // The first run must not finish before the second has been refused.
         process.send(SIGSTOP)
 
         let second = try TemporaryFolder()
@@ -286,7 +286,7 @@ import Testing
         expect(outcome.notes, contains: ["another run is using the state directory", "--state"])
     }
 
-    @Test func `a record that can't be decoded stops the stream with its place`() throws {
+    @Test func `a record that cannot be decoded stops the stream and reports its location`() throws {
         try self.folder.write(#"{"user":"u1","ts":1}"# + "\n{broken\n", to: "in/events.jsonl")
 
         let outcome = try self.folder.run()
@@ -295,7 +295,7 @@ import Testing
         expect(outcome.notes, contains: ["in/events.jsonl, offset 21", ":on-error 'skip"])
     }
 
-    @Test func `a record without a time is left out and counted where the program says so`() throws {
+    @Test func `a record without a time is skipped and counted if errors are skipped`() throws {
         try self.folder.write(self.events.lines + #"{"user":"u1"}"# + "\n", to: "in/events.jsonl")
         try self.folder.write(ShopEvents.program(options: ":on-error 'skip"), to: "job.fl")
 
@@ -307,7 +307,7 @@ import Testing
     }
 
     @Test(arguments: ["", "(submit-job shop)"])
-    func `a stream whose broker nobody names says how to name it, and where it is used`(submission: String) throws {
+    func `a stream without a configured broker reports how to set one and where it is needed`(submission: String) throws {
         let topic = ShopEvents.program().replacing(#"(distributed-files "in/*")"#, with: #"(kafka-topic "clicks")"#)
         try self.folder.write("\(topic)\n\(submission)\n", to: "job.fl")
 
@@ -317,7 +317,7 @@ import Testing
         expect(outcome.notes, contains: ["-D kafka.brokers=host:port", "job.fl:"])
     }
 
-    @Test func `files need a time`() throws {
+    @Test func `a stream over files requires :time`() throws {
         let program = ShopEvents.program().replacing("  :time :ts\n", with: "")
         try self.folder.write(program, to: "job.fl")
 

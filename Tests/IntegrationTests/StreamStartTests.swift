@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// Streams whose broker isn't there.
+/// Streams whose broker is unreachable.
 @Suite struct StreamStartTests {
     private let folder: TemporaryFolder
     private let port: ClosedPort
@@ -19,7 +19,7 @@ import Testing
         )
     }
 
-    @Test func `a stream that waits for a broker says so, and ends at once when it is stopped`() throws {
+    @Test func `a stream that waits for a broker reports that, and ends immediately when it is stopped`() throws {
         let process = try WeirProcess(["run", "job.fl", "--state", "state"], in: self.folder)
         try process.wait(until: "it says what it waits for") {
             self.folder.hasText("state/clicks/status", "no broker answers")
@@ -33,7 +33,7 @@ import Testing
         #expect(why.results.contains("it hasn't begun to read yet: no broker answers (Kafka at 127.0.0.1"))
         #expect(why.results.contains("tried "))
         #expect(outcome.code == 130, "\(outcome.notes)")
-        // It would wait for half a minute.
+        // Without the signal, the stream would wait for half a minute.
         #expect(ContinuousClock.now - start < .seconds(10))
     }
 }

@@ -1,6 +1,6 @@
 import Foundation
 
-/// A directory of its own for one test, removed when the test ends.
+/// A private directory for one test, which is removed when the test ends.
 final class TemporaryFolder {
     let path: String
 
@@ -10,7 +10,7 @@ final class TemporaryFolder {
     }
 
     deinit {
-        // What stays behind lies among temporary files anyway.
+        // A failure is harmless, because the directory is temporary.
         try? FileManager.default.removeItem(atPath: self.path)
     }
 
@@ -18,7 +18,7 @@ final class TemporaryFolder {
         "\(self.path)/\(name)"
     }
 
-    /// Writes a file and the directories above it.
+    /// Writes a file, creating its parent directories.
     func write(_ bytes: some Sequence<UInt8>, to name: String) throws {
         let url = URL(filePath: self.file(name))
         try FileManager.default.createDirectory(at: url.deletingLastPathComponent(), withIntermediateDirectories: true)
@@ -33,18 +33,18 @@ final class TemporaryFolder {
         try Data(contentsOf: URL(filePath: self.file(name)))
     }
 
-    /// An empty file to write to.
+    /// Creates an empty file and opens it for writing.
     func open(_ name: String) throws -> FileHandle {
         try self.write("", to: name)
         return try FileHandle(forWritingTo: URL(filePath: self.file(name)))
     }
 
-    /// What is in and below a directory, sorted; nil where there is none.
+    /// Returns the sorted paths below a directory, or nil if the directory does not exist.
     func names(in directory: String) -> [String]? {
         try? FileManager.default.subpathsOfDirectory(atPath: self.file(directory)).sorted()
     }
 
-    /// The lines of all part files in a directory, part by part.
+    /// Returns the lines of each part file in a directory.
     func parts(of directory: String = "out") throws -> [[String]] {
         try (self.names(in: directory) ?? []).filter { $0.hasPrefix("part-") }.map { name in
             String(decoding: try self.read("\(directory)/\(name)"), as: UTF8.self)
@@ -52,22 +52,21 @@ final class TemporaryFolder {
         }
     }
 
-    /// The lines of all part files, sorted.
+    /// Returns the sorted lines of all part files.
     func lines(of directory: String = "out") throws -> [String] {
         try self.parts(of: directory).flatMap { $0 }.sorted()
     }
 }
 
-/// A file system in memory that is full soon.
+/// A small in-memory file system that fills up quickly.
 final class SmallDisk {
     static var isPossible: Bool { geteuid() == 0 }
 
     private let path: String
 
-    /// - Parameters:
-    ///   - path: A directory to make.
-    ///   - bytes: Room for files.
-    /// - Throws: It can't be mounted, as in some containers.
+    /// Creates the directory `path` and mounts a file system of `bytes` bytes on it.
+    ///
+    /// Mounting fails in some containers.
     init(path: String, bytes: Int) throws {
         self.path = path
         try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
@@ -76,7 +75,6 @@ final class SmallDisk {
         guard result == 0 else { throw POSIXError(POSIXErrorCode(rawValue: errno) ?? .EPERM) }
     }
 
-    /// Gives it another size.
     func resize(bytes: Int) throws {
         let options = "size=\(bytes)"
         let result = unsafe options.withCString { unsafe mount("tmpfs", self.path, "tmpfs", UInt(MS_REMOUNT), $0) }

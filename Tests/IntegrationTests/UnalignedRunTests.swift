@@ -1,12 +1,12 @@
 import Foundation
 import Testing
 
-/// Streams whose checkpoints don't wait for what is on its way between stages.
+/// Streams with unaligned checkpoints, which do not wait for records in flight between stages.
 @Suite struct UnalignedRunTests {
     private let folder: TemporaryFolder
     private let events = ShopEvents(count: 10_000, seed: 13)
 
-    /// Numbers a user's events, so slowly that much is always on its way.
+    /// Returns steps that number the events of each user, so slowly that many records are always in flight.
     private static func steps(spin: Int) -> String {
         """
         (process :user
@@ -22,7 +22,7 @@ import Testing
 
     init() throws {
         self.folder = try TemporaryFolder()
-        // What can't be read is in the middle and at the end.
+        // There are malformed lines in the middle and at the end.
         let lines = self.events.lines.split(separator: "\n")
         let parts = [
             Array(lines.prefix(5_000)), ["broken 1", "broken 2"], Array(lines.dropFirst(5_000)), ["broken 3"],
@@ -36,7 +36,7 @@ import Testing
         try self.folder.write(SlowFunction.definition + program, to: "job.fl")
     }
 
-    /// The manifests of checkpoints that hold what they overtook.
+    /// The manifests of the checkpoints that contain in-flight records.
     private var unaligned: Set<String> {
         let names = (self.folder.names(in: "state/shop") ?? []).filter { $0.hasSuffix("/manifest") }
         return Set(
@@ -58,7 +58,7 @@ import Testing
     }
 
     @Test(arguments: [("1", 2_000), ("3", 8_000)])
-    func `what a checkpoint overtook is neither lost nor doubled when the process is killed`(
+    func `in-flight records are neither lost nor duplicated when the process is killed`(
         parallelism: String,
         spin: Int
     ) throws {
@@ -79,8 +79,9 @@ import Testing
         }
     }
 
-    /// Behind the restart what is left is read by whoever has nothing left; its channel had come to the end of time.
-    @Test func `nothing is late because somebody else had read a part to its end`() throws {
+    /// After the restart, a subtask that had finished reads the remaining input, although its channel had reached the
+    /// final watermark.
+    @Test func `no record becomes late because another subtask had finished its split`() throws {
         let program = """
             \(SlowFunction.definition)
             (define-stream-processor counts
@@ -114,7 +115,7 @@ import Testing
         #expect(try self.folder.lines(of: "late").isEmpty)
     }
 
-    @Test func `it restores at its own parallelism, and says so`() throws {
+    @Test func `an unaligned checkpoint is refused at another parallelism`() throws {
         try self.write(spin: 2_000)
         try self.killAfterUnaligned("--parallelism", "2", "--retained-checkpoints", "1")
 

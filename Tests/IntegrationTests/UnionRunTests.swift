@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// Streams of several sources.
+/// Streams with several sources.
 @Suite struct UnionRunTests {
     private let folder: TemporaryFolder
     private let first = ShopEvents(count: 6_000, seed: 11)
@@ -9,7 +9,7 @@ import Testing
 
     init() throws {
         self.folder = try TemporaryFolder()
-        // Checkpoints lie between blocks, and a file is at least one.
+        // Checkpoints occur only between blocks, and each file is at least one block.
         for part in 0..<30 {
             let share = ShopEvents(Array(self.first.events[part * 200..<(part + 1) * 200]))
             try self.folder.write(share.lines, to: "in/first-\(part + 10).jsonl")
@@ -27,7 +27,7 @@ import Testing
     }
 
     @Test(arguments: ["1", "3"])
-    func `the windows of a union are those of all its records`(parallelism: String) throws {
+    func `the windows of a union contain the records of all its sources`(parallelism: String) throws {
         let source = "(union \(Self.files) :more \(Self.moreFiles))"
         try self.folder.write(Self.program(source, window: "(tumbling-window 60000)"), to: "job.fl")
 
@@ -37,7 +37,7 @@ import Testing
         #expect(try self.folder.lines().sorted() == self.both.results(size: 60_000, slide: 60_000))
     }
 
-    @Test func `a record tells the name of its source, also to the time`() throws {
+    @Test func `the source name of a record is available in steps and in the time function`() throws {
         let source = "(union \(Self.files) :more (union :late \(Self.moreFiles)))"
         let text = """
             (define-stream-processor shop
@@ -57,7 +57,7 @@ import Testing
         #expect(try self.folder.lines().sorted() == named.sorted())
     }
 
-    @Test func `a source that is added to a stream leaves the positions of the others`() throws {
+    @Test func `adding a source to a stream keeps the positions of the other sources`() throws {
         let window = "(tumbling-window 300000000000)"
         let slow =
             SlowFunction.definition

@@ -3,35 +3,32 @@ import Testing
 
 /// One process of the binary that was built with the tests.
 ///
-/// Isolation: one test.
+/// An instance is confined to one test.
 final class WeirProcess {
-    /// How a process ended.
+    /// The exit code and output of a process.
     struct Outcome {
-        /// The exit code, or 128 and the number of the signal that ended it.
+        /// The exit code, or 128 plus the number of the signal that ended the process.
         let code: Int32
         let results: String
         let notes: String
 
-        /// What `--json` printed.
+        /// Decodes the summary that `--json` printed.
         func report() throws -> RunSummary {
             try JSONDecoder().decode(RunSummary.self, from: Data(self.results.utf8))
         }
     }
 
-    /// Far more than any of these runs needs, even on a machine that is busy with other things.
+    /// A timeout far above what any of these runs needs, even on a busy machine.
     private static let secondsLimit = 120
 
     private let process = Process()
     private let ended = DispatchSemaphore(value: 0)
     private let folder: TemporaryFolder
 
-    /// - Parameters:
-    ///   - arguments: Of `weir`.
-    ///   - folder: Where the process runs; relative paths in the program start there.
-    ///   - prefix: A program that starts the one behind it, with its arguments: to run with limits.
-    ///   - environment: Variables besides those of the tests.
-    ///   - input: What is piped in; nil: nothing.
-    /// - Throws: It can't be started.
+    /// Starts `weir` with `arguments` in `folder`, against which relative paths in the program are resolved.
+    ///
+    /// `prefix` is a wrapper command, for example one that sets limits. `environment` is added to the environment of
+    /// the tests. `input` becomes standard input, which is empty if it is nil.
     init(
         _ arguments: [String],
         in folder: TemporaryFolder,
@@ -46,7 +43,7 @@ final class WeirProcess {
         self.process.currentDirectoryURL = URL(filePath: folder.path)
         self.process.environment = ProcessInfo.processInfo.environment.merging(environment) { $1 }
         self.process.standardInput = input ?? FileHandle.nullDevice
-        // Files, not pipes: no reader is needed while the process runs, however much it writes.
+        // Files are used instead of pipes, so that no reader is needed however much the process writes.
         self.process.standardOutput = try folder.open("results.log")
         self.process.standardError = try folder.open("notes.log")
         self.process.terminationHandler = { [ended] _ in ended.signal() }
@@ -61,22 +58,22 @@ final class WeirProcess {
         kill(self.process.processIdentifier, signal)
     }
 
-    /// The processes that it has started and that still run.
+    /// The child processes that are still running.
     var children: [Int32] {
         let names = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
         return names.compactMap { Int32($0) }.filter { Self.parent(of: $0) == self.process.processIdentifier }.sorted()
     }
 
-    /// The parent of a process that runs.
+    /// Returns the parent of a running process.
     private static func parent(of process: Int32) -> Int32? {
         guard let text = try? String(contentsOfFile: "/proc/\(process)/stat", encoding: .utf8) else { return nil }
-        // The name of the program, in parentheses, may hold anything.
+        // The program name, in parentheses, may contain any character.
         guard let end = text.lastIndex(of: ")") else { return nil }
         let fields = text[end...].split(separator: " ")
         return fields.count > 2 && fields[1] != "Z" ? Int32(fields[2]) : nil
     }
 
-    /// Waits for the end of the process.
+    /// Waits for the process to exit.
     func wait() throws -> Outcome {
         let isEnded = self.ended.wait(timeout: .now() + .seconds(Self.secondsLimit)) == .success
         if !isEnded {
@@ -92,23 +89,23 @@ final class WeirProcess {
         )
     }
 
-    /// Waits until the folder shows that the process has come to some point.
+    /// Polls `condition` until it holds, and fails if the process exits or the timeout expires first.
     func wait(until what: Comment, _ condition: () -> Bool) throws {
         let deadline = ContinuousClock.now + .seconds(Self.secondsLimit)
         while !condition() {
             try #require(self.process.isRunning && ContinuousClock.now < deadline, what)
-            // A look at a folder has no event to wait for; this only keeps the loop from taking a processor.
+            // There is no event to wait for, so sleep briefly to avoid a busy loop.
             poll(nil, 0, 2)
         }
     }
 
-    /// Beside the program that runs the tests.
+    /// The path of `weir`, which is in the same directory as the test executable.
     private static var binary: String {
         Bundle.main.bundleURL.appending(path: "weir").path
     }
 }
 
-/// What `weir run --json` prints, as far as the tests look at it.
+/// The fields of the `weir run --json` summary that the tests examine.
 struct RunSummary: Decodable {
     struct Job: Decodable {
         let name: String

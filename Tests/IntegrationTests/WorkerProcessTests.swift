@@ -13,7 +13,7 @@ import Testing
         }
     }
 
-    @Test func `a word count over three processes writes and counts what one process does`() throws {
+    @Test func `a word count on three processes has the same output and counts as on one process`() throws {
         try self.folder.writeWordCount()
         let alone = try self.folder.summary()
         let expected = try self.folder.lines()
@@ -29,7 +29,7 @@ import Testing
     }
 
     @Test(arguments: [nil, "(emit key (sum values))"])
-    func `workers that are killed in the middle change nothing but the time`(reduce: String?) throws {
+    func `killing workers during a job does not change its output`(reduce: String?) throws {
         try self.writeSlowJob(reduce: reduce)
         try self.folder.summary()
         let expected = try self.folder.lines()
@@ -47,7 +47,7 @@ import Testing
         #expect(try self.folder.lines() == expected)
     }
 
-    @Test func `input at which three workers die one after the other stops the job, and is named`() throws {
+    @Test func `input on which three workers die in a row fails the job and is reported`() throws {
         try FileManager.default.removeItem(atPath: self.folder.file("in"))
         try self.folder.write("poison\n", to: "in/only")
         try self.writeSlowJob(reduce: nil, rounds: 900_000_000_000)
@@ -56,7 +56,7 @@ import Testing
 
         for attempt in 1...3 {
             try process.wait(until: "a worker reads") { self.hasPart(ofAttempt: attempt) && !process.children.isEmpty }
-            // Behind its first block the split is the worker's.
+            // The split is attributed to the worker only after its first block.
             try process.wait(until: "the worker computes") { Self.processorTicks(of: process.children.first) > 20 }
             for child in process.children { kill(child, SIGKILL) }
         }
@@ -99,7 +99,7 @@ import Testing
         #expect(self.folder.isWithoutOutput)
     }
 
-    @Test func `what a program knows only when it runs is known to its workers`() throws {
+    @Test func `values that a program computes at run time are available to its workers`() throws {
         try self.folder.write(
             """
             (define factors (map (lambda (x) (* 2 x)) [1 2 3]))
@@ -118,7 +118,7 @@ import Testing
         #expect(try self.folder.lines() == ["x\t36000"])
     }
 
-    /// A job that takes so many rounds for a line.
+    /// Writes a job that spins for `rounds` rounds on each line.
     private func writeSlowJob(reduce: String?, rounds: Int = 400) throws {
         try self.folder.writeJob(
             map: "(do (spin \(rounds)) (emit line 1))",
@@ -127,7 +127,7 @@ import Testing
         )
     }
 
-    /// Whether a run is at work.
+    /// Whether a run is in progress.
     private var isWriting: Bool {
         self.folder.names(in: "out")?.contains { $0.hasPrefix(".weir-tmp-") } == true
     }
@@ -136,7 +136,7 @@ import Testing
         self.folder.names(in: "out")?.contains { $0.hasSuffix(".a\(attempt)") } == true
     }
 
-    /// Time that a process has computed, in hundredths of a second.
+    /// Returns the processor time of a process, in hundredths of a second.
     private static func processorTicks(of process: Int32?) -> Int {
         guard let process, let text = try? String(contentsOfFile: "/proc/\(process)/stat", encoding: .utf8),
             let end = text.lastIndex(of: ")")

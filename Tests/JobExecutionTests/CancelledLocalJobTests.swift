@@ -5,11 +5,13 @@ import JobPlan
 import JobExecution
 import Testing
 
-/// Jobs that somebody stops: from inside of what they call, so that no test waits for the right moment.
+/// Jobs that are cancelled.
+///
+/// The cancellation comes from a callback of the job, so no test depends on timing.
 @Suite struct CancelledLocalJobTests {
     private static let text = Array("some words\n".utf8)
 
-    /// So long that only a cancellation ends it, and so short that a test which fails ends too.
+    /// A count so large that only a cancellation ends the job, but small enough that a failing test still ends.
     private static let roundLimit = 200_000
 
     @Test(arguments: [1, 2, 4])
@@ -90,7 +92,7 @@ import Testing
         #expect(!run.isHeld)
     }
 
-    @Test func `a commit that has begun is carried through`() throws {
+    @Test func `a commit that has started is completed`() throws {
         let sink = InMemorySink()
 
         let run = try LocalRun(.makeWordCount(), source: InMemorySource([Self.text]), sink: sink) { job in
@@ -115,7 +117,7 @@ import Testing
     }
 }
 
-/// Records that are left out, and the sink that they go to.
+/// Rejected records and their dead-letter sink.
 @Suite struct RejectingLocalJobTests {
     private static let policy = #":on-error (dead-letter (distributed-path "rejected"))"#
 
@@ -128,7 +130,7 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `records that fail go to the sink for them and the others to the output`(reduces: Bool) throws {
+    func `failed records go to the dead-letter sink and the others to the output`(reduces: Bool) throws {
         let source = InMemorySource(["aa\n\nb\n\n", "\nccc\n"])
 
         let run = try LocalRun(
@@ -160,7 +162,7 @@ import Testing
         #expect(run.summary.rejectedExamples.first?.hasPrefix("line 1 of text-0, offset 0: ") == true)
     }
 
-    @Test func `rejected records that can't be committed keep the output from being seen`() throws {
+    @Test func `the output is not committed if the rejected records cannot be committed`() throws {
         let rejected = InMemorySink(fault: .committing)
 
         let run = try LocalRun(
@@ -176,7 +178,7 @@ import Testing
     }
 
     @Test(arguments: [InMemorySink.Fault.preparing, .opening(call: 1), .writing(call: 1), .finishing(call: 1)])
-    func `a sink for rejected records that breaks fails the job`(fault: InMemorySink.Fault) throws {
+    func `a failing dead-letter sink fails the job`(fault: InMemorySink.Fault) throws {
         let rejected = InMemorySink(fault: fault)
 
         let run = try LocalRun(
@@ -192,7 +194,7 @@ import Testing
         run.expectNothingIsLeft()
     }
 
-    @Test func `an output that can't be opened closes the writer for rejected records`() throws {
+    @Test func `an output that cannot be opened closes the writer for rejected records`() throws {
         let rejected = InMemorySink()
 
         let run = try LocalRun(

@@ -17,7 +17,7 @@ import WorkerService
     }
 
     @Test(arguments: [1, 2, 3, 5])
-    func `a job over several workers writes what it writes in one process`(workerCount: Int) throws {
+    func `a job on several workers has the same output as in one process`(workerCount: Int) throws {
         let local = try LocalRun(.makeWordCount(), source: InMemorySource(Self.texts))
 
         let run = try DistributedRun(.makeWordCount(), source: InMemorySource(Self.texts), workerCount: workerCount)
@@ -34,7 +34,7 @@ import WorkerService
     }
 
     @Test(arguments: [true, false])
-    func `workers that don't see where the job writes have its manager write for them`(hasReduce: Bool) throws {
+    func `workers that cannot access the output relay their writes through the manager`(hasReduce: Bool) throws {
         let program: JobProgram = hasReduce ? try .makeWordCount() : try .makeCopy()
         let local = try LocalRun(program, source: InMemorySource(Self.texts))
         let hook = Hook()
@@ -48,7 +48,7 @@ import WorkerService
         #expect(run.sink.lines == local.sink.lines)
         #expect(run.sink.openWriterCount == 0)
         let noteCount = run.notes.lines.withLock { $0.count { $0.contains("not all nodes see 'kept'") } }
-        // Without a reduce the others may have read everything before those that don't see it began.
+        // Without a reduce, the other workers may have read everything before those without access started.
         #expect(noteCount == 1 || !hasReduce && noteCount == 0)
     }
 
@@ -66,7 +66,7 @@ import WorkerService
     }
 
     @Test(arguments: [true, false])
-    func `a worker that is lost in the middle changes nothing but the time`(hasReduce: Bool) throws {
+    func `losing a worker during a job does not change its output`(hasReduce: Bool) throws {
         let program: JobProgram = hasReduce ? try .makeWordCount() : try .makeCopy()
         let undisturbed = try LocalRun(program, source: InMemorySource(Self.texts))
         let hook = Hook()
@@ -85,7 +85,7 @@ import WorkerService
         #expect(run.job.snapshot().progress.restartCount >= 1)
     }
 
-    @Test func `another run of the job reads only what the first one hasn't stored`() throws {
+    @Test func `a second run of the job reads only the input whose shuffle output was not stored`() throws {
         let undisturbed = try LocalRun(.makeWordCount(), source: InMemorySource(Self.texts))
         let hook = Hook()
         let source = InMemorySource(Self.texts.map { Array($0.utf8) }, blockBytes: 256, onPoll: hook)
@@ -108,7 +108,7 @@ import WorkerService
         #expect(rest.calls.opened < Self.texts.count)
     }
 
-    @Test func `input at which one worker after the other is lost ends the job and is named`() throws {
+    @Test func `input on which workers are lost repeatedly fails the job and is reported`() throws {
         let hook = Hook()
         let source = InMemorySource([Array("poison\n".utf8)], onPoll: hook)
         let run = try DistributedRun(.makeWordCount(), source: source, workerCount: 2)
@@ -122,7 +122,7 @@ import WorkerService
         #expect(run.sink.events.last == .aborted)
     }
 
-    @Test func `a failure of the program ends the job at once, with its message`() throws {
+    @Test func `an error in the program fails the job immediately with its message`() throws {
         let program = try JobProgram.make(map: "(lambda (line) (emit line (/ 1 0)))")
         let run = try DistributedRun(program, source: InMemorySource(["a\n"]), workerCount: 2)
 
@@ -147,19 +147,19 @@ import WorkerService
     }
 }
 
-/// What a job has said.
+/// The log messages of a job.
 private final class SharedNotes: Sendable {
     let lines = Mutex<[String]>([])
 }
 
-/// One job over connectors in memory and workers on threads.
+/// One job with in-memory connectors and workers that run as threads.
 private struct DistributedRun {
     let job: DistributedJob
     let sink = InMemorySink()
     let launcher: ThreadLauncher
     let notes = SharedNotes()
 
-    /// Where workers store what they make.
+    /// The directory in which workers store their shuffle output.
     let scratch: any ScratchDirectory
 
     init(

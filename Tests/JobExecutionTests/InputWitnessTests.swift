@@ -6,12 +6,12 @@ import WorkerService
 
 @testable import JobExecution
 
-/// Whether the positions of a checkpoint may count.
+/// The validation of the source positions in a checkpoint.
 @Suite struct InputWitnessTests {
     private let log = ScriptedWitness()
     private let failures = Failures()
 
-    @Test func `each checkpoint asks for what the one before it had read`() throws {
+    @Test func `each checkpoint verifies the positions of the previous one`() throws {
         let witness = self.witness(beginning: 5)
 
         for position in [10, 20] as [Int64] { try witness.check([0: [Self.split(position)]]) }
@@ -19,7 +19,7 @@ import WorkerService
         #expect(self.log.asked == [[Self.split(5)], [Self.split(10)]])
     }
 
-    @Test func `where nothing could be told, the next checkpoint asks for the same`() throws {
+    @Test func `if a check is inconclusive, the next checkpoint verifies the same positions`() throws {
         self.log.replies = [.success(false), .success(true), .success(true)]
         let witness = self.witness(beginning: 5)
 
@@ -28,7 +28,7 @@ import WorkerService
         #expect(self.log.asked == [[Self.split(5)], [Self.split(5)], [Self.split(20)]])
     }
 
-    @Test func `a log that isn't the one that was read ends the job, and the checkpoint doesn't exist`() {
+    @Test func `a log that was replaced fails both the job and the checkpoint`() {
         self.log.replies = [.failure(ConnectorError(.external, retry: .never, "the topic was made anew"))]
         let witness = self.witness(beginning: 5)
 
@@ -56,7 +56,7 @@ private final class Failures: Sendable {
     func add(_ error: ConnectorError) { self.state.withLock { $0.append(error.message) } }
 }
 
-/// Answers as it is told, otherwise that all is there.
+/// A witness that returns scripted replies, and then reports that all positions are valid.
 private final class ScriptedWitness: StreamWitness, Sendable {
     private struct State {
         var replies: [Result<Bool, ConnectorError>] = []

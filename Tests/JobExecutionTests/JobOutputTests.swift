@@ -5,9 +5,9 @@ import Testing
 @testable import JobExecution
 
 @Suite struct JobOutputTests {
-    @Test func `every line comes once, in the order of the parts, also a long one and an empty one`() throws {
+    @Test func `every line is returned once in part order, including long and empty lines`() throws {
         let directory = FileManager.default.temporaryDirectory.path + "/weir-output-\(UUID().uuidString)"
-        defer { try? FileManager.default.removeItem(atPath: directory) }  // it lies with temporary files
+        defer { try? FileManager.default.removeItem(atPath: directory) }  // harmless: the directory is temporary
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
         let long = String(repeating: "x", count: 700_000)
         let short = (0..<60_000).map { "line \($0)" }
@@ -32,9 +32,9 @@ import Testing
         #expect(lines == parts.flatMap { $0 })
     }
 
-    @Test func `output is known again by the run that wrote it`() throws {
+    @Test func `output is attributed to the run that wrote it`() throws {
         let directory = FileManager.default.temporaryDirectory.path + "/weir-output-\(UUID().uuidString)"
-        defer { try? FileManager.default.removeItem(atPath: directory) }  // it lies with temporary files
+        defer { try? FileManager.default.removeItem(atPath: directory) }  // harmless: the directory is temporary
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
         let output = JobOutput(directory: directory)
         let summary = #"{"run":".weir-tmp-12-ab","parts":1,"bytes":7,"files":[]}"#
@@ -48,7 +48,7 @@ import Testing
     }
 
     @Test(arguments: ["", "part-1", "part-1:-1", "../part-1:0", "a:b:c", "part-1:x"])
-    func `a cursor that no answer gave is refused`(text: String) {
+    func `a malformed cursor is refused`(text: String) {
         #expect(JobOutput.Place(text) == nil)
     }
 }

@@ -5,7 +5,7 @@ import Testing
 @testable import JobExecution
 
 @Suite struct ListedSplitsTests {
-    @Test func `what splits are read from is named once, in their order`() {
+    @Test func `each resource is listed once, in the order of the splits`() {
         let files = ["b.txt", "b.txt", "a.txt", "c.txt", "c.txt"]
 
         let splits = ListedSplits(

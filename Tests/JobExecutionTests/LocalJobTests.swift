@@ -7,7 +7,7 @@ import Testing
 
 @Suite struct LocalJobTests {
     @Test(arguments: [1, 2, 5])
-    func `a job that ends well commits every partition once`(parallelism: Int) throws {
+    func `a successful job commits every partition once`(parallelism: Int) throws {
         let source = InMemorySource(["b a\nb\n", "c\n", "a b"], blockBytes: 3)
 
         let run = try LocalRun(.makeWordCount(), source: source, options: PlanOptions(parallelism: parallelism))
@@ -44,7 +44,7 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `keys that aren't text come out as they went in, however long they are`(isSorted: Bool) throws {
+    func `keys that are not strings are written unchanged, whatever their length`(isSorted: Bool) throws {
         let program = try JobProgram.make(
             map: #"(lambda (line) (emit [line (count line)] 1) (emit {:line line} 2) (emit (count line) 4))"#,
             reduce: "(lambda (key values) (emit key (sum values)))",
@@ -84,7 +84,7 @@ import Testing
         #expect(run.snapshot.progress.finishedSplitCount == 2)
     }
 
-    @Test func `tables that spill change nothing but the figures`() throws {
+    @Test func `spilling changes only the metrics`() throws {
         let text = (0..<2_000).map { "key-\($0 % 500) a-key-that-is-too-long-for-a-slot-\($0 % 300)\n" }.joined()
         let options = PlanOptions(parallelism: 2, tableBytes: 1 << 10)
 
@@ -101,11 +101,11 @@ import Testing
     }
 }
 
-/// Jobs of which something breaks.
+/// Jobs in which a component fails.
 @Suite struct FailedLocalJobTests {
     private static let text = (0..<200).map { "word-\($0) again\n" }.joined()
 
-    @Test func `a source that can't be listed fails the job before anything is touched`() throws {
+    @Test func `a source that cannot be listed fails the job before anything is touched`() throws {
         let run = try LocalRun(.makeWordCount(), source: InMemorySource([Self.text], fault: .enumerating))
 
         #expect(run.summary.state == .failed)
@@ -128,7 +128,7 @@ import Testing
     }
 
     @Test(arguments: [InMemorySource.Fault.opening(call: 1), .opening(call: 2), .polling(call: 1), .polling(call: 7)])
-    func `a source that breaks while it is read leaves nothing behind`(fault: InMemorySource.Fault) throws {
+    func `a source that fails while it is read leaves no output`(fault: InMemorySource.Fault) throws {
         let source = InMemorySource([Self.text, Self.text], blockBytes: 100, fault: fault)
 
         let run = try LocalRun(.makeWordCount(), source: source)
@@ -140,7 +140,7 @@ import Testing
     }
 
     @Test(arguments: [InMemorySource.Fault.opening(call: 2), .polling(call: 7)])
-    func `a source that breaks takes back what maps have written`(fault: InMemorySource.Fault) throws {
+    func `a failing source discards what the maps have written`(fault: InMemorySource.Fault) throws {
         let source = InMemorySource([Self.text, Self.text], blockBytes: 100, fault: fault)
 
         let run = try LocalRun(.makeCopy(), source: source)
@@ -154,7 +154,7 @@ import Testing
         InMemorySink.Fault.opening(call: 1), .opening(call: 3), .writing(call: 1), .writing(call: 2),
         .finishing(call: 1), .finishing(call: 3),
     ])
-    func `a writer of a reduce that refuses leaves nothing behind`(fault: InMemorySink.Fault) throws {
+    func `a failing writer of a reduce leaves no output`(fault: InMemorySink.Fault) throws {
         let sink = InMemorySink(fault: fault)
 
         let run = try LocalRun(.makeWordCount(), source: InMemorySource([Self.text]), sink: sink)
@@ -169,7 +169,7 @@ import Testing
         InMemorySink.Fault.opening(call: 1), .opening(call: 2), .writing(call: 1), .finishing(call: 1),
         .finishing(call: 2),
     ])
-    func `a writer of a map that refuses leaves nothing behind`(fault: InMemorySink.Fault) throws {
+    func `a failing writer of a map leaves no output`(fault: InMemorySink.Fault) throws {
         let sink = InMemorySink(fault: fault)
 
         let run = try LocalRun(.makeCopy(), source: InMemorySource([Self.text, Self.text]), sink: sink)
@@ -179,7 +179,7 @@ import Testing
         run.expectNothingIsLeft()
     }
 
-    @Test func `a commit that fails is tried once and then taken back`() throws {
+    @Test func `a failed commit is attempted once and then aborted`() throws {
         let sink = InMemorySink(fault: .committing)
 
         let run = try LocalRun(.makeWordCount(), source: InMemorySource([Self.text]), sink: sink)
@@ -191,7 +191,7 @@ import Testing
     }
 
     @Test(arguments: [InMemorySpillStore.Fault.makingRun(call: 1), .appending(call: 3), .reading(call: 2)])
-    func `a disk that refuses to be spilled to fails the job`(fault: InMemorySpillStore.Fault) throws {
+    func `a failing spill store fails the job`(fault: InMemorySpillStore.Fault) throws {
         let options = PlanOptions(parallelism: 2, tableBytes: 1 << 10)
 
         let run = try LocalRun(
@@ -220,7 +220,7 @@ import Testing
         run.expectNothingIsLeft()
     }
 
-    @Test func `only the first of many failures is told`() throws {
+    @Test func `only the first of many failures is reported`() throws {
         let texts = Array(repeating: Self.text, count: 6)
         let program = try JobProgram.make(map: #"(lambda (line) (throw "no"))"#)
 

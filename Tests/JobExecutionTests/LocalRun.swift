@@ -8,7 +8,7 @@ import JobExecution
 import Testing
 import WorkerService
 
-/// One job over connectors in memory, run to its end on threads.
+/// One job with in-memory connectors, run to completion on threads.
 struct LocalRun {
     let source: InMemorySource
     let sink: InMemorySink
@@ -16,18 +16,13 @@ struct LocalRun {
     let summary: JobSummary
     let snapshot: JobSnapshot
 
-    /// Whether a thread still refers to what the job used.
+    /// Whether a thread still retains the resources of the job.
     let isHeld: Bool
 
-    /// - Parameters:
-    ///   - program: What is run.
-    ///   - source: Where its records come from.
-    ///   - sink: Where its output goes.
-    ///   - deadLetters: Where rejected records go.
-    ///   - spillFault: What goes wrong in the spill store.
-    ///   - options: How it is planned; its parallelism is the number of threads too.
-    ///   - prepare: Gets the job before it runs; must not keep it.
-    /// - Throws: The program can't be compiled.
+    /// Compiles and runs `program`.
+    ///
+    /// The parallelism in `options` is also the number of threads. `spillFault` is injected into the spill store.
+    /// `prepare` receives the job before it runs, and must not retain it.
     init(
         _ program: JobProgram,
         source: InMemorySource,
@@ -58,7 +53,7 @@ struct LocalRun {
         self.isHeld = held != nil
     }
 
-    /// Checks what is true of every job that didn't finish, whatever the reason.
+    /// Checks the invariants of every job that did not finish, whatever the reason.
     func expectNothingIsLeft(location: Testing.SourceLocation = #_sourceLocation) {
         #expect(self.sink.partitions == nil, "no output is visible", sourceLocation: location)
         #expect(self.sink.abortCount == 1, "the sink is aborted once", sourceLocation: location)
@@ -74,7 +69,7 @@ extension LocalRun: CustomTestStringConvertible {
 }
 
 extension JobProgram {
-    /// Counts the words of lines.
+    /// Returns a job that counts words.
     static func makeWordCount(options: String = ":partitions 3") throws -> JobProgram {
         try .make(
             map: #"(lambda (line) (for (word (split line " ")) (emit word 1)))"#,
@@ -83,7 +78,7 @@ extension JobProgram {
         )
     }
 
-    /// Writes lines as they are, under their offset.
+    /// Returns a job that writes each line unchanged, keyed by its offset.
     static func makeCopy(options: String = "") throws -> JobProgram {
         try .make(map: "(lambda (offset line) (emit offset line))", options: options)
     }

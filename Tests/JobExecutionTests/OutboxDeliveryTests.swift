@@ -7,12 +7,12 @@ import WorkerService
 
 @testable import JobExecution
 
-/// What is done about deliveries that fail.
+/// The handling of failed deliveries.
 @Suite struct OutboxDeliveryTests {
     private static let passing = ConnectorError(.external, retry: .after(.milliseconds(1)), "the coordinator moves")
     private static let lasting = ConnectorError(.user, retry: .never, "no right to write")
 
-    @Test func `a delivery that fails for the moment is made again from its first record`() throws {
+    @Test func `a delivery that fails transiently is retried from its first record`() throws {
         let delivery = ScriptedDelivery([Self.passing, Self.passing])
         let outbox = try OutboxFolder(delivery, records: ["a", "b"])
 
@@ -22,7 +22,7 @@ import WorkerService
         #expect(outbox.fileCount == 0)
     }
 
-    @Test func `one that can't succeed fails at once, and its records are kept`() throws {
+    @Test func `a delivery that fails permanently is not retried, and its records are kept`() throws {
         let delivery = ScriptedDelivery([Self.lasting])
         let outbox = try OutboxFolder(delivery, records: ["a"])
 
@@ -35,7 +35,7 @@ import WorkerService
         #expect(outbox.fileCount == 1)
     }
 
-    @Test func `a courier that is abandoned in a pause comes to its end, and says why it paused`() throws {
+    @Test func `a delivery that is abandoned during a backoff ends and reports the last error`() throws {
         let delivery = ScriptedDelivery([ConnectorError(.external, retry: .after(.seconds(500)), "brokers are away")])
         let outbox = try OutboxFolder(delivery, records: ["a"])
         outbox.delivery.start(outbox.tokens, checkpoint: 3, recorded: nil) {}
@@ -65,7 +65,7 @@ import WorkerService
     }
 }
 
-/// Fails with one error after the other, then delivers.
+/// A delivery that throws the given errors in turn, and then succeeds.
 private final class ScriptedDelivery: StreamDelivery, Sendable {
     private struct State {
         var errors: [ConnectorError]
@@ -118,7 +118,7 @@ private final class ScriptedDelivery: StreamDelivery, Sendable {
     func close() {}
 }
 
-/// A folder with what one subtask wrote for checkpoint 3.
+/// A folder with the records that one subtask wrote for checkpoint 3.
 private final class OutboxFolder {
     private let directory: String
     let delivery: OutboxDelivery

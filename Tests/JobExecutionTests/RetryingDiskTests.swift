@@ -7,11 +7,11 @@ import Testing
 
 @testable import JobExecution
 
-/// What waits for delivery while the disk is full.
+/// Writes of records that await delivery while the disk is full.
 @Suite struct RetryingDiskTests {
     private let path = "/tmp/weir-patient-\(UInt64.random(in: 0 ... .max))"
 
-    @Test func `records that don't fit are written once there is space, each once`() throws {
+    @Test func `records that do not fit are written once there is space, each once`() throws {
         let full = CrampedDisk(refusals: 3)
         let disk = RetryingDisk(full) { false }
         let block = OutputBlock()
@@ -34,14 +34,16 @@ import Testing
         #expect(disk.hindrance == nil)
     }
 
-    @Test func `nobody waits for the disk of a stream that has failed`() {
+    @Test func `a failed stream does not wait for disk space`() {
         let disk = RetryingDisk(CrampedDisk(refusals: .max)) { nil }
 
         #expect(throws: EnvironmentError.self) { try disk.createFile(self.path) }
     }
 }
 
-/// A disk that is full for some calls, and of a write takes the first half all the same.
+/// A disk that is full for a number of calls.
+///
+/// A refused write still stores the first half of its bytes.
 private final class CrampedDisk: Disk {
     private let disk = LocalDisk()
     private let left: Mutex<Int>

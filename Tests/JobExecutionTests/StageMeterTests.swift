@@ -5,7 +5,7 @@ import WorkerService
 @testable import JobExecution
 
 struct StageMeterTests {
-    @Test func `a stage is as busy as its subtasks were in the last period`() {
+    @Test func `the load of a stage is that of its subtasks in the last period`() {
         var meter = StageMeter()
         var metrics = WorkMetrics.sum(of: [])
         metrics.inputRecords = 7
@@ -14,7 +14,7 @@ struct StageMeterTests {
         metrics.mapNanoseconds += 1_500_000_000
         metrics.reduceNanoseconds = 250_000_000
         meter.take(metrics, at: 2_000)
-        // Too early to be a period of its own.
+        // This sample comes too early to end a period.
         meter.take(WorkMetrics.sum(of: []), at: 2_500)
 
         let operators = meter.operators(metrics, of: [3, 1])
@@ -24,7 +24,7 @@ struct StageMeterTests {
         #expect(operators.map(\.records) == [7, 0])
     }
 
-    @Test func `a rate is that of five seconds, as slow maps count a block now and then`() {
+    @Test func `rates are averaged over five seconds, because slow maps report in bursts`() {
         var meter = StageMeter()
         for second in 1...Int64(10) {
             var metrics = WorkMetrics.sum(of: [])
@@ -36,7 +36,7 @@ struct StageMeterTests {
         #expect(meter.perSecond(\.outputRecords) == 0)
     }
 
-    @Test func `nothing is known of a job that has just begun, and a job without a reduce has only a map`() {
+    @Test func `a job that has just started has no load, and a job without a reduce has only a map`() {
         let operators = StageMeter().operators(WorkMetrics.sum(of: []), of: [2])
 
         #expect(operators.map(\.busyPercent) == [0])

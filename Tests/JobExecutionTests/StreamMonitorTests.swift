@@ -31,7 +31,7 @@ import Testing
         #expect(monitor.outputPerSecond == 2)
     }
 
-    @Test func `silence and stillness are counted from the last change`() {
+    @Test func `silence and watermark stalls are measured from the last change`() {
         var monitor = StreamMonitor()
         monitor.add(Self.sample(0, input: 1, watermark: 5))
         monitor.add(Self.sample(1_000, input: 2, watermark: 5))
@@ -49,11 +49,11 @@ import Testing
         #expect(monitor.windowPressure == 0)
     }
 
-    @Test func `an operator is busy for the share of all its subtasks' time that they were at work`() {
+    @Test func `the load of an operator is the share of time for which its subtasks were busy`() {
         var monitor = StreamMonitor()
         for step in Int64(0)...10 {
             var sample = Self.sample(step * 100)
-            // Two subtasks: one is at work for half of the time, the other waits.
+            // There are two subtasks: one is busy for half of the time, and the other is blocked.
             sample.operators = [.init(busyNanoseconds: step * 50_000_000, blocked: 0.5)]
             monitor.add(sample)
         }
@@ -62,7 +62,7 @@ import Testing
         #expect(monitor.load(ofOperator: 1, subtaskCount: 2) == (0, 0))
     }
 
-    @Test func `one that has seen nothing knows nothing`() {
+    @Test func `a monitor without samples reports zero`() {
         let monitor = StreamMonitor()
 
         #expect(monitor.inputPerSecond == 0 && monitor.silence == 0 && monitor.sourcePressure == 0)

@@ -5,14 +5,17 @@ import Platform
 import Synchronization
 import WorkerService
 
-/// Runs workers as threads of the test's process: they talk over real connections, and share what is in memory.
+/// A launcher that runs workers as threads of the test process.
+///
+/// They communicate over real connections and share in-memory connectors.
 final class ThreadLauncher: WorkerLauncher {
     private let prepared: PreparedJob
     private let isBlind: Bool
     private let started = Mutex<[ThreadWorker]>([])
 
-    /// `prepared`: What every worker makes of its job's description; where they are half blind, only the first, third … see where
-    /// it writes.
+    /// Creates a launcher whose workers all run `prepared`.
+    ///
+    /// If `areHalfBlind` is true, only the first, third and so on can access the output.
     init(_ prepared: PreparedJob, areHalfBlind isBlind: Bool = false) {
         self.prepared = prepared
         self.isBlind = isBlind
@@ -28,7 +31,7 @@ final class ThreadLauncher: WorkerLauncher {
         var prepared = self.prepared
         prepared.relaysOutput = self.isBlind && worker.place % 2 == 1
         prepared.relaysDeadLetters = prepared.relaysOutput
-        // Whoever looks for it from its own thread finds it.
+        // The lock is held during the start, so the worker is already listed when its own thread looks it up.
         return try self.started.withLock { [prepared] workers throws(EnvironmentError) in
             let started = try ThreadWorker(worker, manager, prepared, onEnd: onEnd)
             workers.append(started)

@@ -10,7 +10,9 @@ import Testing
         FilePatterns(patterns: ["/a"], isRecursive: nil), FilePatterns(patterns: ["b", "/c"], isRecursive: nil),
     ]
 
-    /// For each node why it doesn't see the inputs, beginning with "can't" where it can't read them; nil: it doesn't answer.
+    /// Returns the locality for each node's reasons for not seeing the inputs.
+    ///
+    /// A reason that starts with "cannot" marks an input as unreadable, and nil means that the node does not respond.
     private static func locality(_ reasons: [[String]?]) -> InputLocality {
         let pairs = zip(Self.nodes, reasons).compactMap { node, reasons in
             reasons.map { reasons in
@@ -25,14 +27,14 @@ import Testing
         return InputLocality(Self.inputs, nodes: Self.nodes, replies: Dictionary(pairs) { $1 })
     }
 
-    @Test func `where everybody sees everything there is nothing to say`() {
+    @Test func `there are no remarks if every node sees every input`() {
         let locality = Self.locality([["", ""], ["", ""], ["", ""]])
 
         #expect(locality.seeingAll == Self.nodes && locality.seeingAny == Self.nodes)
         #expect(locality.remarks.isEmpty && locality.problem == nil && locality.silent.isEmpty)
     }
 
-    @Test func `a node that doesn't answer gets a stream only where no other sees what it reads`() {
+    @Test func `an unresponsive node gets a stream only if no other node sees its input`() {
         let known = Self.locality([["", ""], ["no /a", ""], nil])
         let unknown = Self.locality([["no /a", ""], ["no /a", ""], nil])
 
@@ -40,14 +42,14 @@ import Testing
         #expect(unknown.seeingAll == [Self.nodes[0], Self.nodes[1]] && unknown.problem == nil)
     }
 
-    @Test func `files that a node has and can't read are a problem, not missing`() {
+    @Test func `files that a node has but cannot read are reported as a problem, not as missing`() {
         let locality = Self.locality([["", ""], ["can't read /a/1", ""], ["no /a", ""]])
 
         #expect(locality.problem == "node 2 says: can't read /a/1")
         #expect(locality.remarks == ["node 2 says: can't read /a/1", "node 3 doesn't see '/a'; others read it"])
     }
 
-    @Test func `a stream runs where all is seen that anybody sees`() {
+    @Test func `a stream runs on nodes that see every input that any node sees`() {
         let locality = Self.locality([["no /a", "no b"], ["", "no b"], ["", "no b"]])
 
         #expect(locality.seeingAll == [Self.nodes[1], Self.nodes[2]])
@@ -56,14 +58,14 @@ import Testing
         #expect(locality.remarks[1].hasPrefix("no node sees the input: no b; a path without /"))
     }
 
-    @Test func `what only a node had that went away is missing`() {
+    @Test func `input that only a lost node had is reported as missing`() {
         let locality = Self.locality([["", "no b"], ["no /a", "no b"], ["no /a", ""]])
 
         #expect(locality.problem == nil)
         #expect(locality.without([Self.nodes[2]]).problem == "no b")
     }
 
-    @Test func `whoever sees some input has something to do for a batch job`() {
+    @Test func `every node that sees some input takes part in a batch job`() {
         let locality = Self.locality([["no /a", ""], ["", "no b"], ["no /a", "no b"]])
 
         #expect(locality.seeingAll == Self.nodes)

@@ -7,7 +7,7 @@ import Testing
 @Suite struct InputSitesTests {
     private static let nodes = [1, 2, 3].map { ReplicaID(node: $0) }
 
-    @Test func `a run waits for a node of each site of the last one`() {
+    @Test func `a run waits for one node of each site of the previous run`() {
         let sites = InputSites(known: [[Self.nodes[0], Self.nodes[1]], [Self.nodes[2]]])
 
         #expect(!sites.isComplete(among: [Self.nodes[0]]))
@@ -26,7 +26,7 @@ import Testing
         #expect(sites.all == [[Self.nodes[0], Self.nodes[1]], [Self.nodes[2]]])
     }
 
-    @Test func `what the last run has found stays in the log beside what this one finds`() {
+    @Test func `the sites of the previous run stay in the log together with the new ones`() {
         let sites = InputSites(known: [[Self.nodes[2]]])
 
         sites.add([[Self.nodes[0]]])

@@ -7,7 +7,7 @@ import Testing
 @testable import JobManagement
 
 @Suite struct JobMetricsTests {
-    @Test func `the map and the reduce of a batch job have figures of their own`() {
+    @Test func `the map and the reduce of a batch job have separate metrics`() {
         var map = OperatorStatus(
             name: "map",
             records: 12,
@@ -32,7 +32,7 @@ import Testing
         #expect(!metrics.text.contains("weir_operator_watermark_lag_seconds{"))
     }
 
-    @Test func `restarts are counted for each job that hasn't ended`() {
+    @Test func `restarts are counted for each job that has not ended`() {
         var catalog = JobCatalog()
         let restart = JobRestart(.failure, because: "it failed", on: ReplicaID(node: 1), at: 5)
         let commands: [JobCommand] = [
@@ -51,7 +51,7 @@ import Testing
         #expect(lines == [#"weir_job_restarts_total{job="job-1"} 2"#, #"weir_job_restarts_total{job="job-5"} 0"#])
     }
 
-    @Test func `a stream has the figures that are known of it, in seconds where they are times`() {
+    @Test func `a stream exports its known metrics, with times in seconds`() {
         var status = StreamStatus()
         status.job = #"a "quoted" name"#
         status.inputRecords = 12_345_678

@@ -17,7 +17,7 @@ import Testing
         return order
     }
 
-    @Test func `an order of a manager that was overtaken is refused, whatever its number`() {
+    @Test func `a command from a superseded manager is refused, whatever its number`() {
         var commands = NewestCopyCommands(epoch: 5)
 
         let isFirstAdmitted = commands.admit(Self.order(9, "a"), epoch: 5)
@@ -27,7 +27,7 @@ import Testing
         #expect(isFirstAdmitted && isNewerAdmitted && !isOldAdmitted)
     }
 
-    @Test func `a late order is refused behind a newer one for its stream or for a worker, and others aren't`() {
+    @Test func `a late command is refused only after a newer one for its stream or for a worker`() {
         var commands = NewestCopyCommands(epoch: 5)
         _ = commands.admit(Self.order(4, "a"), epoch: 5)
 

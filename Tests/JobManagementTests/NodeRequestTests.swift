@@ -49,13 +49,13 @@ import Testing
         ),
     ]
 
-    @Test func `what is asked and answered is understood as it was meant`() throws {
+    @Test func `requests and replies round-trip`() throws {
         for request in Self.requests { #expect(try NodeRequest(request.bytes) == request) }
         for reply in Self.replies { #expect(try NodeReply(reply.bytes) == reply) }
     }
 
     @Test(arguments: 0..<UInt64(20))
-    func `damaged messages are refused, or mean something that can be written`(seed: UInt64) {
+    func `damaged messages are refused, or decode to values that round-trip`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         for original in Self.requests.map(\.bytes) + Self.replies.map(\.bytes) {
             var bytes = original

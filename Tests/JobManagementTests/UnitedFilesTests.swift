@@ -8,7 +8,7 @@ import Testing
 @Suite struct UnitedFilesTests {
     private static let nodes = [1, 2, 3].map { ReplicaID(node: $0) }
 
-    /// Files of so many bytes, in pieces of two.
+    /// Returns a listing of files with the given sizes, in splits of two bytes.
     private static func list(_ nodes: Int..., files: [(String, Int64)]) -> UnitedFiles.List {
         var splits: [Split] = []
         for (path, size) in files {
@@ -21,7 +21,7 @@ import Testing
         return UnitedFiles.List(nodes: Set(nodes.map { Self.nodes[$0] }), splits: splits)
     }
 
-    @Test func `what all nodes list alike is read everywhere`() {
+    @Test func `files that all nodes list identically can be read on any node`() {
         let input = UnitedFiles([Self.list(0, 1, 2, files: [("a", 3), ("b", 1)])])
         let plan = SitePlan(input.sites, workerCount: 3, readerCount: 3)
 
@@ -29,7 +29,7 @@ import Testing
         #expect(plan.nodes == Self.nodes && plan.places == [nil] && plan.neededCount == 1)
     }
 
-    @Test func `files that some nodes have are read there, and each once`() {
+    @Test func `files that only some nodes have are read once, on those nodes`() {
         let input = UnitedFiles([
             Self.list(0, files: [("a", 3), ("own", 2)]), Self.list(1, 2, files: [("a", 3), ("b", 2)]),
         ])
@@ -44,14 +44,14 @@ import Testing
         #expect(plan.allowed[plan.nodes.firstIndex(of: Self.nodes[1]) ?? 0] == [Self.nodes[1], Self.nodes[2]])
     }
 
-    @Test func `a file that is larger elsewhere is doubtful, and counts as it is there`() {
+    @Test func `a file whose size differs between nodes is flagged, and the larger size is used`() {
         let input = UnitedFiles([Self.list(0, files: [("log", 3)]), Self.list(1, files: [("log", 5)])])
 
         #expect(input.splits.map(\.end) == [2, 4, 5])
         #expect(input.doubts.map(\.split.end) == [5] && input.doubts.map(\.sides.smaller) == [[Self.nodes[0]]])
     }
 
-    @Test func `parts of results that nodes have in one directory are of different runs, unless all have them`() {
+    @Test func `part files in one directory are from different runs unless all nodes have them`() {
         let parts = [("/out/part-0", Int64(2)), ("/out/part-1", 2)]
         let same = UnitedFiles([
             Self.list(0, files: parts + [("/own", 1)]), Self.list(1, files: parts + [("/other/part-0", 1)]),
@@ -61,18 +61,18 @@ import Testing
         #expect(same.dividedOutput == nil)
         #expect(divided.dividedOutput?.directory == "/out")
         #expect(divided.dividedOutput?.nodes == [Self.nodes[0], Self.nodes[1]])
-        // The second one was listed while they were being written.
+        // The second node was listed while the parts were being written.
         divided.add([Self.nodes[1]], to: divided.site(of: 1))
         #expect(divided.dividedOutput == nil)
     }
 
-    @Test func `names that only look the same are those of different files`() {
+    @Test func `names that differ only in Unicode normalisation are different files`() {
         let input = UnitedFiles([Self.list(0, files: [("\u{E9}", 1)]), Self.list(1, files: [("e\u{301}", 2)])])
 
         #expect(input.splits.count == 2 && input.doubts.isEmpty)
     }
 
-    @Test func `few workers go where together they see everything, or there are too few`() {
+    @Test func `a few workers are placed to cover all input, or are reported as too few`() {
         let sites: [Set<ReplicaID>] = [[Self.nodes[0]], [Self.nodes[1], Self.nodes[2]], [Self.nodes[2]]]
 
         #expect(SitePlan(sites, workerCount: 2, readerCount: 2).nodes == [Self.nodes[2], Self.nodes[0]])

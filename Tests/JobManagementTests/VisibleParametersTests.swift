@@ -5,7 +5,7 @@ import Testing
 @testable import JobManagement
 
 @Suite struct VisibleParametersTests {
-    @Test func `secrets are named without their values, and what Weir notes is nobody's`() {
+    @Test func `secrets are listed without their values, and internal parameters are hidden`() {
         var program = JobSubmission(
             name: "clicks.fl",
             source: [],

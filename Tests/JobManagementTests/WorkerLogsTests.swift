@@ -14,7 +14,7 @@ import Testing
         #expect(logs.text(of: 3).isEmpty)
     }
 
-    @Test func `however much is said, the newest whole lines are kept`() {
+    @Test func `the newest complete lines are kept when the log overflows`() {
         let logs = WorkerLogs()
         let count = 4 * WorkerLogs.bytesLimit / 10
         for number in 0..<count { logs.note("\(100_000_000 + number)", of: 1) }
@@ -26,7 +26,7 @@ import Testing
         #expect((WorkerLogs.bytesLimit / 24...WorkerLogs.bytesLimit / 12).contains(lines.count))
     }
 
-    @Test func `the jobs that spoke last are remembered`() {
+    @Test func `the logs of the most recently active jobs are kept`() {
         let logs = WorkerLogs()
         for job in 0..<UInt64(WorkerLogs.jobsLimit) { logs.note("x", of: job) }
         logs.note("y", of: 0)

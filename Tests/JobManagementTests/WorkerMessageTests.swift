@@ -4,7 +4,7 @@ import Testing
 @testable import JobExecution
 @testable import JobManagement
 
-/// What nodes tell each other about worker processes, older nodes too.
+/// The messages about worker processes that nodes exchange, including with older nodes.
 @Suite struct WorkerMessageTests {
     @Test(
         arguments: [
@@ -13,14 +13,14 @@ import Testing
             (.other("was ended by signal 9 (Killed)"), "was ended by signal 9 (Killed)"),
         ]
     )
-    func `the end of a worker is told as the sentence that older nodes know`(end: ProcessEnd, text: String) {
+    func `the end of a worker is encoded as the sentence that older nodes expect`(end: ProcessEnd, text: String) {
         let bytes = WorkerMessage.event(of: 7, end: end).bytes
 
         #expect(String(decoding: bytes, as: UTF8.self).hasSuffix(text))
         #expect(WorkerMessage(bytes) == .event(of: 7, end: end))
     }
 
-    @Test func `a worker that runs has no end`() {
+    @Test func `the event of a running worker round-trips`() {
         let message = WorkerMessage.event(of: 7, end: nil)
 
         #expect(WorkerMessage(message.bytes) == message)

@@ -25,7 +25,7 @@ struct AggregateTests {
         ("(count-distinct vs)", "no partial states are kept of count-distinct"),
         ("[(count vs) (sum (map (fn (v) (* v v)) vs))]", "no partial states are kept of sum of a part of each value"),
     ])
-    func `aggregates without partial states are computed behind the shuffle, and the plan says so`(
+    func `aggregates without partial states are computed after the shuffle, and the plan reports it`(
         result: String,
         reason: String
     ) throws {
@@ -45,7 +45,7 @@ struct AggregateTests {
         ("(mean (map price vs))", "mean of (lambda (v) (get v :price))"),
         ("(max (for (v vs) (get v :n)))", "max of (lambda (v) (get v :n))"),
     ])
-    func `an aggregate may look at a part of each value`(call: String, text: String) throws {
+    func `an aggregate may use a part of each value`(call: String, text: String) throws {
         let plan = try JobText.plan(
             "\(Self.map) :reduce (lambda (k vs) (emit k \(call)))",
             before: "(define (price v) (get v :price))"
@@ -76,7 +76,7 @@ struct AggregateTests {
         "(emit k (sum (map (lambda (v) (+ v (count k))) vs)))",
         "(emit k (sum (map (lambda (v) (do (emit v 1) v)) vs)))",
     ])
-    func `values that are read in other ways are shipped whole`(body: String) throws {
+    func `values that are read in other ways are all shuffled`(body: String) throws {
         let plan = try JobText.plan("\(Self.map) :reduce (lambda (k vs) \(body))")
 
         let rewrite = try #require(plan.optimised.rewrite(.combiner))
@@ -90,7 +90,7 @@ struct AggregateTests {
         )
     }
 
-    @Test func `an aggregate that could fail is computed ahead only where it is always evaluated`() throws {
+    @Test func `an aggregate that could fail is precomputed only if it is always evaluated`() throws {
         let sometimes = try JobText.plan(
             "\(Self.map) :reduce (lambda (k vs) (when (> (count vs) 9) (emit k (mean vs))))"
         )
@@ -102,7 +102,7 @@ struct AggregateTests {
         #expect(harmless.aggregateTexts == ["count"])
     }
 
-    @Test func `a caught failure keeps its aggregate where it is`() throws {
+    @Test func `an aggregate inside try is not precomputed`() throws {
         let plan = try JobText.plan(
             "\(Self.map) :reduce (lambda (k vs) (emit k (try (sum vs) (catch e 0))))"
         )
@@ -110,14 +110,14 @@ struct AggregateTests {
         #expect(plan.optimised.aggregateReduce == nil)
     }
 
-    @Test func `the reduce over whole values stays at hand`() throws {
+    @Test func `the original reduce over all values remains available`() throws {
         let plan = try JobText.plan("\(Self.map) :reduce (lambda (k vs) (emit k (sum vs)))")
 
         let whole = try #require(plan.optimised.aggregateReduce?.whole)
         #expect(ExpressionPrinter().text(whole.lambda) == "(lambda (k vs) (emit k (sum vs)))")
     }
 
-    @Test func `a reduce without values says so`() throws {
+    @Test func `the plan reports a reduce that never reads its values`() throws {
         let plan = try JobText.plan("\(Self.map) :reduce (lambda (k vs) (emit k 1))")
 
         #expect(plan.reason(.aggregates) == "reduce never reads its values")
@@ -135,7 +135,7 @@ struct AggregateTests {
         )
     }
 
-    @Test func `another combiner runs first and reduce aggregates what it gives`() throws {
+    @Test func `a different combiner runs first, and the reduce aggregates its results`() throws {
         let plan = try JobText.plan("\(Self.map) :combiner max :reduce (lambda (k vs) (emit k (sum vs)))")
 
         #expect(plan.optimised.combine?.name == "max")

@@ -13,12 +13,12 @@ import Testing
         ("\"1 month\"", ClockWindow(length: .months(1), offset: 0, zone: "UTC")),
         ("\"1 year\" :zone \"Asia/Tokyo\"", ClockWindow(length: .months(12), offset: 0, zone: "Asia/Tokyo")),
     ])
-    func `a window may follow a clock`(call: String, window: ClockWindow) throws {
+    func `a tumbling window may follow the calendar of a time zone`(call: String, window: ClockWindow) throws {
         #expect(try Self.job(call).stream().window == .clock(window))
     }
 
     @Test(arguments: [("\"7 d\" \"1 d\"", day, Int64(0), 7 as Int64), ("\"4 w\" \"1 w\"", 7 * day, 4 * day, 4)])
-    func `a sliding window may follow a clock too`(spans: String, slide: Int64, offset: Int64, count: Int64) throws {
+    func `a sliding window may follow the calendar of a time zone`(spans: String, slide: Int64, offset: Int64, count: Int64) throws {
         let job = try JobText(Self.text("(sliding-window \(spans) :zone \"Europe/Berlin\")"))
 
         let window = ClockWindow(length: .span(slide), offset: offset, zone: "Europe/Berlin", count: count)
@@ -26,7 +26,7 @@ import Testing
     }
 
     @Test(arguments: [("\"7 d\"", Int64(0)), ("\"1 w\"", 4 * day), ("\"2 weeks\" :offset \"1 d\"", 5 * day)])
-    func `weeks begin on Monday where they are called so`(call: String, offset: Int64) throws {
+    func `a window starts on Monday if its size is written in weeks`(call: String, offset: Int64) throws {
         let window = try Self.job(call).stream().window
 
         guard case .tumbling(_, let found) = window else { throw JobDefinitionError(problems: []) }
@@ -44,7 +44,7 @@ import Testing
         ("(do (parse-time \"\" \"hh:mm\") (global-window))", "the pattern \"hh:mm\" has hh"),
         ("(do (format-time 0 \"yyy\") (global-window))", "the pattern \"yyy\" has yyy, which is no field"),
     ])
-    func `what has no meaning is refused where it stands`(window: String, message: String) {
+    func `invalid windows and time patterns are rejected by the checker`(window: String, message: String) {
         let source = SourceFile(name: "job.fl", text: Self.text(window))
 
         let messages = Frontend.check(source).diagnostics.map(\.message)
@@ -52,7 +52,7 @@ import Testing
         #expect(messages.contains { $0.hasPrefix(message) }, "\(messages)")
     }
 
-    @Test func `a program says which zones it may ask for`() throws {
+    @Test func `a program lists the time zones that it may use`() throws {
         let text = """
             (define zones {:de "Europe/Berlin" :text "no zone"})
             (format-time 0 "HH:mm" "Asia/Tokyo")

@@ -20,14 +20,14 @@ struct EmittedShapeTests {
         ("(emit line (- (get (parse-json line) :a) 1))", "string", "number"),
         ("(helper line)", "string", "integer"),
     ])
-    func `what the map emits is seen in its program`(body: String, key: String, value: String) throws {
+    func `the shapes that a map emits are inferred from its source`(body: String, key: String, value: String) throws {
         let shapes = try Self.shapes(body)
 
         #expect(shapes.key.name == key)
         #expect(shapes.value.name == value)
     }
 
-    @Test func `a helper that calls itself leaves everything open`() throws {
+    @Test func `a recursive helper makes the shapes unknown`() throws {
         let shapes = try Self.shapes("(again line 3)")
 
         #expect(!shapes.key.isKnown)
@@ -35,7 +35,7 @@ struct EmittedShapeTests {
     }
 
     @Test(arguments: 0..<UInt64(50))
-    func `made-up values are of their shape`(seed: UInt64) {
+    func `generated values match their shape`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let shape = ValueShape.tuple([.integer, .list(.string), .map([ValueShape.Entry(.keyword("a"), .float)])])
 
@@ -49,7 +49,7 @@ struct EmittedShapeTests {
         #expect(float.isFinite)
     }
 
-    @Test func `what is left open is filled in at every depth`() {
+    @Test func `unknown shapes are filled in at every depth`() {
         let shape = ValueShape.tuple([.unknown, .list(.unknown), .constant(.integer(1))])
 
         #expect(shape.filled(with: .string) == .tuple([.string, .list(.string), .constant(.integer(1))]))

@@ -4,7 +4,7 @@ import Testing
 @testable import JobPlan
 
 struct InlinerTests {
-    @Test func `constant globals are built in`() throws {
+    @Test func `constant globals are inlined`() throws {
         let plan = try JobText.plan(
             ":map (lambda (line) (when (> (count line) limit) (emit line 1)))",
             before: "(define limit 80)"
@@ -14,7 +14,7 @@ struct InlinerTests {
         #expect(plan.optimised.map?.closure.globals.isEmpty == true)
     }
 
-    @Test func `helper functions are built in with their arguments bound in order`() throws {
+    @Test func `helper functions are inlined with their arguments bound in order`() throws {
         let plan = try JobText.plan(
             ":map (lambda (line) (count-word (trim line) 1))",
             before: """
@@ -27,7 +27,7 @@ struct InlinerTests {
         #expect(plan.reason(.inlining) == "map: functions built in: count-word, clean; constants built in: 1")
     }
 
-    @Test func `a function that calls itself stays a call`() throws {
+    @Test func `a recursive function is not inlined`() throws {
         let plan = try JobText.plan(
             ":map (lambda (line) (emit (shrink line) 1))",
             before: #"(define (shrink s) (if (starts-with? s " ") (shrink (substring s 1)) s))"#
@@ -38,7 +38,7 @@ struct InlinerTests {
         #expect(plan.optimised.map?.closure.globals.keys.sorted() == ["shrink"])
     }
 
-    @Test func `functions that call each other stay calls`() throws {
+    @Test func `mutually recursive functions are not inlined`() throws {
         let plan = try JobText.plan(
             ":map (lambda (line) (emit (is-even (count line)) 1))",
             before: """
@@ -51,7 +51,7 @@ struct InlinerTests {
         #expect(plan.optimised.map?.closure.globals.keys.sorted() == ["is-even", "is-odd"])
     }
 
-    @Test func `an argument with effects is evaluated once, and where it was`() throws {
+    @Test func `an argument with effects is evaluated once, at its original position`() throws {
         let plan = try JobText.plan(
             ":map (lambda (line) (twice (param \"x\")))",
             before: "(define (twice x) (emit x x))"
@@ -60,7 +60,7 @@ struct InlinerTests {
         #expect(plan.mapText == "(lambda (line) (let ((x (param \"x\"))) (emit x x)))")
     }
 
-    @Test func `a function built in twice binds different variables`() throws {
+    @Test func `a function that is inlined twice binds different variables`() throws {
         let plan = try JobText.plan(
             ":map (lambda (line) (do (each line) (each (lower line))))",
             before: #"(define (each text) (for (w (split text " ")) (emit w 1)))"#
@@ -72,7 +72,7 @@ struct InlinerTests {
         #expect(Set(bound).count == bound.count)
     }
 
-    @Test func `let-bound functions and names of names disappear`() throws {
+    @Test func `let-bound functions and aliases are eliminated`() throws {
         let plan = try JobText.plan(
             """
             :map (lambda (line)
@@ -84,7 +84,7 @@ struct InlinerTests {
         #expect(plan.mapText == #"(lambda (line) (for (w (split line " ")) (emit w 1)))"#)
     }
 
-    @Test func `for-each over a certain sequence is a loop where its value isn't used`() throws {
+    @Test func `for-each over a known sequence becomes a loop if its value is unused`() throws {
         let plan = try JobText.plan(
             #":map (lambda (line) (for-each (lambda (w) (emit w 1)) (split line " ")))"#
         )
@@ -92,7 +92,7 @@ struct InlinerTests {
         #expect(plan.mapText == #"(lambda (line) (for (w (split line " ")) (emit w 1)))"#)
     }
 
-    @Test func `a helper that is handed to a builtin becomes a lambda`() throws {
+    @Test func `a helper that is passed to a builtin becomes a lambda`() throws {
         let plan = try JobText.plan(
             #":map (lambda (line) (for (w (map clean (split line " "))) (emit w 1)))"#,
             before: "(define (clean w) (lower (trim w)))"
@@ -109,7 +109,7 @@ struct InlinerTests {
             "(let ((w (trim w)) (w (lower w))) (when (not (empty? w)) (emit w 1)))"
         ),
     ])
-    func `steps that can't fail are taken into the loop`(sequence: String, body: String) throws {
+    func `steps that cannot fail are fused into the loop`(sequence: String, body: String) throws {
         let plan = try JobText.plan(":map (lambda (line) (for (w \(sequence)) (emit w 1)))")
 
         #expect(plan.mapText == "(lambda (line) (for (w (split line \" \")) \(body)))")
@@ -121,7 +121,7 @@ struct InlinerTests {
         (##"(split (upper line) #"\s+")"##, ##"(split line #"\s+")"##, "upper"),
         (##"(split (lower line) #"[ ,;\t]+")"##, ##"(split line #"[ ,;\t]+")"##, "lower"),
     ])
-    func `a change of case that moves no separator happens piece by piece`(
+    func `a case conversion that cannot affect separators is applied to each token`(
         written: String,
         sequence: String,
         change: String
@@ -140,7 +140,7 @@ struct InlinerTests {
         (#"(split (lower line) " ")"#, "'json"),
         (#"(split (lower (trim line)) (str line))"#, "'text"),
     ])
-    func `a change of case that could move one stays where it is`(sequence: String, format: String) throws {
+    func `a case conversion that could affect separators is not moved`(sequence: String, format: String) throws {
         let plan = try JobText.plan(":map (lambda (line) (for (w \(sequence)) (emit w 1)))", format: format)
 
         #expect(plan.mapText == "(lambda (line) (for (w \(sequence)) (emit w 1)))")
@@ -153,13 +153,13 @@ struct InlinerTests {
         "(map lower (get line :words))",
         "(map (lambda (x) (do (emit x 2) x)) (split line \" \"))",
     ])
-    func `steps that could fail, or that do something, stay where they are`(sequence: String) throws {
+    func `steps that could fail or have effects are not moved`(sequence: String) throws {
         let plan = try JobText.plan(":map (lambda (line) (for (w \(sequence)) (emit w 1)))")
 
         #expect(plan.mapText == "(lambda (line) (for (w \(sequence)) (emit w 1)))")
     }
 
-    @Test func `what was captured is built in`() throws {
+    @Test func `captured values are inlined`() throws {
         let limit = Variable(id: 100, name: "limit")
         let line = WordCount.line
         let test = Expression.make(.builtin(.greater, arguments: [.use(line), .use(limit)]))
@@ -184,7 +184,7 @@ struct InlinerTests {
         ([:], #""error""#),
         (["word": "warning"], #""warning""#),
     ])
-    func `parameters are built in where they are known`(parameters: [String: String]?, text: String) throws {
+    func `parameters are inlined if they are known`(parameters: [String: String]?, text: String) throws {
         let job = try JobText(
             """
             (define-mapreduce job :input (distributed-files "in") :output (stdout)
@@ -215,7 +215,7 @@ struct InlinerTests {
         ("[1 (+ 1 1)]", "[1 2]"),
         ("(not nil)", "true"),
     ])
-    func `constants are folded where that can't fail`(written: String, folded: String) throws {
+    func `constants are folded if that cannot fail`(written: String, folded: String) throws {
         let plan = try JobText.plan(":map (lambda (record) (emit \(written) record))")
 
         #expect(plan.mapText == "(lambda (record) (emit \(folded) record))")
@@ -233,7 +233,7 @@ struct InlinerTests {
         #expect(plan.mapText?.contains("(f\(Inliner.depthLimit) ") == true)
     }
 
-    @Test func `a function too large to build in stays a call`() throws {
+    @Test func `a function that is too large is not inlined`() throws {
         let terms = (0..<300).map { "(count (str s \($0)))" }.joined(separator: " ")
         let plan = try JobText.plan(
             ":map (lambda (line) (emit (huge line) 1))",

@@ -11,7 +11,7 @@ import WireFormat
         #expect(value.text == #"{"b":1,"a":[null,true]}"#)
     }
 
-    @Test func `empty collections stay closed`() {
+    @Test func `empty collections stay on one line`() {
         let value = JSONValue.array([.array([]), .object([])])
 
         #expect(value.text == "[[],{}]")
@@ -24,7 +24,7 @@ import WireFormat
         #expect(value.text == #""a\"b\\c\nd\re\tf\u0001g\u007fé""#)
     }
 
-    @Test func `people get a level a line, and no character that a terminal obeys`() {
+    @Test func `indented text has one element per line and no terminal control characters`() {
         let value = JSONValue.object([.init("a\"b", .array([.string("\\\n\u{1}é\u{9B}"), .null, .integer(-1)]))])
 
         #expect(
@@ -41,15 +41,15 @@ import WireFormat
         #expect(value.text == #"{"a\"b":["\\\n\u0001é\#u{9B}",null,-1]}"#)
     }
 
-    @Test func `what isn't a number is null`() {
+    @Test func `NaN and infinity are written as null`() {
         #expect(JSONValue.array([.number(.nan), .number(.infinity), .number(0.25)]).text == "[null,null,0.25]")
     }
 
-    @Test func `seconds have milliseconds`() {
+    @Test func `seconds are rounded to milliseconds`() {
         #expect(JSONValue.seconds(.microseconds(1_234_567)).text == "1.235")
     }
 
-    @Test func `another reader reads the same`() throws {
+    @Test func `an independent parser reads the same values`() throws {
         let value = JSONValue.object([.init("k\u{2028}\"", .string("\u{0}\u{1F}😀")), .init("n", .integer(.min))])
 
         let read = try JSONSerialization.jsonObject(with: Data(value.text.utf8)) as? [String: Any]

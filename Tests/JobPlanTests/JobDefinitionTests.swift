@@ -39,7 +39,7 @@ struct JobDefinitionTests {
         #expect(sink.name == "distributed-path")
     }
 
-    @Test func `csv is read as the source says, and written with the names that the program has`() throws {
+    @Test func `csv is read with the options of the source and written with the names in the program`() throws {
         var written = CSVDialect(hasHeader: true)
         written.emittedNames = EmittedNames(key: "k", values: ["total"])
         var read = CSVDialect(hasHeader: true)
@@ -67,7 +67,7 @@ struct JobDefinitionTests {
         #expect(problems.map(\.code) == ["option-value"], "\(problems)")
     }
 
-    @Test func `what a map writes isn't sorted, and nobody is told that it is`() throws {
+    @Test func `:sorted is refused for a job without a reduce`() throws {
         let sink = "(distributed-path \"out\" :sorted true)"
 
         let problems = try Self.make(":map (lambda (l) (emit l 1))", sink: sink).problems()
@@ -77,7 +77,7 @@ struct JobDefinitionTests {
         #expect(try Self.make(Self.functions, sink: sink).problems().isEmpty)
     }
 
-    @Test func `a job that says little gets the defaults`() throws {
+    @Test func `omitted options get their defaults`() throws {
         let definition = try Self.make(Self.functions).definition()
 
         #expect(definition.partitions == nil)
@@ -94,7 +94,7 @@ struct JobDefinitionTests {
         #expect(ExpressionPrinter().text(definition.map.lambda) == "(lambda (key value) (emit key value))")
     }
 
-    @Test func `the source's own format comes before the job's`() throws {
+    @Test func `the format of the source overrides that of the job`() throws {
         let definition = try Self.make("\(Self.functions) :format 'text", source: ":format 'json").definition()
 
         #expect(definition.format == .json)
@@ -110,7 +110,7 @@ struct JobDefinitionTests {
         (":partitions words", "option-value"),
         (":combiner words", "option-type"),
     ])
-    func `a wrong value is refused where it was computed`(option: String, code: String) throws {
+    func `an invalid value is reported at the expression that computed it`(option: String, code: String) throws {
         let job = try Self.make("\(Self.functions) \(option)")
 
         let problems = job.problems()
@@ -129,7 +129,7 @@ struct JobDefinitionTests {
         )
     }
 
-    @Test func `all problems are reported at once`() throws {
+    @Test func `all problems are reported together`() throws {
         let problems = try Self.make("\(Self.functions) :memory words :partitions words", source: ":sorted words")
             .problems()
 
@@ -150,7 +150,7 @@ struct JobDefinitionTests {
     ]
 
     @Test(arguments: Self.sizes)
-    func `sizes are read as they are written`(text: String, bytes: Int64) {
+    func `valid sizes are parsed`(text: String, bytes: Int64) {
         #expect(MemorySize.bytes(of: text) == bytes)
     }
 
@@ -165,7 +165,7 @@ struct JobDefinitionTests {
     @Test(arguments: [
         "", "MiB", "-1MiB", "1.2.3GiB", "12 parsecs", "64 megs", "5 5", "1,5GiB", "1e9", "99999999999GiB", "0.5B",
     ])
-    func `what isn't a size is refused`(text: String) {
+    func `an invalid size is refused`(text: String) {
         #expect(MemorySize.bytes(of: text) == nil)
     }
 }

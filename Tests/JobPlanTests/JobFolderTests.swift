@@ -4,7 +4,7 @@ import Testing
 
 @testable import JobPlan
 
-/// The jobs of the repository plan as their authors mean them to.
+/// Tests that the jobs in the repository get the intended plans.
 struct JobFolderTests {
     private static func plan(_ folder: String) throws -> PlannedJob {
         let root = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
@@ -15,7 +15,7 @@ struct JobFolderTests {
     }
 
     @Test(arguments: ["word-count", "word-count-normalised"])
-    func `counting words needs no lines and ships sums`(folder: String) throws {
+    func `word count elides lines and shuffles partial sums`(folder: String) throws {
         let plan = try Self.plan(folder)
 
         #expect(plan.optimised.rewrite(.lineElision)?.isApplied == true)
@@ -30,7 +30,7 @@ struct JobFolderTests {
         #expect(plan.aggregateTexts == ["count", "sum", "mean"])
     }
 
-    @Test func `distributed-grep knows its parameter and has one stage`() throws {
+    @Test func `distributed-grep inlines its parameter and has one stage`() throws {
         let plan = try Self.plan("distributed-grep")
 
         #expect(plan.mapText?.contains(#"(contains? (lower line) "error")"#) == true)
@@ -38,7 +38,7 @@ struct JobFolderTests {
     }
 
     @Test(arguments: ["access-log", "inverted-index", "join", "secondary-sort"])
-    func `a reduce that looks at values itself gets all of them`(folder: String) throws {
+    func `a reduce that inspects its values receives all of them`(folder: String) throws {
         let plan = try Self.plan(folder)
 
         #expect(plan.optimised.rewrite(.aggregates)?.isApplied == false)

@@ -9,7 +9,7 @@ struct JobGraphTests {
     private static let reduce = ":reduce (lambda (k vs) (emit k (sum vs)))"
 
     @Test(arguments: [(1, 2), (2, 4), (32, 64), (48, 64), (100, 100)])
-    func `a job that doesn't say gets two partitions a subtask, within reason`(parallelism: Int, count: Int) throws {
+    func `by default a job gets two partitions per subtask, up to a limit`(parallelism: Int, count: Int) throws {
         let plan = try JobText.plan("\(Self.map) \(Self.reduce)", parallelism: parallelism)
 
         #expect(plan.graph.partitionCount == count)
@@ -41,13 +41,13 @@ struct JobGraphTests {
         #expect(owners.allSatisfy { graph.subtask(ofPartition: $0.0) == $0.1 })
     }
 
-    @Test func `no subtask is without a partition`() throws {
+    @Test func `every subtask has at least one partition`() throws {
         let graph = try JobText.plan("\(Self.map) \(Self.reduce) :partitions 2", parallelism: 8).graph
 
         #expect(graph.stages.map(\.parallelism) == [8, 2])
     }
 
-    @Test func `operators keep their ids when others come and go`() throws {
+    @Test func `operators keep their ids when others are added or removed`() throws {
         let combined = try JobText.plan("\(Self.map) \(Self.reduce)").graph
         let plain = try JobText.plan("\(Self.map) :reduce (lambda (k vs) (for (v vs) (emit k v)))").graph
 
@@ -72,7 +72,7 @@ struct JobGraphTests {
         #expect(memory.reduceTableBytes == 16 << 20)
     }
 
-    @Test func `a limit for tables takes the place of larger parts alone`() throws {
+    @Test func `a table limit reduces only the budgets that exceed it`() throws {
         let job = try JobText(
             "(define-mapreduce job :input (distributed-files \"in\") :output (stdout) :memory \"64MiB\" \(Self.map) \(Self.reduce))"
         )
@@ -88,7 +88,7 @@ struct JobGraphTests {
         #expect(memory.reduceBytes == 24 << 20)
     }
 
-    @Test func `the caller's memory limit comes before the job's`() throws {
+    @Test func `the memory limit of the caller overrides that of the job`() throws {
         let job = try JobText(
             "(define-mapreduce job :input (distributed-files \"in\") :output (stdout) :memory \"64MiB\" \(Self.map))"
         )
@@ -105,7 +105,7 @@ struct JobGraphTests {
         #expect(graph.sink?.name == "distributed-path")
     }
 
-    @Test func `without kernels lines are cut`() {
+    @Test func `without kernels, input is split into lines`() {
         let options = PlanOptions(parallelism: 2, kernelsEnabled: false)
 
         let plan = PlannedJob(WordCount.makeDefinition(), options: options)

@@ -21,7 +21,7 @@ struct JobPlannerTests {
         #expect(graph.keyGroupCount == 128)
     }
 
-    @Test func `word count's lines needn't be cut and its key isn't needed`() throws {
+    @Test func `word count needs neither line splitting nor the record key`() throws {
         let definition = WordCount.makeDefinition()
 
         let plan = PlannedJob(definition, options: PlanOptions(parallelism: 2)).optimised

@@ -3,7 +3,7 @@ import Testing
 
 @testable import JobPlan
 
-/// Jobs written as programs, for plans that are easier to read than to build.
+/// A job written as program text, which is easier to read than a plan built by hand.
 struct JobText {
     let source: SourceFile
     let form: JobForm
@@ -84,7 +84,7 @@ struct JobText {
         StreamPlan(try self.stream(), options: PlanOptions(parallelism: 2, parameters: [:]))
     }
 
-    /// The codes of everything that is wrong with the options.
+    /// Returns all problems with the options.
     func problems() -> [Diagnostic] {
         do {
             _ = try JobDefinition(form: self.form, values: self.values, range: self.range)
@@ -94,7 +94,7 @@ struct JobText {
         }
     }
 
-    /// The plan of a job with this map and reduce over a source of this format.
+    /// Returns the plan of a job with these functions over a source of this format.
     static func plan(
         _ functions: String,
         format: String = "'text",
@@ -113,7 +113,7 @@ struct JobText {
 }
 
 extension PlannedJob {
-    /// The optimised map as a program would write it.
+    /// The optimised map as source text.
     var mapText: String? {
         self.optimised.map.map { ExpressionPrinter().text($0.closure.lambda) }
     }

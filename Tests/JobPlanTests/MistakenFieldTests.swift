@@ -3,14 +3,14 @@ import Testing
 
 @testable import JobPlan
 
-/// What the checker says of fields that are asked for, or used, in a way that goes wrong without a word.
+/// The warnings about field accesses that would otherwise go wrong silently.
 @Suite struct MistakenFieldTests {
     private static func program(_ text: String) throws -> Program {
         let checked = Frontend.check(SourceFile(name: "job.fl", text: text))
         return try #require(checked.program, "\(checked.diagnostics)")
     }
 
-    /// The texts of the places that a job over CSV is warned of.
+    /// Returns the code and source text of each warning for a job over CSV.
     private static func places(_ functions: String, source: String = "(csv :header true)") throws -> [String] {
         let text = """
             (define prices (table (distributed-files "p.csv" :format (csv :header true)) :key :id))
@@ -33,7 +33,7 @@ import Testing
         ("(lambda (at row) (let ((n (get row :n))) (emit at (* n 2))))", "n"),
         ("(lambda (row) (match row ({:n n} (emit 1 (inc n)))))", "n"),
     ])
-    func `a field of CSV that is compared or calculated with as a number is reported`(
+    func `a CSV field that is used as a number is reported`(
         map: String,
         place: String
     ) throws {
@@ -47,18 +47,18 @@ import Testing
         "(lambda (row) (let ((row (assoc row :n 1))) (emit 1 (+ (get row :n) 1))))",
         "(lambda (row) (let ((n (or (get row :n) 0))) (emit 1 (= n 0))))",
     ])
-    func `a number that was made of the text isn't, nor text that is compared with text`(map: String) throws {
+    func `a parsed number, or a string compared with a string, is not reported`(map: String) throws {
         #expect(try Self.places(":map \(map)").isEmpty)
     }
 
     @Test(arguments: ["'json", "(csv :header true :types {:n 'int})"])
-    func `records whose fields may be numbers are left alone`(format: String) throws {
+    func `records whose fields may be numbers are not reported`(format: String) throws {
         let map = "(lambda (row) (when (> (get row :n) 10) (emit 1 1)))"
 
         #expect(try Self.places(":map \(map)", source: format).isEmpty)
     }
 
-    @Test func `text that a reduce sums up is reported, and where a table has it`() throws {
+    @Test func `a string that a reduce sums, or a table field used as a number, is reported`() throws {
         let sums = ":map (lambda (row) (emit 1 (get row :n))) :reduce (lambda (key ns) (emit key (sum ns)))"
         let lookup = ":map (lambda (row) (emit 1 (* 2 (get (lookup prices 1) :price))))"
 
@@ -66,7 +66,7 @@ import Testing
         #expect(try Self.places(lookup) == ["text-as-number: (get (lookup prices 1) :price)"])
     }
 
-    @Test func `a name that a record without a header is asked for is reported`() throws {
+    @Test func `access by name to a record without a header is reported`() throws {
         let map = ":map (lambda (row) (emit (get row :user) (get row 1)))"
 
         #expect(try Self.places(map, source: "'csv") == ["list-without-names: :user"])
@@ -74,7 +74,7 @@ import Testing
         #expect(try Self.places(map).isEmpty)
     }
 
-    @Test func `aggregates and steps of a processor are looked at, up to a map`() throws {
+    @Test func `aggregates and steps of a processor are checked up to the first map`() throws {
         let text = """
             (define-stream-processor sales
               :source (distributed-files "in" :format (csv :header true))
@@ -92,7 +92,7 @@ import Testing
     }
 
     @Test(arguments: ["(get event 'user')", "(get event 'user)", "(get-in event [:who 'user'])"])
-    func `a symbol in the place of a field is reported with what is meant`(read: String) throws {
+    func `a symbol used as a field name is reported with a suggestion`(read: String) throws {
         let found = try Self.program("(define (who event) \(read))").symbolsAsFields
 
         #expect(found.map(\.help) == ["did you mean :user or \"user\"?"])
@@ -102,7 +102,7 @@ import Testing
         "(define ages '{ann 7}) (get ages 'ann)", "(get (assoc {} 'ann 1) 'ann)",
         "(define (who event name) (get event (symbol name))) (get {} 'ann)",
     ])
-    func `symbols that the program has as keys are none of that`(text: String) throws {
+    func `symbols that the program uses as keys are not reported`(text: String) throws {
         #expect(try Self.program(text).symbolsAsFields.isEmpty)
     }
 }

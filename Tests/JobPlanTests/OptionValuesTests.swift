@@ -6,7 +6,7 @@ import WireFormat
 @testable import JobPlan
 
 @Suite struct OptionValuesTests {
-    /// A program whose job captures what can only be known by running it.
+    /// A program whose job captures values that are known only at run time.
     private static let source = SourceFile(
         name: "job.fl",
         text: """
@@ -43,7 +43,7 @@ import WireFormat
         return values
     }
 
-    @Test func `options are the same for whoever has the source`() throws {
+    @Test func `options round-trip between processes that have the same source`() throws {
         let here = try #require(Frontend.check(Self.source).program)
         let there = try #require(Frontend.check(Self.source).program)
         let values = try Self.values(in: here)
@@ -66,7 +66,7 @@ import WireFormat
     }
 
     @Test(arguments: 0..<UInt64(20))
-    func `damaged bytes are refused or are other values, and nothing traps`(seed: UInt64) throws {
+    func `damaged bytes are refused or decode to other values, and never trap`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let program = try #require(Frontend.check(Self.source).program)
         let codec = OptionValues(LambdaIndex(program))
@@ -82,7 +82,7 @@ import WireFormat
         }
     }
 
-    @Test func `values that are nested without end are refused`() throws {
+    @Test func `values that are nested too deeply are refused`() throws {
         let program = try #require(Frontend.check(Self.source).program)
         var writer = MessageWriter()
         writer.write(UInt32(1))

@@ -19,7 +19,7 @@ struct PlanExplanationTests {
         #expect(text.contains("stage 0: 2 subtasks, reads splits, feeds stage 1, at most 384 MiB"))
     }
 
-    @Test func `what wasn't applied names its place`() throws {
+    @Test func `a rewrite that was not applied reports its location`() throws {
         let job = try JobText(
             """
             (define-mapreduce job :input (distributed-files "in") :output (stdout)
@@ -59,7 +59,7 @@ struct PlanExplanationTests {
         }
     }
 
-    @Test func `the JSON form has the plans, the rewrites with places, and the stages`() {
+    @Test func `the JSON form has the plans, the rewrites with locations, and the stages`() {
         guard case .object(let members) = Self.make().json else {
             Issue.record("the explanation is an object")
             return
@@ -106,7 +106,7 @@ struct PlanExplanationTests {
         (":combiner max", "the combiner max runs in the combine tables before the shuffle", true),
         ("", "no combiner: values are shipped whole because vs is read other than through", false),
     ])
-    func `every form says where the combiner runs, or why none does`(
+    func `every form reports where the combiner runs, or why there is none`(
         option: String,
         reason: String,
         hasOperator: Bool

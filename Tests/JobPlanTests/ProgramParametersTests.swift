@@ -29,7 +29,7 @@ import Testing
     @Test(arguments: [
         #"(println (param (str "a" 1)))"#, #"(println (map param ["a"]))"#, "(define (p name) (param name))",
     ])
-    func `a program that computes names may read any`(text: String) throws {
+    func `a program that computes parameter names may read any parameter`(text: String) throws {
         #expect(try !Self.parameters(text).isComplete)
     }
 
@@ -40,7 +40,7 @@ import Testing
         (#"(try (emit (param "x") 1) (catch e nil))"#, []),
         (#"(emit line (param "given"))"#, []),
     ])
-    func `what a job's function reads for every record must be set`(body: String, expected: [String]) throws {
+    func `a parameter that a job function reads for every record must be set`(body: String, expected: [String]) throws {
         let job = try JobText(
             """
             (define-mapreduce job :input (distributed-files "in") :output (stdout)

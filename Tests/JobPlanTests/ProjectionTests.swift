@@ -15,7 +15,7 @@ struct ProjectionTests {
         #expect(plan.optimised.rewrite(.projection)?.isApplied == true)
     }
 
-    @Test func `a field with a default knows it, and apart from the field without`() throws {
+    @Test func `a field with a default is kept separate from the same field without one`() throws {
         let plan = try JobText.plan(
             ":map (lambda (event) (emit (get event :user) (str (get event :n 1) (get event :n))))",
             format: "'json"
@@ -36,7 +36,7 @@ struct ProjectionTests {
         #expect(plan.optimised.map?.takesKey == true)
     }
 
-    @Test func `helpers that read fields are seen through`() throws {
+    @Test func `fields that helpers read are projected`() throws {
         let plan = try JobText.plan(
             ":map (lambda (event) (emit (user-of event) 1))",
             format: "'json",
@@ -64,7 +64,7 @@ struct ProjectionTests {
         ("(emit (get event :a (param \"x\")) 1)", 12),
         ("(emit (count event) 1)", 14),
     ])
-    func `a record that is used as a whole stays whole, and the place is named`(body: String, offset: Int) throws {
+    func `a record that is used as a whole is not projected, and the location is reported`(body: String, offset: Int) throws {
         let before = "(define-mapreduce job :input (distributed-files \"in\" :format 'json) :output (stdout) :map "
         let job = try JobText("\(before)(lambda (event) \(body)))")
         let plan = PlannedJob(try job.definition(), options: PlanOptions(parallelism: 1))
@@ -87,7 +87,7 @@ struct ProjectionTests {
         #expect(without.reason(.projection) == "records of format csv have no named fields")
     }
 
-    @Test func `records that are no maps are given to the map as written`() throws {
+    @Test func `records that are not maps are passed to the original map function`() throws {
         let plan = try JobText.plan(":map (lambda (offset event) (emit (get event :n) 1))", format: "'json")
 
         let whole = try #require(plan.optimised.map?.whole)
@@ -103,7 +103,7 @@ struct LineElisionTests {
         #"(let ((words (split line ","))) (for (w words) (emit w 1)))"#,
         #"(do (for (w (split line " ")) (emit w 1)) nil)"#,
     ])
-    func `one loop over the pieces of a line needs no lines`(body: String) throws {
+    func `a single loop over the tokens of a line allows line elision`(body: String) throws {
         let plan = try JobText.plan(":map (lambda (key line) \(body))")
 
         #expect(plan.optimised.rewrite(.lineElision)?.isApplied == true)
@@ -116,7 +116,7 @@ struct LineElisionTests {
         (#"(for (w (split line (str key))) (emit w 1))"#, "the separator isn't a constant"),
         (##"(for (w (split (lower line) #"[^a-z]+")) (emit w 1))"##, "the map isn't one loop over (split line …)"),
     ])
-    func `anything else needs them, and says why`(body: String, reason: String) throws {
+    func `any other map needs whole lines, and the plan reports why`(body: String, reason: String) throws {
         let plan = try JobText.plan(":map (lambda (key line) \(body))")
 
         #expect(plan.reason(.lineElision) == reason)
@@ -131,7 +131,7 @@ struct LineElisionTests {
 }
 
 extension Expression {
-    /// The names that each lambda inside captures.
+    /// The names that each nested lambda captures.
     fileprivate var innerCaptures: [[String]] {
         var found: [[String]] = []
         if case .lambda(let lambda) = self.kind { found.append(lambda.captured.map(\.name)) }

@@ -3,9 +3,9 @@ import Testing
 
 @testable import JobPlan
 
-/// What the checker says of fields, where it has seen some records.
+/// The field warnings that the checker derives from sampled records.
 @Suite struct SampledFieldTests {
-    /// Finds the same records in every source.
+    /// A sampler that returns one fixed record shape for `in/a.json`.
     private struct Sampler: RecordSampling {
         static let order: FieldShape = .fields([
             "id": .number, "code": .text, "user_id": .number, "note": .missing,
@@ -59,7 +59,7 @@ import Testing
         ("(when (= (get order :id) \"7\") (emit 1 1))", "number-as-text"),
         ("(emit 1 (sum (get order :tags)))", "text-as-number"),
     ])
-    func `text that is taken for a number is reported, and a number for text`(map: String, code: String) throws {
+    func `a string used as a number, or a number used as a string, is reported`(map: String, code: String) throws {
         #expect(try Self.found(map).map(\.code) == [code])
     }
 
@@ -69,7 +69,7 @@ import Testing
         "(emit (get order :code) (sum (map :price (get order :items))))", "(emit (get (assoc order :x 1) :x) 1)",
         "(when (= (get order :code) \"7\") (emit 1 (+ (get order :id) 1)))",
     ])
-    func `what records have, or may lack, is fine`(map: String) throws {
+    func `existing and optional fields are not reported`(map: String) throws {
         #expect(try Self.found(map).isEmpty)
     }
 
@@ -78,11 +78,11 @@ import Testing
     }
 
     @Test(arguments: ["(str folder (param \"month\") \".json\")", "(param \"input\" \"in/a.json\")"])
-    func `files are known by parameters and definitions too`(input: String) throws {
+    func `input paths are resolved through parameters and definitions`(input: String) throws {
         #expect(try Self.found("(emit (get order :idd) 1)", input: input).count == 1)
     }
 
-    @Test func `shapes of records are put together`() {
+    @Test func `record shapes are merged`() {
         let first = FieldShape.fields(["a": .text, "b": .missing, "c": .elements(.missing)])
         let second = FieldShape.fields(["a": .number, "b": .number, "c": .elements(.text), "d": .text])
 

@@ -18,13 +18,13 @@ import Testing
 
     private static let map = "(lambda (line) (emit line 1))"
 
-    @Test func `a reduce that only returns a value is reported, as its job writes nothing`() throws {
+    @Test func `a reduce that only returns a value is reported, because its job writes nothing`() throws {
         let warnings = try Self.warnings(":map \(Self.map) :reduce (lambda (word counts) (sum counts))")
 
         #expect(warnings == ["this :reduce never emits, so the job writes nothing"])
     }
 
-    @Test func `a map that hands nothing on is reported`() throws {
+    @Test func `a map that never emits is reported`() throws {
         let warnings = try Self.warnings(":map (lambda (line) (length line))")
 
         #expect(warnings == ["this :map never emits, so no record comes out of it"])
@@ -36,7 +36,7 @@ import Testing
         ("(lambda (word counts) (outer word))", "(define (inner x) (emit x 1)) (define (outer x) (inner x))"),
         ("made", "(define (make n) (lambda (word counts) (emit word n))) (define made (make 3))"),
     ])
-    func `one that emits under a condition or through other functions isn't`(reduce: String, text: String) throws {
+    func `a function that emits conditionally or through other functions is not reported`(reduce: String, text: String) throws {
         #expect(try Self.warnings(":map \(Self.map) :reduce \(reduce)", text).isEmpty)
     }
 }

@@ -36,8 +36,8 @@ struct StreamDefinitionTests {
         #expect(settings.memoryBytes == 64 << 20)
     }
 
-    /// What surrounds an emission, and what variables are called, says nothing about the state of a window.
-    @Test func `what a window groups by is told in the words of the program`() throws {
+    /// The code around an `emit` and the names of variables do not affect the state of a window.
+    @Test func `the grouping of a window is described by the expressions of the program`() throws {
         let plain = try StreamText.job(":map (lambda (e) (emit (get e :user) (get e :spent)))").stream()
         let edited = try StreamText.job(
             ":map (lambda (r) (when (> (get r :spent) 0) (emit (get r :user) (get r :spent))))"
@@ -54,7 +54,7 @@ struct StreamDefinitionTests {
         #expect(try StreamText.processor(key: ":user").stream().grouping == ":user")
     }
 
-    @Test func `the parts of unions are sources with the names on the way to them`() throws {
+    @Test func `nested unions are flattened into sources named by their path`() throws {
         let union = """
             (union (kafka-topic "a") (union (kafka-topic "b") :c (kafka-topic "c"))
                    :d (union (kafka-topic "d") :e (kafka-topic "e")))
@@ -76,7 +76,7 @@ struct StreamDefinitionTests {
         "(union (kafka-topic \"a\" :format 'text) (kafka-topic \"b\"))", "(union (param \"x\" 5))",
         "(union :a (param \"x\" nil))",
     ])
-    func `what makes no union is refused at its place`(union: String) throws {
+    func `an invalid union is refused`(union: String) throws {
         let text = """
             (define source \(union))
             (define-streaming-job job :input source :window (global-window) \(Self.functions))
@@ -85,7 +85,7 @@ struct StreamDefinitionTests {
         #expect(try JobText(text).streamProblems().map(\.code) == ["option-value"])
     }
 
-    @Test func `a stream that says little gets the defaults`() throws {
+    @Test func `omitted options get their defaults`() throws {
         let definition = try StreamText.job(Self.functions).stream()
 
         let settings = definition.settings
@@ -119,7 +119,7 @@ struct StreamDefinitionTests {
         (":time words", "option-type"), (":time two", "parameter-count"), (":memory words", "option-value"),
         (":late late", "option-type"),
     ])
-    func `a wrong value is refused where it was computed`(option: String, code: String) throws {
+    func `an invalid value is reported at the expression that computed it`(option: String, code: String) throws {
         let before = """
             (define words "a b") (define none 0) (define late (global-window)) (define two split)
             """
@@ -158,7 +158,7 @@ struct StreamDefinitionTests {
         )
     }
 
-    @Test func `all problems come at once`() throws {
+    @Test func `all problems are reported together`() throws {
         let job = try StreamText.job(
             "\(Self.functions) :memory words :late words :idle-after words",
             before: "(define words \"a b\")"
@@ -170,7 +170,7 @@ struct StreamDefinitionTests {
 }
 
 struct ProcessorDefinitionTests {
-    @Test func `the map emits the group and the fields that aggregates are over, each once`() throws {
+    @Test func `the map emits the group and each aggregated field once`() throws {
         let definition = try StreamText.processor(
             steps: "(filter :valid) (map parse-json) (flat-map :items)",
             key: "[:user :page]",
@@ -217,7 +217,7 @@ struct ProcessorDefinitionTests {
         (":user", ":n (top words :x)", "option-value"), (":user", ":n (sum two)", "parameter-count"),
         ("field", ":user (count)", "duplicate-name"), ("[:user field]", ":n (count)", "duplicate-name"),
     ])
-    func `a wrong value in a clause is refused where it was computed`(
+    func `an invalid computed value in a clause is refused`(
         key: String,
         aggregates: String,
         code: String

@@ -34,7 +34,7 @@ struct StreamExplanationTests {
         #expect(text.contains("  + choose-slide: no slide is given: a window begins every 30 s, a tenth of the size\n"))
     }
 
-    @Test func `settings are shown in words, side outputs too`() throws {
+    @Test func `settings and side outputs are described in words`() throws {
         let text = try Self.explain(
             """
             (define-streaming-job job :input (kafka-stream "events" :sasl-password "hunter2")
@@ -59,7 +59,7 @@ struct StreamExplanationTests {
         #expect(!text.contains("hunter2"))
     }
 
-    @Test func `the JSON form has the plans and the rewrites with places`() throws {
+    @Test func `the JSON form has the plans and the rewrites with locations`() throws {
         guard case .object(let members) = try Self.explain(StreamText.realTimeAnalytics).json else {
             Issue.record("the explanation is an object")
             return
@@ -86,7 +86,7 @@ struct StreamExplanationTests {
 }
 
 extension String {
-    /// The text between two others.
+    /// Returns the substring between `start` and `end`.
     fileprivate func components(after start: String, before end: String) -> String? {
         guard let head = self.firstRange(of: start) else { return nil }
         guard let tail = self[head.upperBound...].firstRange(of: end) else { return nil }

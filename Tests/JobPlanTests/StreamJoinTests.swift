@@ -17,7 +17,7 @@ import Testing
         try self.job(join, source: "(union :orders (kafka-topic \"o\") \(parts))").streamPlan()
     }
 
-    @Test func `the map says of which side a record is, and gives it the key of that side`() throws {
+    @Test func `the map tags each record with its side and emits it under the key of that side`() throws {
         let plan = try Self.plan("(join (:payments :order) (:orders :id) :to 5)")
 
         #expect(
@@ -30,7 +30,7 @@ import Testing
         #expect(plan.stages.map(\.isKeyed) == [true])
     }
 
-    @Test func `a side has all parts of the union that is called so`() throws {
+    @Test func `a side includes all sources of the union with its name`() throws {
         let cash = "(union (kafka-topic \"d\") :old (kafka-topic \"e\"))"
         let parts = ":payments (union :card (kafka-topic \"c\") :cash \(cash))"
         let plan = try Self.plan("(join (:payments :order) (:orders :id) :to 5)", parts: parts)
@@ -39,7 +39,7 @@ import Testing
         #expect(plan.mapText.contains("(if (or \(names)) (emit (get record :order) [false record])"))
     }
 
-    @Test func `without a function the left record's fields lie over those of the right one`() throws {
+    @Test func `without a function, the fields of the left record override those of the right`() throws {
         let plan = try Self.plan("(join (:orders :id) (:payments :order) :to \"1 min\")")
 
         guard case .join(let join) = plan.stages[0].operation else {
@@ -50,7 +50,7 @@ import Testing
         #expect(join.from == 0 && join.to == 60_000)
     }
 
-    @Test func `checkpoints call a join after its sides, and its state means its keys and its interval`() throws {
+    @Test func `the ID of a join comes from its sides, and its state shape from its keys and interval`() throws {
         let join = "(join (:orders [:id]) (:payments [(lambda (p) (lower (get p :id)))]) :from -60000 :to \"1 h\")"
         let stage = try Self.plan(join).stages[0]
         let named = try Self.plan(join.dropLast() + " :name \"paid\" (lambda (a b) a))").stages[0]
@@ -78,7 +78,7 @@ import Testing
         ),
         ("(union :orders (generate) :payments-2 (generate))", "has no source :payments,"),
     ])
-    func `sources that are known late are held against the sides then`(source: String, message: String) throws {
+    func `computed sources are checked against the sides when they are known`(source: String, message: String) throws {
         let job = try Self.job(
             "(join (:orders :id) (:payments :order) :to 5)",
             source: "source",

@@ -37,7 +37,7 @@ struct StreamPlanTests {
         )
     }
 
-    @Test func `fields of the time come behind those of the map`() throws {
+    @Test func `the fields of the time function come after those of the map`() throws {
         let plan = try StreamText.plan(
             ":time (lambda (e) (+ (get e :ts) (get e :shift 0))) :map (lambda (e) (emit (get e :user) (get e :ts)))"
         )
@@ -55,7 +55,7 @@ struct StreamPlanTests {
         ":time (lambda (e) (count e)) :map (lambda (e) (emit (get e :user) 1))",
         ":time :ts :map (lambda (e) (emit (get e :user) (count e)))",
     ])
-    func `one use of the whole record keeps it whole for both`(options: String) throws {
+    func `one use of the whole record disables projection for both the map and the time`(options: String) throws {
         let plan = try StreamText.plan(options)
 
         #expect(plan.decode.fields == nil)
@@ -72,7 +72,7 @@ struct StreamPlanTests {
         #expect(plan.rewrite(.projection)?.reason == "records of format text have no named fields")
     }
 
-    @Test func `helpers and parameters are built in`() throws {
+    @Test func `helpers and parameters are inlined`() throws {
         let plan = try StreamText.plan(
             """
             :time (lambda (e) (stamp e)) :map (lambda (offset e) (emit (get e :user) (param "n" 3)))
@@ -87,7 +87,7 @@ struct StreamPlanTests {
         #expect(plan.rewrites.contains { $0.reason == "time: functions built in: stamp" })
     }
 
-    @Test func `a processor's functions are built into its map`() throws {
+    @Test func `the functions of a processor are inlined into its map`() throws {
         let plan = try StreamText.processor(
             steps: "(filter big) (map (lambda (r) (get r :payload)))",
             key: "(lambda (r) (lower (get r :user)))",
@@ -105,7 +105,7 @@ struct StreamPlanTests {
         #expect(plan.aggregateTexts == ["sum 0", "max 0"])
     }
 
-    @Test func `nothing travels that only counts`() throws {
+    @Test func `a processor that only counts shuffles no values`() throws {
         let plan = try StreamText.processor().streamPlan()
 
         #expect(plan.mapText == "(lambda (user) (emit user nil))")
@@ -148,7 +148,7 @@ struct ColumnPlacementTests {
         #expect(plan.aggregateTexts == ["sum 0", "sum 1"])
     }
 
-    @Test func `a value that is read whole too is a column beside its parts`() throws {
+    @Test func `a value that is also read whole gets a column in addition to its parts`() throws {
         let plan = try StreamText.plan(
             """
             :map (lambda (e) (emit (get e :user) (get e :x)))
@@ -159,7 +159,7 @@ struct ColumnPlacementTests {
         #expect(plan.mapText == "(lambda (user x) (emit user [x (if (nil? x) 0 1)]))")
     }
 
-    @Test func `only the count of values ships none`() throws {
+    @Test func `a reduce that only counts its values shuffles none of them`() throws {
         let plan = try StreamText.plan("\(Self.reading) :reduce (lambda (k vs) (emit k (count vs)))")
 
         #expect(plan.mapText == "(lambda (user) (emit user nil))")
@@ -167,7 +167,7 @@ struct ColumnPlacementTests {
         #expect(plan.aggregateTexts == ["count"])
     }
 
-    @Test func `a value that could fail is still computed where only the count is needed`() throws {
+    @Test func `a value that could fail is still computed if only the count is needed`() throws {
         let plan = try StreamText.plan(
             ":map (lambda (e) (emit (get e :user) (/ 1 (get e :x)))) :reduce (lambda (k vs) (emit k (count vs)))"
         )
@@ -176,7 +176,7 @@ struct ColumnPlacementTests {
     }
 
     @Test(arguments: [
-        // Records that are no maps have no fields, and nothing before the emit says that they are.
+        // Only maps have fields, and nothing before the emit proves that the record is a map.
         (":map (lambda (e) (emit 1 e))", "(sum (map :x vs))", "(get value :x)"),
         (
             ":map (lambda (e) (emit (get e :user) e))", "(sum (map (lambda (v) (* 2 (get v :x))) vs))",
@@ -184,7 +184,7 @@ struct ColumnPlacementTests {
         ),
         (":map (lambda (e) (emit (get e :user) (get e :x)))", "(count (map (lambda (v) (+ v 1)) vs))", "(+ v 1)"),
     ])
-    func `what could fail stays behind the window`(map: String, aggregate: String, part: String) throws {
+    func `an expression that could fail is evaluated after the window`(map: String, aggregate: String, part: String) throws {
         let plan = try StreamText.plan("\(map) :reduce (lambda (k vs) (emit k \(aggregate)))")
 
         #expect(plan.aggregateTexts == nil)
@@ -192,7 +192,7 @@ struct ColumnPlacementTests {
         #expect(reason.contains(part) && reason.contains("could fail"), "\(reason)")
     }
 
-    @Test func `a field that was read before shows that others can be`() throws {
+    @Test func `an earlier field access proves that other fields can be read`() throws {
         let plan = try StreamText.plan(
             """
             :map (lambda (e) (when (get e :valid) (emit 1 e)))
@@ -203,7 +203,7 @@ struct ColumnPlacementTests {
         #expect(plan.mapText == "(lambda (valid x) (when valid (emit 1 x)))")
     }
 
-    @Test func `what is read in a branch that isn't taken shows nothing`() throws {
+    @Test func `a field access in a conditional branch proves nothing`() throws {
         let plan = try StreamText.plan(
             """
             :map (lambda (e) (do (when (param "x") (emit 2 (get e :y))) (emit 1 e)))
@@ -233,7 +233,7 @@ struct ColumnPlacementTests {
         #expect(plan.columnCount == 1)
     }
 
-    @Test func `an emit that can't be seen keeps the values`() throws {
+    @Test func `an emit that is passed as a value prevents aggregation`() throws {
         let plan = try StreamText.plan(
             """
             :map (lambda (e) (do (get e :user) (for-each (lambda (f) (f 1 e)) [emit])))
@@ -256,7 +256,7 @@ struct ColumnPlacementTests {
         ("(sum vs)", "the combiner isn't needed: the aggregates of reduce are kept as records come"),
         ("(sort vs)", "the combiner isn't used: a window keeps its values as they are"),
     ])
-    func `a combiner isn't run, and the plan says so`(value: String, reason: String) throws {
+    func `a combiner is not run, and the plan reports why`(value: String, reason: String) throws {
         let plan = try StreamText.plan("\(Self.reading) :combiner sum :reduce (lambda (k vs) (emit k \(value)))")
 
         #expect(plan.rewrite(.combiner)?.reason == reason)

@@ -32,7 +32,7 @@ enum StreamText {
                 :duration (sum :time-on-page)))))
         """
 
-    /// A streaming job with these options besides a source and a window.
+    /// Returns a streaming job with these options in addition to a source and a window.
     static func job(_ options: String, before: String = "", window: String = "(tumbling-window 1000)") throws -> JobText
     {
         try JobText(
@@ -44,7 +44,7 @@ enum StreamText {
         try self.job(options, before: before).streamPlan()
     }
 
-    /// A processor with these clauses before its window, its key and its aggregates.
+    /// Returns a processor with these steps before its window, and with this key and these aggregates.
     static func processor(
         steps: String = "",
         key: String = ":user",
@@ -64,7 +64,7 @@ enum StreamText {
 extension StreamPlan {
     var mapText: String { ExpressionPrinter().text(self.map.closure.lambda) }
 
-    /// The reduce as a program would write it.
+    /// The reduce as source text.
     var reduceText: String {
         switch self.reduce {
         case nil: ""
@@ -73,7 +73,7 @@ extension StreamPlan {
         }
     }
 
-    /// `sum 0`, `count`; nil for a general reduce.
+    /// The aggregates as strings such as `sum 0` and `count`, or nil for a general reduce.
     var aggregateTexts: [String]? {
         guard case .aggregates(let aggregates, _) = self.reduce else { return nil }
         return aggregates.map { $0.function.name + ($0.column.map { " \($0)" } ?? "") }

@@ -2,7 +2,7 @@ import FluentSyntax
 
 @testable import JobPlan
 
-/// Word count of the language's specification, built by hand.
+/// The word count of the language specification, built by hand.
 enum WordCount {
     static let key = Variable(id: 1, name: "key")
     static let line = Variable(id: 2, name: "line")

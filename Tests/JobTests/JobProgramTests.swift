@@ -7,7 +7,7 @@ import Testing
 /// The programs that come with Weir.
 @Suite struct JobProgramTests {
     @Test(arguments: programs)
-    func `a program of the repository checks without a complaint`(path: String) throws {
+    func `a program of the repository has no diagnostics`(path: String) throws {
         let bytes = try Data(contentsOf: Self.root.appending(path: path))
 
         let connectors = ConnectorCheck(ConnectorCatalog.standard.declarations)
@@ -39,7 +39,7 @@ import Testing
         .deletingLastPathComponent()
 
     private static func names(in folder: String) -> [String] {
-        // A folder that can't be listed has no programs; that the folders are there is for TidyTests.
+        // A folder that cannot be listed has no programs. TidyTests checks that the folders exist.
         let names = (try? FileManager.default.contentsOfDirectory(atPath: self.root.appending(path: folder).path)) ?? []
         return names.filter { !$0.hasPrefix(".") }.sorted()
     }

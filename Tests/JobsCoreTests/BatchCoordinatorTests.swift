@@ -35,7 +35,7 @@ struct BatchCoordinatorTests {
         #expect(coordinator.step(.sinksCommitted) == [.stateChanged(.finished)])
     }
 
-    @Test func `a user's error fails the job at once even where restarts are allowed`() {
+    @Test func `a user error fails the job immediately, even if restarts are allowed`() {
         var coordinator = BatchCoordinator.makeRunning(stages: [(2, true)], weights: [1, 1], restartLimit: 3)
         let failure = JobFailure(.userError, message: "division by zero")
 
@@ -45,7 +45,7 @@ struct BatchCoordinatorTests {
         #expect(coordinator.failure == failure)
     }
 
-    @Test func `sinks are aborted only when nothing runs any more`() {
+    @Test func `sinks are aborted only after all subtasks have stopped`() {
         var coordinator = BatchCoordinator.makeRunning(stages: [(2, true)], weights: [1, 1])
         _ = coordinator.step(.subtaskFailed(.make(0, 0), .transient))
 
@@ -55,7 +55,7 @@ struct BatchCoordinatorTests {
         #expect(coordinator.step(.sinksAborted) == [.stateChanged(.failed)])
     }
 
-    @Test func `an attempt that breaks while it is stopped has only stopped`() {
+    @Test func `a failure of an attempt that is being cancelled is treated as a stop`() {
         var coordinator = BatchCoordinator.makeRunning(stages: [(2, true)], weights: [1, 1])
         _ = coordinator.step(.subtaskFailed(.make(0, 0), .transient))
 
@@ -65,7 +65,7 @@ struct BatchCoordinatorTests {
         #expect(coordinator.failure == .transient)
     }
 
-    @Test func `a failed subtask without exchange starts again alone and reads its splits anew`() {
+    @Test func `without an exchange, a failed subtask restarts alone and rereads its splits`() {
         var coordinator = BatchCoordinator.makeRunning(stages: [(2, true)], weights: [5, 4], restartLimit: 1)
         _ = coordinator.step(.splitsRequested(.make(0, 0)))
         _ = coordinator.step(.splitFinished(.make(0), by: .make(0, 0)))
@@ -83,7 +83,7 @@ struct BatchCoordinatorTests {
         #expect(coordinator.progress.finishedSplitCount == 0)
     }
 
-    @Test func `with an exchange every subtask starts again once all have stopped`() {
+    @Test func `with an exchange, all subtasks restart once all have stopped`() {
         var coordinator = BatchCoordinator.makeRunning(stages: [(1, true), (1, false)], weights: [5], restartLimit: 1)
         _ = coordinator.step(.splitsRequested(.make(0, 0)))
 
@@ -132,7 +132,7 @@ struct BatchCoordinatorTests {
         #expect(coordinator.step(.sinksAborted) == [.stateChanged(.failed)])
     }
 
-    @Test func `what fails before sinks are touched aborts nothing`() {
+    @Test func `a failure before the sinks are prepared aborts nothing`() {
         var coordinator = BatchCoordinator.make()
 
         let effects = coordinator.step(.preparationFailed(.transient))
@@ -156,7 +156,7 @@ struct BatchCoordinatorTests {
         #expect(progress.stages.map(\.runningCount) == [1, 0])
     }
 
-    @Test func `a reader that calls itself finished before its splits are read is a fault of the caller`() async {
+    @Test func `a reader that reports completion before its splits are read causes a trap`() async {
         await #expect(processExitsWith: .failure) {
             var coordinator = BatchCoordinator.makeRunning(stages: [(1, true)], weights: [5])
             _ = coordinator.step(.splitsRequested(.make(0, 0)))

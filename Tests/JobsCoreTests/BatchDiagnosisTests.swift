@@ -2,11 +2,11 @@ import JobsCore
 import Testing
 
 @Suite struct BatchDiagnosisTests {
-    @Test func `a job whose subtasks are busy and evenly loaded has nothing amiss`() {
+    @Test func `a job whose subtasks are busy and evenly loaded has no problems`() {
         #expect(BatchDiagnosis(.healthy).verdicts == [.noProblems])
     }
 
-    @Test func `one that has read nothing is starting, and nothing else is said of it`() {
+    @Test func `a job that has read nothing is reported only as starting`() {
         var status = BatchStatus.healthy
         status.inputRecords = 0
         status.spilledBytes = 5
@@ -14,7 +14,7 @@ import Testing
         #expect(BatchDiagnosis(status).verdicts == [.starting])
     }
 
-    @Test func `a reduce that few keys keep busy is named with its subtask`() {
+    @Test func `a skewed reduce is reported with its busiest subtask`() {
         var status = BatchStatus.healthy
         status.operators[1].notify(of: [SubtaskStatus.with(90_000, number: 0), .with(5_000, number: 1)])
 
@@ -32,7 +32,7 @@ import Testing
         #expect(BatchDiagnosis(status).verdicts == [.noProblems], "some subtasks have nothing left to read")
     }
 
-    @Test func `every verdict has a text that ends without a full stop`() {
+    @Test func `every verdict has a distinct description without a final full stop`() {
         let verdicts: [BatchDiagnosis.Verdict] = [
             .starting, .uneven(operator: "reduce", subtask: 3, count: 8, percent: 71), .slowInput(busyPercent: 3),
             .spilling(bytes: 1 << 30), .noProblems,
@@ -44,7 +44,7 @@ import Testing
 }
 
 @Suite struct SubtaskStatusTests {
-    @Test func `of many subtasks those are told of that got most, in their order`() {
+    @Test func `only the subtasks with the most records are reported, ordered by number`() {
         var status = BatchStatus.healthy.operators[1]
 
         status.notify(of: (0..<100).map { .with($0 == 7 ? 1_000 : $0, number: $0) })
@@ -69,7 +69,7 @@ extension SubtaskStatus {
 }
 
 extension BatchStatus {
-    /// One of two subtasks for each operator, half way through its input.
+    /// The status of a job with two subtasks per operator, halfway through its input.
     fileprivate static var healthy: BatchStatus {
         var status = BatchStatus(job: "count", state: "running")
         status.elapsedMilliseconds = 60_000

@@ -3,7 +3,7 @@ import Testing
 @testable import JobsCore
 
 @Suite struct CheckpointCoordinatorTests {
-    @Test func `the first checkpoint begins an interval behind the first tick`() {
+    @Test func `the first checkpoint starts one interval after the first tick`() {
         var coordinator = CheckpointCoordinator.make()
 
         #expect(coordinator.step(.tick(now: 5_000)) == [])
@@ -12,7 +12,7 @@ import Testing
         #expect(coordinator.pendingNumber == 1)
     }
 
-    @Test func `it is written when every part has come, and exists when it is written`() {
+    @Test func `a checkpoint is stored when all parts have arrived, and completes when it is stored`() {
         var coordinator = CheckpointCoordinator.make(pendingAt: 10_000)
 
         #expect(coordinator.step(.acknowledged(1, subtask: 1)) == [])
@@ -24,7 +24,7 @@ import Testing
         #expect(coordinator.pendingNumber == nil)
     }
 
-    @Test func `nothing is stored before every part has come`() {
+    @Test func `nothing is stored before all parts have arrived`() {
         var coordinator = CheckpointCoordinator.make(pendingAt: 10_000)
         _ = coordinator.step(.acknowledged(1, subtask: 0))
 
@@ -33,7 +33,7 @@ import Testing
         #expect(coordinator.pendingNumber == 1)
     }
 
-    @Test func `the interval counts from start to start`() {
+    @Test func `the interval is measured from start to start`() {
         var coordinator = CheckpointCoordinator.make(pendingAt: 10_000)
         coordinator.complete(1, now: 13_000)
 
@@ -41,7 +41,7 @@ import Testing
         #expect(coordinator.step(.tick(now: 20_000)) == [.trigger(2)])
     }
 
-    @Test func `a pause is kept behind one that took long`() {
+    @Test func `the minimum pause is kept after a slow checkpoint`() {
         var coordinator = CheckpointCoordinator.make(pendingAt: 10_000) { $0.minimumPause = 3_000 }
         coordinator.complete(1, now: 19_000)
 
@@ -49,7 +49,7 @@ import Testing
         #expect(coordinator.step(.tick(now: 22_000)) == [.trigger(2)])
     }
 
-    @Test func `one that isn't complete in time is given up, and the next one is taken`() {
+    @Test func `a checkpoint that times out is abandoned, and the next one is taken`() {
         var coordinator = CheckpointCoordinator.make(pendingAt: 10_000) { $0.timeout = 4_000 }
         _ = coordinator.step(.acknowledged(1, subtask: 0))
 
@@ -60,7 +60,7 @@ import Testing
         #expect(coordinator.step(.tick(now: 20_000)) == [.trigger(2)])
     }
 
-    @Test func `one that waits too long for what is on its way overtakes it, once`() {
+    @Test func `a checkpoint that exceeds the alignment timeout becomes unaligned, once`() {
         var coordinator = CheckpointCoordinator.make(pendingAt: 10_000) { $0.alignmentTimeout = 4_000 }
         _ = coordinator.step(.acknowledged(1, subtask: 0))
 
@@ -73,7 +73,7 @@ import Testing
         #expect(coordinator.step(.tick(now: 24_000)) == [.unalign(2)])
     }
 
-    @Test func `one that somebody asked for, or that is the last, waits for what is on its way`() {
+    @Test func `a requested or final checkpoint stays aligned`() {
         var asked = CheckpointCoordinator.make { $0.alignmentTimeout = 1_000 }
         var stopped = asked
 
@@ -83,7 +83,7 @@ import Testing
         #expect(stopped.step(.tick(now: 50_000)) == [])
     }
 
-    @Test func `one that is being written isn't given up`() {
+    @Test func `a checkpoint that is being stored does not time out`() {
         var coordinator = CheckpointCoordinator.make(pendingAt: 10_000) { $0.timeout = 4_000 }
         coordinator.acknowledgeAll(1)
 
@@ -91,7 +91,7 @@ import Testing
         #expect(coordinator.step(.stored(1, now: 51_000)) == [.complete(1)])
     }
 
-    @Test func `one that can't be written is given up, and the one before stays`() {
+    @Test func `a checkpoint that cannot be stored is abandoned, and the previous one is kept`() {
         var coordinator = CheckpointCoordinator.make(pendingAt: 10_000)
         coordinator.complete(1, now: 11_000)
         _ = coordinator.step(.tick(now: 20_000))
@@ -102,14 +102,14 @@ import Testing
         #expect(coordinator.step(.tick(now: 30_000)) == [.trigger(3)])
     }
 
-    @Test func `one that is asked for begins at once`() {
+    @Test func `a requested checkpoint starts immediately`() {
         var coordinator = CheckpointCoordinator.make { $0.interval = nil }
 
         #expect(coordinator.step(.tick(now: 1_000_000)) == [])
         #expect(coordinator.step(.requested(now: 1_000_001)) == [.trigger(1)])
     }
 
-    @Test func `one that is asked for while another is taken comes behind it`() {
+    @Test func `a checkpoint that is requested during another one starts after it`() {
         var coordinator = CheckpointCoordinator.make(pendingAt: 10_000)
 
         #expect(coordinator.step(.requested(now: 10_001)) == [])
@@ -120,7 +120,7 @@ import Testing
         #expect(coordinator.step(.tick(now: 10_005)) == [])
     }
 
-    @Test func `only the newest are kept, and the oldest goes first`() {
+    @Test func `only the newest checkpoints are kept, and the oldest is removed first`() {
         var coordinator = CheckpointCoordinator.make(retained: [3, 5, 8]) { $0.retainedCount = 2 }
         _ = coordinator.step(.tick(now: 0))
         _ = coordinator.step(.tick(now: 10_000))
@@ -130,7 +130,7 @@ import Testing
         #expect(coordinator.newest == 9)
     }
 
-    @Test func `a stop comes behind a last checkpoint, once`() {
+    @Test func `a stop takes effect once, after a final checkpoint`() {
         var coordinator = CheckpointCoordinator.make()
 
         #expect(coordinator.step(.stopRequested(now: 100)) == [.triggerLast(1)])
@@ -141,7 +141,7 @@ import Testing
         #expect(coordinator.step(.tick(now: 1_000_000)) == [])
     }
 
-    @Test func `a checkpoint that was under way when a stop was asked for isn't the last`() {
+    @Test func `a checkpoint that is in progress when a stop is requested is not the final one`() {
         var coordinator = CheckpointCoordinator.make(pendingAt: 10_000)
 
         #expect(coordinator.step(.stopRequested(now: 10_001)) == [])
@@ -152,7 +152,7 @@ import Testing
         #expect(coordinator.step(.stored(2, now: 10_004)) == [.complete(2), .stop])
     }
 
-    @Test func `a last checkpoint that is given up is taken again`() {
+    @Test func `an abandoned final checkpoint is retried`() {
         var coordinator = CheckpointCoordinator.make()
         _ = coordinator.step(.stopRequested(now: 100))
         coordinator.acknowledgeAll(1)
@@ -162,7 +162,7 @@ import Testing
         #expect(!coordinator.isLast(1) && coordinator.isLast(2))
     }
 
-    @Test func `a stop fails when no last checkpoint can be written for ten seconds`() {
+    @Test func `a stop fails if no final checkpoint can be stored for ten seconds`() {
         var coordinator = CheckpointCoordinator.make()
         var effects = coordinator.step(.stopRequested(now: 1_000))
 
@@ -179,7 +179,7 @@ import Testing
         #expect(coordinator.step(.tick(now: 80_000)) == [])
     }
 
-    @Test func `numbers go on behind those that were given up before a restart`() {
+    @Test func `numbering continues after checkpoints that were abandoned before a restart`() {
         var coordinator = CheckpointCoordinator.make(retained: [3], lastNumber: 7)
 
         #expect(coordinator.newest == 3)
@@ -187,7 +187,7 @@ import Testing
         #expect(coordinator.step(.requested(now: 0)) == [.trigger(9)])
     }
 
-    @Test func `the checkpoint at the end of the input counts among those that are kept`() {
+    @Test func `the checkpoint at the end of the input is one of the retained checkpoints`() {
         var coordinator = CheckpointCoordinator.make(retained: [3, 5, 8]) { $0.retainedCount = 3 }
 
         let number = coordinator.takeNumber()
@@ -198,7 +198,9 @@ import Testing
 }
 
 extension CheckpointCoordinator {
-    /// With two subtasks; `pendingAt`: when its first checkpoint has just begun.
+    /// Returns a coordinator with two subtasks.
+    ///
+    /// If `pendingAt` is set, its first checkpoint has just started at that time.
     static func make(
         retained: [Int64] = [],
         lastNumber: Int64 = 0,

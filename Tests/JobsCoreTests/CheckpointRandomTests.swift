@@ -5,14 +5,14 @@ import Testing
 
 @Suite struct CheckpointRandomTests {
     @Test(arguments: 0..<UInt64(400))
-    func `checkpoints are whole, few and go on, whatever breaks`(seed: UInt64) {
+    func `checkpoints are complete, bounded in number and keep being taken under any faults`(seed: UInt64) {
         var world = CheckpointWorld(seed: seed)
 
         world.run()
     }
 
-    /// So that the invariants aren't about worlds in which nothing happens.
-    @Test func `the worlds complete, lose and fail checkpoints`() {
+    /// Ensures that the invariants do not hold vacuously.
+    @Test func `the simulations complete, time out and fail checkpoints`() {
         var completed = 0
         var timedOut = 0
         var failed = 0
@@ -33,7 +33,9 @@ import Testing
     }
 }
 
-/// Subtasks that answer late or never, and a store that fails now and then; it keeps its own books of every checkpoint.
+/// A simulation of subtasks that reply late or never, and of a store that fails occasionally.
+///
+/// It tracks every checkpoint independently of the coordinator.
 private struct CheckpointWorld {
     private enum Phase {
         case pending(acknowledged: Set<Int>)
@@ -52,7 +54,7 @@ private struct CheckpointWorld {
     private var lastNumber: Int64
     private var pending: (number: Int64, phase: Phase)?
     private var kept: [Int64]
-    /// Parts on their way, in no order.
+    /// The parts in flight, in no particular order.
     private var parts: [(number: Int64, subtask: Int)] = []
     private var lastOne: Int64?
     private var hasStopped = false
@@ -85,7 +87,7 @@ private struct CheckpointWorld {
         self.seed = seed
     }
 
-    /// Lets things break for a while, then nothing, and demands another checkpoint.
+    /// Injects faults for a while, then stops them and requires another checkpoint to complete.
     mutating func run() {
         for _ in 0..<600 { self.act() }
         self.isFaulty = false
@@ -121,7 +123,7 @@ private struct CheckpointWorld {
     private mutating func deliverPart() {
         guard !self.parts.isEmpty else { return }
         let part = self.parts.remove(at: self.random.next(in: 0..<self.parts.count))
-        // Some get lost, some come twice.
+        // Some parts are lost and some are duplicated.
         if self.isFaulty, self.random.chance(percent: 8) { return }
         if self.isFaulty, self.random.chance(percent: 10) { self.parts.append(part) }
         if let pending = self.pending, pending.number == part.number, case .pending(var acknowledged) = pending.phase {
@@ -140,7 +142,7 @@ private struct CheckpointWorld {
         self.apply(.stored(pending.number, now: self.now))
     }
 
-    /// What is said of a checkpoint that is long over, or hasn't come so far.
+    /// Applies an input for a checkpoint that has already ended or has not reached that phase.
     private mutating func applyStale() {
         if let pending = self.pending, case .pending = pending.phase, self.random.chance(percent: 50) {
             return self.apply(.stored(pending.number, now: self.now))

@@ -18,13 +18,13 @@ import Testing
         #expect((14 * Self.minute...15 * Self.minute).contains(now))
     }
 
-    @Test func `a pause that an error asks for is never shorter`() {
+    @Test func `a pause is never shorter than the error requests`() {
         var retryPolicy = DeliveryRetryPolicy(now: 0)
 
         #expect(retryPolicy.pause(2 * Self.minute, now: 0, isStopping: false) == 2 * Self.minute)
     }
 
-    @Test func `a stream that is to stop waits a minute from then on`() {
+    @Test func `a stopping stream retries for only one more minute`() {
         var retryPolicy = DeliveryRetryPolicy(now: 0)
         _ = retryPolicy.pause(5_000, now: 10 * Self.minute, isStopping: false)
 

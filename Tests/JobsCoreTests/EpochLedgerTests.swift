@@ -15,7 +15,7 @@ import Testing
         #expect(ledger.remainder == [])
     }
 
-    @Test func `what a checkpoint that was given up held belongs to the next that completes`() {
+    @Test func `the output of an abandoned checkpoint belongs to the next one that completes`() {
         var ledger = EpochLedger<String>()
         ledger.add(["a"], of: 1)
         ledger.abandon(1)
@@ -28,7 +28,7 @@ import Testing
         #expect(ledger.remainder == [])
     }
 
-    @Test func `a part that comes after its checkpoint was given up is carried over`() {
+    @Test func `a part that arrives after its checkpoint was abandoned is carried over`() {
         var ledger = EpochLedger<String>()
         ledger.abandon(1)
         ledger.add(["late"], of: 1)
@@ -36,7 +36,7 @@ import Testing
         #expect(ledger.outputs(of: 2) == ["late"])
     }
 
-    @Test func `at the end nothing is left out`() {
+    @Test func `the remainder contains all output that is in no completed checkpoint`() {
         var ledger = EpochLedger<String>()
         ledger.add(["a"], of: 1)
         ledger.abandon(1)
@@ -53,7 +53,7 @@ import Testing
         var held: [Int] = []
 
         for checkpoint in Int64(1)..<Int64(40) {
-            // Parts of this one, and some of earlier ones that were given up.
+            // Add parts of this checkpoint, and some late parts of earlier ones.
             for _ in 0..<random.next(in: 0..<4) {
                 let late = random.next(in: 0..<5) == 0 && checkpoint > 1
                 ledger.add([written], of: late ? checkpoint - 1 : checkpoint)

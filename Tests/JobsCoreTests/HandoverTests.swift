@@ -10,7 +10,7 @@ import Testing
         var catalog = JobCatalog()
         var index: UInt64 = 0
 
-        /// Returns the number in the outcome; nil if the command was refused.
+        /// Applies a command and returns the number in its outcome, or nil if it was refused.
         @discardableResult mutating func apply(_ command: JobCommand) -> UInt64? {
             self.index += 1
             let bytes = try? self.catalog.apply(command.encoded, at: LogIndex(rawValue: self.index))

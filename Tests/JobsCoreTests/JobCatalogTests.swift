@@ -40,7 +40,7 @@ import Testing
         #expect(catalog[1]?.checkpoints == [Self.checkpoint("a", 7), Self.checkpoint("b", 2)])
     }
 
-    @Test func `a checkpoint may be proposed again, as its run may not have heard that it is there`() {
+    @Test func `a checkpoint may be proposed again, because its run may have missed the acknowledgement`() {
         var catalog = Self.catalog([.submit(Self.submission), .begin(1)])
         let other = StreamCheckpoint(job: 1, stream: "a", number: 2, digest: 6, holders: [ReplicaID(node: 2)])
 
@@ -49,7 +49,7 @@ import Testing
         Self.check(&catalog, .checkpoint(1, epoch: 2, other), at: 5, gives: .refused)
     }
 
-    @Test func `a job goes on from the checkpoints of one that has stopped`() {
+    @Test func `a job resumes from the checkpoints of a stopped job`() {
         var successor = Self.submission
         successor.predecessor = 1
         var catalog = Self.catalog([
@@ -64,7 +64,7 @@ import Testing
         #expect(catalog.jobsWithState == [1, 6])
     }
 
-    @Test func `a submission is read as it was written, with a key, a trace, both or none`() {
+    @Test func `a submission round-trips with a key, a trace, both or neither`() {
         let trace = TraceContext(traceparent: "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-00")
         for (key, trace) in [(nil, nil), ([1, 2], nil), (nil, trace), ([1, 2], trace)] as [([UInt8]?, TraceContext?)] {
             var submission = Self.submission
@@ -81,7 +81,7 @@ import Testing
         }
     }
 
-    @Test func `what a submission says of restarts is read as it was written`() {
+    @Test func `the restart policy of a submission round-trips`() {
         let policies = [
             RestartPolicy(), RestartPolicy(limit: 0), RestartPolicy(delay: 5),
             RestartPolicy(limit: 7, delay: 5, longestDelay: 9),
@@ -100,14 +100,14 @@ import Testing
 
     private static let workers = [ReplicaID(node: 2), ReplicaID(node: 9, incarnation: 4), ReplicaID(node: 2)]
 
-    @Test func `where workers and files were is known until the next run says something else`() {
+    @Test func `the locations of workers and files are kept until a later run replaces them`() {
         let sites = [Self.workers, [ReplicaID(node: 7)]]
         let place = JobCommand.place(1, epoch: 2, Self.workers, sites: sites)
         let submitted: [JobCommand] = [.submit(Self.submission), .begin(1), place]
 
         #expect(Self.catalog(submitted)[1]?.workers == Self.workers)
         #expect(Self.catalog(submitted)[1]?.sites == sites)
-        // A run that is lost before it has workers must not hide from the third what the first has found.
+        // A run that is lost before it has workers must not erase what the previous run found.
         let begunAgain = submitted + [.begin(1), .begin(1)]
         #expect(Self.catalog(begunAgain)[1]?.sites == sites)
         #expect(Self.catalog(begunAgain)[1]?.workers == Self.workers)
@@ -115,7 +115,7 @@ import Testing
         #expect(Self.catalog(begunAgain + [.place(1, epoch: 5, [])])[1]?.workers == [])
     }
 
-    @Test func `a run learns what earlier ones may have written, and a submission nothing of that`() throws {
+    @Test func `the outputs of earlier runs are recorded for later runs, but not in the submission`() throws {
         var catalog = Self.catalog([
             .submit(Self.submission), .begin(1), .commit(1, epoch: 2, outputs: ["a", "b"]),
             .commit(1, epoch: 2, outputs: ["a"]), .commit(1, epoch: 2, outputs: []),
@@ -129,7 +129,7 @@ import Testing
         #expect(job.withoutNodes.program == Self.submission)
     }
 
-    @Test func `of more sites than a snapshot can hold some are kept`() throws {
+    @Test func `sites are truncated if they do not fit in a snapshot`() throws {
         let sites = (0..<64).map { site in (0..<300).map { ReplicaID(node: UInt32(100_000 + site + $0)) } }
         let catalog = Self.catalog([
             .submit(Self.submission), .begin(1), .place(1, epoch: 2, Self.workers, sites: sites),
@@ -144,7 +144,7 @@ import Testing
         #expect(kept.count > 10 && kept == Array(sites.prefix(kept.count)))
     }
 
-    @Test func `without its nodes a program is what was submitted`() throws {
+    @Test func `a program without its node assignments equals the submission`() throws {
         let job = try #require(
             Self.catalog([
                 .submit(Self.submission), .begin(1), .manage(1, epoch: 2, ReplicaID(node: 3)),
@@ -158,7 +158,7 @@ import Testing
         #expect(job.withoutNodes.program == Self.submission)
     }
 
-    @Test func `what a snapshot holds is the catalog`() throws {
+    @Test func `a snapshot restores the catalog`() throws {
         let catalog = Self.catalog([
             .submit(Self.submission), .submit(Self.submission), .begin(2),
             .manage(2, epoch: 3, ReplicaID(node: 7, incarnation: 1)), .checkpoint(2, epoch: 3, Self.checkpoint("a", 7)),

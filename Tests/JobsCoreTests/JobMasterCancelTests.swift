@@ -4,7 +4,7 @@ import Testing
 @testable import JobsCore
 
 struct JobMasterCancelTests {
-    @Test func `a job that was only submitted is cancelled at once`() {
+    @Test func `a job that was only submitted is cancelled immediately`() {
         var coordinator = BatchCoordinator.make()
 
         let effects = coordinator.step(.cancelRequested)
@@ -24,7 +24,7 @@ struct JobMasterCancelTests {
         #expect(coordinator.step(.sinksAborted) == [.stateChanged(.cancelled)])
     }
 
-    @Test func `a cancel stops what runs, waits for all of it, then aborts the sinks`() {
+    @Test func `a cancel stops all subtasks, waits for them and then aborts the sinks`() {
         var coordinator = BatchCoordinator.makeRunning(stages: [(1, true), (1, false)], weights: [1])
 
         let cancelled = coordinator.step(.cancelRequested)
@@ -45,7 +45,7 @@ struct JobMasterCancelTests {
         #expect(effects == [])
     }
 
-    @Test func `a commit that has begun is carried through in spite of a cancel`() {
+    @Test func `a commit that has started is completed despite a cancel`() {
         var coordinator = BatchCoordinator.makeRunning(stages: [(1, true)], weights: [])
         _ = coordinator.step(.splitsRequested(.make(0, 0)))
         _ = coordinator.step(.subtaskFinished(.make(0, 0)))
@@ -56,7 +56,7 @@ struct JobMasterCancelTests {
         #expect(coordinator.step(.sinksCommitted) == [.stateChanged(.finished)])
     }
 
-    @Test func `a cancel while the job restarts doesn't start it again`() {
+    @Test func `a cancel during a restart prevents the restart`() {
         var coordinator = BatchCoordinator.makeRunning(stages: [(1, true), (1, false)], weights: [1], restartLimit: 1)
         _ = coordinator.step(.subtaskFailed(.make(0, 0), .transient))
 
@@ -67,7 +67,7 @@ struct JobMasterCancelTests {
         #expect(stopped == [.abortSinks])
     }
 
-    @Test func `what was told to stop gets no more splits`() {
+    @Test func `a cancelled subtask gets no more splits`() {
         var coordinator = BatchCoordinator.makeRunning(stages: [(1, true)], weights: [1, 1])
         _ = coordinator.step(.cancelRequested)
 

@@ -3,11 +3,11 @@ import Testing
 
 @testable import JobsCore
 
-/// Jobs whose worker processes end.
+/// Jobs whose worker processes are lost.
 struct JobMasterLossTests {
     private static let lost = JobFailure(.transient, message: "worker 1 was ended by signal 9 (Killed)")
 
-    @Test func `what a lost worker ran starts again with everything that exchanged records with it`() {
+    @Test func `the subtasks of a lost worker restart with all that exchanged records with them`() {
         var coordinator = BatchCoordinator.makeRunning(
             stages: [(2, true), (1, false)],
             weights: [1, 1],
@@ -31,7 +31,7 @@ struct JobMasterLossTests {
         )
     }
 
-    @Test func `a worker with several subtasks is lost once`() {
+    @Test func `the loss of a worker with several subtasks causes one restart`() {
         var coordinator = BatchCoordinator.makeRunning(stages: [(3, true)], weights: [1, 1], restartLimit: 1)
 
         let effects = coordinator.step(.workerLost(WorkerID(place: 0, incarnation: 1), [.make(0, 0), .make(0, 2)], Self.lost))
@@ -60,7 +60,7 @@ struct JobMasterLossTests {
         #expect(effects == [.failed(failure), .stateChanged(.failing), .abortSinks])
     }
 
-    @Test func `workers that are lost at different splits don't end the job`() {
+    @Test func `workers that are lost at different splits do not end the job`() {
         var coordinator = BatchCoordinator.makeRunning(stages: [(1, true)], weights: [9, 5, 1], restartLimit: 10)
 
         for attempt in 1...3 {
@@ -93,7 +93,7 @@ struct JobMasterLossTests {
         #expect(coordinator.state == .failing)
     }
 
-    @Test func `a worker that is lost while the job is cancelled has only stopped`() {
+    @Test func `a worker that is lost during cancellation is treated as stopped`() {
         var coordinator = BatchCoordinator.makeRunning(stages: [(1, true)], weights: [1], restartLimit: 10)
         _ = coordinator.step(.cancelRequested)
 
@@ -102,7 +102,7 @@ struct JobMasterLossTests {
         #expect(effects == [.abortSinks])
     }
 
-    @Test func `reports that can't be are told from others`() {
+    @Test func `impossible reports are not accepted`() {
         var coordinator = BatchCoordinator.makeRunning(stages: [(1, true), (1, false)], weights: [1, 1])
         _ = coordinator.step(.splitsRequested(.make(0, 0)))
 

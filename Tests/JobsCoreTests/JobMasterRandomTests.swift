@@ -4,7 +4,7 @@ import Testing
 
 struct JobMasterRandomTests {
     @Test(arguments: [UInt64(0), 1000, 2000, 3000])
-    func `no order of reports and faults breaks the rules`(firstSeed: UInt64) {
+    func `no order of reports and faults violates the invariants`(firstSeed: UInt64) {
         var outcomes: [JobState: Int] = [:]
         var restartCount = 0
 
@@ -15,7 +15,7 @@ struct JobMasterRandomTests {
             restartCount += world.restartCount
         }
 
-        // A world in which something never happens tests nothing about it.
+        // Ensure that every outcome occurs, so that the invariants do not hold vacuously.
         #expect(outcomes[.finished, default: 0] > 20)
         #expect(outcomes[.failed, default: 0] > 20)
         #expect(outcomes[.cancelled, default: 0] > 20)

@@ -5,9 +5,9 @@ import WireFormat
 
 @testable import JobsCore
 
-/// What Weir notes about a job stands among its parameters in the log, where older versions look for it.
+/// Tests that job metadata is stored among the parameters in the log, where older versions expect it.
 @Suite struct JobNotesTests {
-    /// A submission as the log has had it since the first release, with these parameters and nothing else.
+    /// Returns a submission in the log format of the first release, with only these parameters.
     private static func entry(_ parameters: [(name: String, value: String)]) -> [UInt8] {
         var writer = ByteWriter()
         writer.append(1 as UInt8)
@@ -43,14 +43,14 @@ import WireFormat
         return submission
     }
 
-    @Test func `an entry with notes has the bytes that older versions write and read`() throws {
+    @Test func `an entry with metadata has the same bytes as in older versions`() throws {
         let submission = try Self.submission()
 
         #expect(JobCommand.submit(submission).encoded == Self.entry(Self.logged))
         #expect(JobCommand(Self.entry(Self.logged)) == .submit(submission))
     }
 
-    @Test func `parameters that only look like notes stay with their program, and with what goes on from it`() throws {
+    @Test func `parameters that only resemble metadata stay with the program and its successors`() throws {
         guard case .submit(let first) = JobCommand(Self.entry(Self.logged)) else {
             Issue.record("it can't be read")
             return
@@ -63,11 +63,11 @@ import WireFormat
         #expect(second.submittedAt == nil && second.labels.isEmpty)
     }
 
-    @Test func `a program gets what the log has, by which its runs find each other's output`() throws {
+    @Test func `a run receives all logged parameters, by which runs find each other's output`() throws {
         #expect(try Self.submission().runParameters == Dictionary(Self.logged) { $1 })
     }
 
-    @Test func `notes that can be done without give way to parameters, and the others make them too many`() throws {
+    @Test func `at the parameter limit, optional metadata is dropped and required metadata is refused`() throws {
         let names = (0..<JobSubmission.parametersLimit).map { ("p\($0)", "") }
         var submission = JobSubmission(name: "a.fl", source: [], parameters: Dictionary(names) { $1 })
 

@@ -13,7 +13,7 @@ import Testing
         JobRestart(cause, because: reason, on: ReplicaID(node: node), at: time)
     }
 
-    /// A job that runs as epoch 2, with these restarts.
+    /// Returns a catalog with one job that runs in epoch 2 and has these restarts.
     private static func catalog(_ restarts: [JobRestart], epoch: UInt64 = 2) -> JobCatalog {
         let submission = JobSubmission(name: "clicks.fl", source: [])
         let commands = [.submit(submission), .begin(1)] + restarts.map { JobCommand.restart(1, epoch: epoch, $0) }
@@ -24,7 +24,7 @@ import Testing
         return catalog
     }
 
-    @Test func `what comes again and again is one reason, with how often and since when`() throws {
+    @Test func `a repeated reason is recorded once, with its count and its first and last times`() throws {
         let reason = "its program failed: can't decode the record at clicks/0, offset 100\nhelp: look there"
         let restarts = [0, 500, 1_500].map { Self.restart(reason, at: $0) } + [Self.restart(reason, at: 3_500, on: 2)]
 
@@ -47,7 +47,7 @@ import Testing
         #expect(known.reasons.first?.reason == "reason 12" && known.reasons.last?.reason == "reason 15")
     }
 
-    @Test func `a job is in trouble while it fails, not because its node was stopped`() throws {
+    @Test func `recent failures mark a job as troubled, but a move to another node does not`() throws {
         let restarts = [
             Self.restart("a", at: 0), Self.restart("b", at: 500_000),
             Self.restart("node 2 was lost", at: 900_000, cause: .move),
@@ -60,7 +60,7 @@ import Testing
         #expect(known.trouble(at: 2_000_000).isEmpty)
     }
 
-    @Test func `an older run adds nothing, and a snapshot has everything`() throws {
+    @Test func `restarts of an older run are ignored, and a snapshot keeps all others`() throws {
         #expect(Self.catalog([Self.restart("a", at: 1)], epoch: 1)[1]?.restarts.count == 0)
         let catalog = Self.catalog([Self.restart("line\r\nline", at: 1), Self.restart("", at: 2)])
         var restored = JobCatalog()
@@ -72,7 +72,7 @@ import Testing
         #expect(restored[1]?.restarts.reasons.map(\.reason) == ["line\nline", ""])
     }
 
-    @Test func `a job that goes on from another takes its parameters along, and not its restarts`() throws {
+    @Test func `a job that resumes from another inherits its parameters but not its restarts`() throws {
         var first = JobSubmission(name: "a.fl", source: [], parameters: ["kafka.brokers": "b:9092", "limit": "5"])
         first.submittedAt = 7
         var job = JobCatalog.Job(id: 9, program: first)
@@ -88,7 +88,7 @@ import Testing
     }
 
     @Test(arguments: [1_999, 2_000, 2_001, 5_000])
-    func `a long reason is cut, and can be read again`(length: Int) throws {
+    func `a long reason is truncated and can still be decoded`(length: Int) throws {
         let restart = Self.restart(String(repeating: "ü", count: length), at: 1)
 
         let known = try #require(Self.catalog([restart])[1]).restarts.reasons.first

@@ -4,13 +4,13 @@ import Testing
 
 @testable import JobsCore
 
-/// Which runs a node begins and ends.
+/// The decisions of a node to start and end runs.
 @Suite struct JobSchedulerTests {
     private static let node = ReplicaID(node: 1)
     private static let nodes = [SlotQueue.Node(labels: NodeLabels(), slots: 2)]
     private static let run = JobScheduler.Run(epoch: nil, workerCount: nil)
 
-    /// Knows batch jobs that want two workers each, on a node that leads.
+    /// Returns the scheduler of a leader node that treats every submitted job as a batch job.
     private static func scheduler(_ commands: JobCommand...) -> JobScheduler {
         var catalog = JobCatalog()
         for (index, command) in commands.enumerated() {
@@ -28,7 +28,7 @@ import Testing
         return .submit(program)
     }
 
-    @Test func `a job for which there is room begins, and the next one says what it waits for`() {
+    @Test func `a job starts if there are enough slots, and the next one reports what it waits for`() {
         var scheduler = Self.scheduler(Self.submission, Self.submission)
 
         let first = scheduler.decide([:], nodes: Self.nodes, at: .zero)
@@ -39,7 +39,7 @@ import Testing
         #expect(scheduler.waiting[2]?.contains("it wants 2 slots, and 2 of the cluster's 2 are taken") == true)
     }
 
-    @Test func `a run that ends at once isn't followed by the next within a second`() {
+    @Test func `a run that ends immediately is not restarted within a second`() {
         var scheduler = Self.scheduler(Self.submission)
 
         let begun = [0, 999, 1_000].map { time in
@@ -49,7 +49,7 @@ import Testing
         #expect(begun == [1, 0, 1])
     }
 
-    @Test func `a run is cancelled when its job is, and abandoned when another one counts`() {
+    @Test func `a run is cancelled with its job, and abandoned when a newer run supersedes it`() {
         var scheduler = Self.scheduler(Self.submission, Self.submission, .begin(1), .begin(2), .begin(1), .cancel(2))
         let runs =
             [
@@ -63,7 +63,7 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `without a leader, and when the node stops, all runs are abandoned and none begins`(stops: Bool) {
+    func `without a leader, or when the node stops, all runs are abandoned and none starts`(stops: Bool) {
         var scheduler = Self.scheduler(Self.submission, Self.submission)
         if stops { scheduler.stop() } else { scheduler.loseLeader() }
 
@@ -73,7 +73,7 @@ import Testing
         #expect(decision.beginning.isEmpty && decision.cancelled.isEmpty)
     }
 
-    @Test func `what a job consists of is asked for once, and forgotten with it`() {
+    @Test func `the content of a job is requested once and recorded`() {
         var scheduler = Self.scheduler(Self.submission, Self.submission, .cancel(2))
 
         _ = scheduler.decide([:], nodes: Self.nodes, at: .zero)

@@ -5,11 +5,11 @@ import Testing
 @Suite struct MarkerRenewalTests {
     private static let hour: Int64 = 3_600_000
 
-    @Test func `a marker that was found is renewed at once: nobody knows how old it is`() {
+    @Test func `an existing marker is renewed immediately, because its age is unknown`() {
         #expect(MarkerRenewal<String>().isDue("alerts", now: 5))
     }
 
-    @Test func `a sink that delivers isn't bothered, and one that is silent is every six hours`() {
+    @Test func `an active sink needs no renewal, and an idle sink is renewed every six hours`() {
         var renewal = MarkerRenewal<String>()
         var renewals: [String: Int] = [:]
 
@@ -25,7 +25,7 @@ import Testing
         #expect(renewals == ["alerts": 32])
     }
 
-    @Test func `a renewal that failed is tried again soon`() {
+    @Test func `a failed renewal is retried soon`() {
         var renewal = MarkerRenewal<String>()
 
         renewal.noteFailure(of: "alerts", now: 0)

@@ -21,7 +21,7 @@ import Testing
         #expect(series.points.map(\.timeLag) == [300])
     }
 
-    @Test func `the last hour is kept, and figures that nobody renews count once`() {
+    @Test func `the last hour is kept, and metrics that were not updated are recorded once`() {
         var series = MetricSeries(job: "clicks")
 
         for second in 0..<Int64(7_200) {
@@ -34,7 +34,7 @@ import Testing
         #expect(series.points.last.map { $0.at > 7_180_000 } == true)
     }
 
-    @Test func `the newest checkpoints are known with their times`() {
+    @Test func `the newest checkpoints are kept with their times`() {
         var series = MetricSeries(job: "clicks")
 
         for number in 1...Int64(30) {

@@ -3,9 +3,9 @@ import Testing
 
 @testable import JobsCore
 
-/// Workers and sinks that do whatever they are told, late, in any order, and break from time to time.
+/// A simulation of workers and sinks that execute commands late and in any order, and fail occasionally.
 ///
-/// It keeps its own books, and compares what the job master does with them after every step.
+/// It tracks the state independently and checks the coordinator against it after every step.
 struct RandomWorld {
     private struct Worker {
         let readsSplits: Bool
@@ -48,7 +48,7 @@ struct RandomWorld {
         self.seed = seed
     }
 
-    /// Lets faults happen for a while, then none, and demands that the job ends.
+    /// Injects faults for a while, then stops them and requires the job to end.
     mutating func run() {
         self.apply(.splitsEnumerated(self.splits))
         for _ in 0..<self.random.next(in: 1..<400) where !self.coordinator.state.isTerminal { self.act() }
@@ -79,7 +79,7 @@ struct RandomWorld {
         self.apply(self.report(of: attempt))
     }
 
-    /// Every other subtask ran in one process, and that has ended.
+    /// Simulates the loss of a process that ran every second subtask.
     private mutating func loseWorker() {
         let parity = self.random.next(in: 0..<2)
         let lost = self.started.filter { self.live[$0] != nil && $0.subtask.index % 2 == parity }
@@ -128,7 +128,7 @@ struct RandomWorld {
             self.end(attempt)
             return .subtaskFailed(attempt, JobFailure(cause, message: "broken"))
         }
-        // Reports and orders cross on their way.
+        // Reports and commands can cross in transit.
         let hasHeard = worker.isStopping && self.random.chance(percent: 50)
         if hasHeard {
             self.end(attempt)
@@ -140,7 +140,7 @@ struct RandomWorld {
             return .splitFinished(split, by: attempt)
         }
         if worker.readsSplits, !worker.hasSplitsEnd { return .splitsRequested(attempt) }
-        // Who was told to stop but doesn't know yet may just be done.
+        // A subtask may finish before its cancellation reaches it.
         self.end(attempt)
         return .subtaskFinished(attempt)
     }
@@ -193,7 +193,7 @@ extension RandomWorld {
         let isAlone = self.live.keys.allSatisfy { $0.subtask != attempt.subtask }
         self.check(isAlone, "a subtask has one attempt at a time")
         self.check(!self.started.contains(attempt), "an attempt starts once")
-        // What earlier attempts read went into output that is lost.
+        // The output of earlier attempts is lost, so their reads are discarded.
         for split in self.splits.map(\.id) { self.readers[split]?.removeAll { $0.subtask == attempt.subtask } }
         self.started.append(attempt)
         self.live[attempt] = Worker(readsSplits: attempt.subtask.stage.rawValue == 0)

@@ -19,7 +19,7 @@ import Testing
         #expect(settings.parallelism == parallelism)
     }
 
-    @Test func `threads that somebody asks for stay as they are`() {
+    @Test func `an explicit parallelism is not changed`() {
         var settings = RunSettings()
         settings.parallelism = 3
 

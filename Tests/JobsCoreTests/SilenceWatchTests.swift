@@ -13,7 +13,7 @@ import Testing
         #expect(verdicts == [.ongoing, .ongoing, .ongoing, .ongoing, .silent])
     }
 
-    @Test mutating func `a source that hasn't answered isn't silent, and is counted from its answer`() {
+    @Test mutating func `silence is measured only from the first response of a source`() {
         let before = [0, 2_000, 50_000].map { self.watch.verdict(count: 0, advance: .unanswered, now: $0) }
         let after = [50_100, 52_099, 52_100].map { self.watch.verdict(count: 0, advance: .caughtUp, now: $0) }
 
@@ -21,7 +21,7 @@ import Testing
         #expect(after == [.ongoing, .ongoing, .silent])
     }
 
-    @Test mutating func `a source that never answers isn't waited for without end`() {
+    @Test mutating func `a source that never responds times out`() {
         let times = [0, SilenceWatch.responseTimeout - 1, SilenceWatch.responseTimeout]
 
         let verdicts = times.map { self.watch.verdict(count: 0, advance: .unanswered, now: $0) }
@@ -29,7 +29,7 @@ import Testing
         #expect(verdicts == [.ongoing, .ongoing, .unanswered])
     }
 
-    @Test mutating func `as long as some splits have records nobody misses the answer of others`() {
+    @Test mutating func `unresponsive splits do not time out while other splits have records`() {
         let verdicts = (0..<20).map { turn in
             self.watch.verdict(count: turn, advance: .unanswered, now: turn * SilenceWatch.responseTimeout / 2)
         }
@@ -37,7 +37,7 @@ import Testing
         #expect(verdicts.allSatisfy { $0 == .ongoing })
     }
 
-    @Test mutating func `what is still to be read is no silence, however slowly it is read`() {
+    @Test mutating func `a source with unread records is not silent, however slowly it is read`() {
         let verdicts = [0, 2_000, 10 * SilenceWatch.responseTimeout].map {
             self.watch.verdict(count: 7, advance: .reading, now: $0)
         }
@@ -45,7 +45,7 @@ import Testing
         #expect(verdicts == [.ongoing, .ongoing, .ongoing])
     }
 
-    @Test mutating func `a source that is lost while there is something to read isn't waited for without end`() {
+    @Test mutating func `a source that is lost while it has unread records times out`() {
         let verdicts = [0, SilenceWatch.responseTimeout - 1, SilenceWatch.responseTimeout].map {
             self.watch.verdict(count: 7, advance: .reading, isHindered: true, now: $0)
         }
@@ -53,7 +53,7 @@ import Testing
         #expect(verdicts == [.ongoing, .ongoing, .unanswered])
     }
 
-    @Test mutating func `a split that appears later begins anew`() {
+    @Test mutating func `a split that appears later restarts the silence period`() {
         _ = self.watch.verdict(count: 7, advance: .caughtUp, now: 0)
         let verdicts = [(SplitAdvance.unanswered, 1_900), (.caughtUp, 2_000), (.caughtUp, 4_000)].map { advance, now in
             self.watch.verdict(count: 7, advance: advance, now: now)

@@ -27,7 +27,7 @@ import Testing
         SlotQueue.admitted(jobs, running: running, contents: [:], nodes: nodes)
     }
 
-    @Test func `a job waits for a node with its labels, and holds nobody back`() throws {
+    @Test func `a job waits for a node with its labels and does not block other jobs`() throws {
         let jobs = try [Self.job(1, on: ["gpu=yes"]), Self.job(2)]
 
         let verdict = Self.admitted(jobs, on: [try Self.node()])
@@ -36,14 +36,14 @@ import Testing
         #expect(verdict.waiting == [1: "waits for a node with gpu=yes"])
     }
 
-    @Test func `one that is to be cancelled doesn't wait`() throws {
+    @Test func `a job that is being cancelled does not wait`() throws {
         var job = try Self.job(1, on: ["gpu=yes"])
         job.isCancelRequested = true
 
         #expect(Self.admitted([job], on: [try Self.node()]).beginning.map(\.id) == [1])
     }
 
-    @Test func `only slots of nodes with its labels count, whoever has them`() throws {
+    @Test func `only slots on nodes with the job's labels are considered, whichever job uses them`() throws {
         let nodes = try [Self.node(["gpu=yes", "zone=a"]), Self.node(slots: 16)]
         let running = try [Self.job(1, on: ["gpu=yes", "zone=a"], workers: 2)]
 
@@ -56,7 +56,7 @@ import Testing
         )
     }
 
-    @Test func `a job gets no more workers than there are slots for it, and counts as so many`() throws {
+    @Test func `a job gets no more workers than it has eligible slots, and occupies only those`() throws {
         let nodes = try [Self.node(["gpu=yes"], slots: 2), Self.node(slots: 4)]
         let greedy = try Self.job(1, on: ["gpu=yes"], workers: 1_000)
 
@@ -66,7 +66,7 @@ import Testing
         #expect(Self.admitted([try Self.job(2, workers: 4)], running: [greedy], on: nodes).beginning.map(\.id) == [2])
     }
 
-    @Test func `slots that came later aren't taken by a job that runs with fewer workers`() throws {
+    @Test func `slots that are added later are not occupied by a job that runs with fewer workers`() throws {
         let verdict = SlotQueue.admitted(
             [try Self.job(2, workers: 4)],
             running: [try Self.job(1, workers: 1_000)],
@@ -78,7 +78,7 @@ import Testing
         #expect(verdict.beginning.map(\.id) == [2])
     }
 
-    @Test func `a job isn't passed for good by later ones that ask for more`() throws {
+    @Test func `a job is not starved by later jobs that require more labels`() throws {
         let nodes = try [Self.node(["a=1", "b=1"], slots: 1), Self.node(["a=1", "b=1"], slots: 1)]
         let running = try [Self.job(1, on: ["a=1", "b=1"])]
         let jobs = try [Self.job(2, on: ["a=1"], workers: 2), Self.job(3, on: ["a=1", "b=1"])]

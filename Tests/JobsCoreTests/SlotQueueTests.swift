@@ -10,24 +10,24 @@ import Testing
         SlotQueue.admitted(waiting, running: running, total: total)
     }
 
-    @Test func `jobs begin in the order in which they came, as far as slots go`() {
+    @Test func `jobs start in submission order while slots are available`() {
         #expect(Self.admitted([Demand(3), Demand(3), Demand(3)], running: [Demand(2)]) == [0, 1])
         #expect(Self.admitted([Demand(3), Demand(3, isStream: true)], running: [Demand(2)]) == [0, 1])
     }
 
-    @Test func `a small job doesn't pass a large one that waits`() {
+    @Test func `a small job does not overtake a large one that is waiting`() {
         #expect(Self.admitted([Demand(7), Demand(1)], running: [Demand(2)]) == [])
         #expect(Self.admitted([Demand(7, isStream: true), Demand(1)], running: [Demand(2)]) == [])
     }
 
-    @Test func `a batch job that wants more than streams leave begins when no other one runs`() {
+    @Test func `a batch job that needs more slots than streams leave starts when no other one runs`() {
         let stream = Demand(2, isStream: true)
 
         #expect(Self.admitted([Demand(9), Demand(1)], running: [stream, Demand(1)]) == [])
         #expect(Self.admitted([Demand(9), Demand(1)], running: [stream]) == [0])
     }
 
-    @Test func `a stream that other streams leave no room holds nobody back`() {
+    @Test func `a stream that is blocked by other streams does not block later jobs`() {
         let streams = [Demand(6, isStream: true)]
 
         #expect(Self.admitted([Demand(3, isStream: true), Demand(2)], running: streams) == [1])
@@ -35,7 +35,7 @@ import Testing
         #expect(Self.admitted([Demand(9, isStream: true), Demand(2)], running: [Demand(1)]) == [])
     }
 
-    @Test func `what had its slots before, or wants none, doesn't wait`() {
+    @Test func `a job that had slots before, or needs none, does not wait`() {
         func demand(_ content: SlotQueue.Content, _ change: (inout JobCatalog.Job) -> Void = { _ in }) -> Demand {
             var catalog = JobCatalog()
             let submission = JobCommand.submit(JobSubmission(name: "a.fl", source: []))
@@ -59,12 +59,12 @@ import Testing
         )
     }
 
-    @Test func `until a node has said how many slots it has, only what doesn't wait begins`() {
+    @Test func `until a node has reported its slots, only jobs that never wait are started`() {
         #expect(Self.admitted([Demand(1), Demand(1, waits: false)], total: 0) == [1])
     }
 
     @Test(arguments: 0..<UInt64(200))
-    func `every job comes to its turn, unless streams keep all slots`(seed: UInt64) {
+    func `every job eventually starts unless streams occupy the slots`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let total = random.next(in: 1..<12)
         var waiting = (0..<20).map { _ in Demand(random.next(in: 1..<10), isStream: random.next(in: 0..<8) == 0) }
@@ -73,7 +73,7 @@ import Testing
             let places = Self.admitted(waiting, running: running, total: total)
             running += places.map { waiting[$0] }
             for place in places.reversed() { waiting.remove(at: place) }
-            // Batch jobs end some time.
+            // Batch jobs end eventually.
             running.removeAll { !$0.isStream }
         }
 

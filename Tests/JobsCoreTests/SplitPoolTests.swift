@@ -12,7 +12,7 @@ struct SplitPoolTests {
         #expect(group == [.make(1)])
     }
 
-    @Test func `splits keep the order of enumeration where that is wanted`() {
+    @Test func `splits keep the order of enumeration if that is configured`() {
         var pool = SplitPool.make(weights: [1, 3, 2], order: .enumeration)
 
         let groups = (0..<4).map { _ in
@@ -67,7 +67,7 @@ struct SplitPoolTests {
         #expect(groups == [[.make(0)], [.make(1)], []])
     }
 
-    @Test func `what is taken back is handed out again`() {
+    @Test func `a split that is taken back is assigned again`() {
         var pool = SplitPool.make(weights: [2, 1], order: .largestFirst)
         let configuration = CoordinationConfiguration()
         _ = pool.take(for: .make(0, 0), readerCount: 1, configuration: configuration)

@@ -9,7 +9,7 @@ struct StoredShuffleTests {
     private static let workers = [WorkerID(place: 0, incarnation: 1), WorkerID(place: 1, incarnation: 1)]
 
     @Test(arguments: [UInt64(0), 1000, 2000, 3000])
-    func `whatever is lost, every subtask behind the shuffle gets every split once`(firstSeed: UInt64) {
+    func `under any losses, every subtask after the shuffle gets every split once`(firstSeed: UInt64) {
         var (lossCount, copyCount, reduceCopyCount, foundCount, rereadCount) = (0, 0, 0, 0, 0)
 
         for seed in firstSeed..<firstSeed + 100 {
@@ -22,12 +22,12 @@ struct StoredShuffleTests {
             rereadCount += world.rereadCount
         }
 
-        // A world in which something never happens tests nothing about it.
+        // Ensure that every kind of event occurs, so that the invariants do not hold vacuously.
         #expect(lossCount > 50 && copyCount > 10 && foundCount > 10 && rereadCount > 10)
         #expect(reduceCopyCount > 3)
     }
 
-    @Test func `subtasks behind the shuffle start when every split is stored`() {
+    @Test func `subtasks after the shuffle start when every split is stored`() {
         var coordinator = Self.makeRunning()
 
         let asked = coordinator.step(.splitsRequested(.make(0, 0)))
@@ -44,7 +44,7 @@ struct StoredShuffleTests {
         #expect(finished == [.start(.make(1, 0)), .start(.make(1, 1))])
     }
 
-    @Test func `a worker that is lost costs what it had read, and nobody else starts again`() {
+    @Test func `a lost worker loses only the splits that it read, and no other subtask restarts`() {
         var coordinator = Self.makeRunning(weights: [5, 4, 3], readers: 2)
         Self.store(0, by: .make(0, 0), as: 1, on: Self.workers[0], in: &coordinator)
         Self.store(1, by: .make(0, 1), as: 2, on: Self.workers[1], in: &coordinator)
@@ -61,7 +61,7 @@ struct StoredShuffleTests {
         #expect(coordinator.outputIDs == [ShuffleOutput.ID(rawValue: 2)])
     }
 
-    @Test func `a subtask that has its input goes on when others are lost that had sent it`() {
+    @Test func `a subtask that has all its input continues when its senders are lost`() {
         var coordinator = Self.makeReducing()
         _ = coordinator.step(.inputEnded(.make(1, 0)))
 
@@ -73,7 +73,7 @@ struct StoredShuffleTests {
         #expect(coordinator.attempt(of: SubtaskAttempt.make(1, 0).subtask)?.state == .scheduled)
     }
 
-    @Test func `a subtask that was told to stop before it had its input starts again with the others`() {
+    @Test func `a subtask that was cancelled before it had all its input restarts with the others`() {
         var coordinator = Self.makeReducing()
         _ = coordinator.step(.subtaskFailed(.make(1, 0), .transient))
         _ = coordinator.step(.inputEnded(.make(1, 1)))
@@ -87,14 +87,14 @@ struct StoredShuffleTests {
         )
     }
 
-    @Test func `an output that nobody wants any more isn't made again`() {
+    @Test func `an output that is no longer needed is not recomputed`() {
         var coordinator = Self.makeReducing()
         for index in 0..<2 { _ = coordinator.step(.inputEnded(.make(1, index))) }
 
         #expect(coordinator.step(.workerLost(Self.workers[0], [], Self.lost)) == [])
     }
 
-    @Test func `what the next worker finds on the disk of a lost one isn't read again`() {
+    @Test func `splits whose output a new worker finds on the disk of a lost one are not read again`() {
         var coordinator = Self.makeReducing()
         let next = WorkerID(place: 0, incarnation: 2)
         _ = coordinator.step(.workerLost(Self.workers[0], [], Self.lost))
@@ -107,7 +107,7 @@ struct StoredShuffleTests {
         #expect(coordinator.outputs(on: next) == [ShuffleOutput.ID(rawValue: 1)])
     }
 
-    @Test func `a slow reader's splits are read beside it, and the first to store them counts`() {
+    @Test func `the splits of a slow reader are read speculatively, and the first stored output wins`() {
         var coordinator = Self.makeRunning(weights: [5, 5], readers: 2)
         for index in 0..<2 { _ = coordinator.step(.subtaskStarted(.make(0, index))) }
         _ = coordinator.step(.splitsRequested(.make(0, 0)))
@@ -127,7 +127,7 @@ struct StoredShuffleTests {
         #expect(coordinator.accepts(.splitFinished(.make(0), by: .make(0, 0))))
     }
 
-    @Test func `a slow reduce is copied, and nothing is committed before the other one has stopped`() {
+    @Test func `a slow reduce runs speculatively, and nothing commits until the other attempt stops`() {
         var coordinator = Self.makeReducing()
         for index in 0..<2 {
             _ = coordinator.step(.subtaskStarted(.make(1, index)))
@@ -144,7 +144,7 @@ struct StoredShuffleTests {
         #expect(stopped == [.stateChanged(.finishing), .commitSinks([.make(1, 0, attempt: 2), .make(1, 1)])])
     }
 
-    @Test func `where a map makes something else each time, everything starts again`() {
+    @Test func `if the map is not deterministic, everything restarts`() {
         var coordinator = Self.makeRunning(weights: [5, 4], readers: 2, isRepeatable: false)
         Self.store(0, by: .make(0, 0), as: 1, on: Self.workers[0], in: &coordinator)
 
@@ -190,7 +190,7 @@ struct StoredShuffleTests {
         return coordinator
     }
 
-    /// Has a reader take the next split, read it, and store what it made.
+    /// Makes a reader take the next split, read it and store its output.
     private static func store(
         _ split: Int,
         by reader: SubtaskAttempt,
@@ -204,7 +204,7 @@ struct StoredShuffleTests {
         _ = coordinator.step(.outputStored(Self.output(output, [split]), by: reader, on: worker))
     }
 
-    /// A job whose only split is stored by the first worker, and two subtasks that take it.
+    /// Returns a job whose only split is stored by the first worker and consumed by two subtasks.
     private static func makeReducing() -> BatchCoordinator {
         var coordinator = Self.makeRunning()
         Self.store(0, by: .make(0, 0), as: 1, on: Self.workers[0], in: &coordinator)

@@ -3,10 +3,10 @@ import Testing
 
 @testable import JobsCore
 
-/// Workers that store what their readers make, and are lost, slow or broken from time to time.
+/// A simulation of workers that store their shuffle output and are occasionally lost, slow or faulty.
 ///
-/// ``BatchCoordinator`` and ``WorkerFleet`` run the job together. The world keeps its own books of who has read what: whatever
-/// happens, a subtask behind the shuffle that finishes has got every split once.
+/// ``BatchCoordinator`` and ``WorkerFleet`` run the job together. The simulation tracks all reads independently, and
+/// checks that every subtask that finishes after the shuffle has received every split once.
 struct StoredShuffleWorld {
     private enum Order {
         case open(RegionNumber, [SubtaskAttempt], served: [ShuffleOutput.ID])
@@ -26,7 +26,7 @@ struct StoredShuffleWorld {
         var hasSplitsEnd = false
         var isStoring = false
 
-        /// Of one behind the shuffle.
+        /// Whether a subtask after the shuffle has received all its input.
         var hasInput = false
 
         mutating func take(_ group: [SplitID]) {
@@ -54,16 +54,18 @@ struct StoredShuffleWorld {
     private let splits: [SplitDescriptor]
     private var isFaulty = true
 
-    /// Where little happens.
+    /// The position of the slow worker.
     private let slowPlace: Int
     private var now: Int64 = 0
     private var lastOutput: UInt64 = 0
     private var workers: [WorkerID: Worker] = [:]
 
-    /// By the places whose disk they are on, whoever is there.
+    /// The stored outputs by worker position.
+    ///
+    /// They can outlive the worker.
     private var disks: [Int: [ShuffleOutput]] = [:]
 
-    /// What is sent in each run, and by whom.
+    /// The outputs that are sent in each run; `senders` holds the workers that send them.
     private var sent: [RegionNumber: [ShuffleOutput]] = [:]
     private var senders: [RegionNumber: Set<WorkerID>] = [:]
     private var runs: [SubtaskAttempt: RegionNumber] = [:]
@@ -88,7 +90,7 @@ struct StoredShuffleWorld {
         self.coordinator = BatchCoordinator(job: JobID(rawValue: "job-1"), stages: stages, configuration: configuration)
         self.fleet = WorkerFleet(stages: stages, workerCount: configuration.workerCount)
         let weights = (0..<random.next(in: 0..<40)).map { _ in Int64(random.next(in: 0..<20) * 1_000_000) }
-        // Every place that has a reader may have files that the others lack.
+        // Every position that has a reader may have files that the others lack.
         let places = Array(0..<min(stages[0].parallelism, configuration.workerCount))
         let isSplit = random.chance(percent: 50)
         self.splits = SplitDescriptor.make(weights: weights).map { split in
@@ -101,7 +103,7 @@ struct StoredShuffleWorld {
         self.seed = seed
     }
 
-    /// Lets faults happen for a while, then none, and demands that the job finishes.
+    /// Injects faults for a while, then stops them and requires the job to finish.
     mutating func run() {
         self.apply(.splitsEnumerated(self.splits))
         for _ in 0..<self.random.next(in: 1..<600) where !self.coordinator.state.isTerminal { self.act() }
@@ -195,7 +197,8 @@ struct StoredShuffleWorld {
         case .cancel(let attempts):
             for attempt in attempts {
                 self.workers[worker]?.subtasks[attempt]?.isStopped = true
-                // What was opened and hasn't begun only says that it has stopped; what it doesn't know of is no matter of its.
+                // An attempt that was opened but not started only reports that it has stopped. Unknown attempts are
+                // ignored.
                 let run = self.workers[worker]?.opened.first { $0.value.contains(attempt) }?.key
                 guard let run, self.runs[attempt] == nil else { continue }
                 self.workers[worker]?.opened[run]?.removeAll { $0 == attempt }
@@ -247,14 +250,16 @@ struct StoredShuffleWorld {
         return .splitsRequested(attempt)
     }
 
-    /// One behind the shuffle gets its end only as long as all that send to it are there.
+    /// Advances a subtask after the shuffle.
+    ///
+    /// Its input ends only if all its senders are still alive.
     private mutating func reduce(_ attempt: SubtaskAttempt, _ subtask: inout Subtask) -> BatchCoordinator.Input? {
         guard subtask.hasStarted else {
             subtask.hasStarted = true
             return .subtaskStarted(attempt)
         }
         guard !subtask.hasInput else { return .subtaskFinished(attempt) }
-        // What can't be read any more is reported, and its run goes nowhere.
+        // An output that can no longer be read is reported, and its run makes no progress.
         guard let run = self.runs[attempt], !self.brokenRuns.contains(run),
             self.senders[run, default: []].allSatisfy({ self.workers[$0] != nil })
         else {
@@ -271,7 +276,7 @@ struct StoredShuffleWorld {
         self.apply(input)
     }
 
-    // MARK: What the cores decide
+    // MARK: Decisions of the state machines
 
     private mutating func apply(_ input: BatchCoordinator.Input) {
         var starts: [SubtaskAttempt] = []

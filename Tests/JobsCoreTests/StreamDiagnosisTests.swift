@@ -5,19 +5,19 @@ import Testing
 @Suite struct StreamDiagnosisTests {
     private static let now: Int64 = 1_700_000_000_000
 
-    @Test func `a stream that reads, writes and takes checkpoints has nothing amiss`() {
+    @Test func `a stream that reads, writes and takes checkpoints has no problems`() {
         #expect(StreamDiagnosis(.healthy(Self.now), now: Self.now + 900).verdicts == [.noProblems])
     }
 
     @Test(arguments: StreamStatus.ailments)
-    func `each ailment has its verdict`(_ ailment: StreamStatus.Ailment) {
+    func `each symptom has its verdict`(_ ailment: StreamStatus.Ailment) {
         var status = StreamStatus.healthy(Self.now)
         ailment.change(&status)
 
         #expect(StreamDiagnosis(status, now: Self.now + 100).verdicts == ailment.verdicts)
     }
 
-    @Test func `figures that nobody writes any more say only that`() {
+    @Test func `stale metrics produce only the verdict that the stream is not running`() {
         var status = StreamStatus.healthy(Self.now)
         status.warning = "broker away"
 
@@ -26,14 +26,14 @@ import Testing
         #expect(verdicts == [.notRunning(age: 60_000)])
     }
 
-    @Test func `a stream that has ended is judged by how`() {
+    @Test func `a stream that has ended is diagnosed by its final state`() {
         var status = StreamStatus.healthy(Self.now)
         status.state = "failed"
 
         #expect(StreamDiagnosis(status, now: Self.now + 60_000).verdicts == [.ended(state: "failed")])
     }
 
-    @Test func `a stream that waits for its broker says so before it has read anything`() {
+    @Test func `a stream that waits for its broker reports that before it has read anything`() {
         var status = StreamStatus.healthy(Self.now)
         status.state = "created"
         status.warning = "no broker answers"
@@ -44,7 +44,7 @@ import Testing
         #expect(verdicts.first?.description == "it hasn't begun to read yet: no broker answers")
     }
 
-    @Test func `whoever waits for results learns which record closes the windows, and who is silent`() {
+    @Test func `the diagnosis reports the event time that closes the windows, and the silent splits`() {
         var status = StreamStatus.healthy(Self.now)
         status.waitingKeys = 50
         status.closingTime = 1_700_000_717_000
@@ -64,7 +64,7 @@ import Testing
         )
     }
 
-    @Test func `what is most urgent is said first`() {
+    @Test func `the most urgent verdict comes first`() {
         var status = StreamStatus.healthy(Self.now)
         status.lagRecords = 1_000_000
         status.warning = "can't reach b:9092"
@@ -103,7 +103,7 @@ import Testing
         #expect(read == status)
     }
 
-    @Test func `what isn't a status is refused, and what isn't known is passed over`() {
+    @Test func `an invalid status is refused, and unknown fields are ignored`() {
         #expect(StreamStatus(parsing: "") == nil)
         #expect(StreamStatus(parsing: "job a\n") == nil)
         #expect(StreamStatus(parsing: "weir-stream-status 1\njob a\nnew thing\nsilence x\noperator 1 2\n")?.job == "a")

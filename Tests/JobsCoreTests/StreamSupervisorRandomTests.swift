@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct StreamSupervisorRandomTests {
     @Test(arguments: 0..<UInt64(500))
-    func `what the log says is on disks, whatever is lost, and the program goes on from it`(seed: UInt64) {
+    func `under any losses, logged checkpoints exist on disk and the program resumes from them`(seed: UInt64) {
         var world = SupervisedWorld(seed: seed)
 
         world.run()
@@ -13,8 +13,8 @@ import Testing
         #expect(world.problem == nil, "seed \(seed): \(world.problem ?? "")")
     }
 
-    /// So that the invariants aren't about worlds in which nothing happens.
-    @Test func `the worlds lose nodes, workers and copies, and come to checkpoints`() {
+    /// Ensures that the invariants do not hold vacuously.
+    @Test func `the simulations lose nodes, workers and copies, and complete checkpoints`() {
         var committed = 0
         var incarnations = 0
 
@@ -29,7 +29,9 @@ import Testing
     }
 }
 
-/// Nodes with disks, a log, and a worker that writes checkpoints; nodes go away and come back with their disks.
+/// A simulation of nodes with disks, a log, and a worker that writes checkpoints.
+///
+/// Nodes go down and come back with their disks.
 private struct SupervisedWorld {
     private let seed: UInt64
     private var random: SplitMix64
@@ -61,7 +63,7 @@ private struct SupervisedWorld {
         for step in 0..<1_000 where self.problem == nil {
             self.now += 50
             self.inputs.append(.tick(now: self.now))
-            // At the end everything is well, and it must run.
+            // The faults stop near the end, and the program must then be running.
             if step < 900 { self.disturb() } else if step == 900 { self.heal() }
             self.work()
             self.deliver()
@@ -144,7 +146,7 @@ private struct SupervisedWorld {
         }
     }
 
-    /// Reads from holders that are up, as a node does.
+    /// Copies checkpoints from holders that are up, as a node does.
     private mutating func copy(_ order: StreamSupervisor.CopyCommand) {
         let wanted = Set(order.checkpoints.map(\.number)), spared = Set(order.spared.map(\.number))
         guard self.up.contains(order.node), self.random.chance(percent: 90) else {

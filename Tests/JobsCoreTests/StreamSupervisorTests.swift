@@ -10,7 +10,7 @@ import Testing
         StreamCheckpoint(job: 7, stream: "clicks", number: number, digest: UInt64(number), holders: holders)
     }
 
-    /// One whose first worker runs.
+    /// Returns a supervisor whose first worker is running.
     private static func running(on node: ReplicaID = nodes[1]) throws -> StreamSupervisor {
         var supervisor = StreamSupervisor(job: 7, checkpoints: [self.checkpoint(3, on: [node])])
         _ = supervisor.step(.tick(now: 0))
@@ -36,7 +36,7 @@ import Testing
         effects.compactMap { if case .copy(let order) = $0 { order } else { nil } }
     }
 
-    @Test func `a program begins where its checkpoint lies`() throws {
+    @Test func `a program starts on the node that stores its checkpoint`() throws {
         var supervisor = StreamSupervisor(job: 7, checkpoints: [Self.checkpoint(3, on: [Self.nodes[2]])])
         Self.check(&supervisor, .tick(now: 0), gives: [])
 
@@ -73,7 +73,7 @@ import Testing
         #expect(Self.commands(effects).first.map { $0.node != Self.nodes[1] && $0.isForWorker } == true)
     }
 
-    @Test func `a checkpoint exists when others have copies and the log says so`() throws {
+    @Test func `a checkpoint completes when other nodes have copies and the log records it`() throws {
         var supervisor = try Self.running()
 
         let commands = Self.commands(supervisor.step(.published(Self.checkpoint(4), incarnation: 1)))
@@ -85,7 +85,7 @@ import Testing
         Self.check(&supervisor, .logged(logged, isCommitted: true), gives: [.reply(logged, isStored: true)])
     }
 
-    @Test func `who can't take a copy doesn't hold the stream up`() throws {
+    @Test func `a node that cannot store a copy does not block the stream`() throws {
         var supervisor = try Self.running()
         let commands = Self.commands(supervisor.step(.published(Self.checkpoint(4), incarnation: 1)))
 
@@ -95,7 +95,7 @@ import Testing
         #expect(effects.last == .log(Self.checkpoint(4, on: [Self.nodes[1]])))
     }
 
-    @Test func `the next worker begins when it is known whether the last checkpoint exists`() throws {
+    @Test func `the next worker starts once the outcome of the last checkpoint is known`() throws {
         var supervisor = try Self.running()
         let commands = Self.commands(supervisor.step(.published(Self.checkpoint(4), incarnation: 1)))
         _ = supervisor.step(.copied(commands[0].number, problem: nil))
@@ -111,7 +111,7 @@ import Testing
         #expect(order.node != Self.nodes[1], "what ended it may be there still")
     }
 
-    @Test func `a lost worker begins again where everything is, and elsewhere when it is lost once more`() throws {
+    @Test func `a lost worker restarts on the same node, and on another one if it is lost again`() throws {
         var supervisor = StreamSupervisor(job: 7, checkpoints: [Self.checkpoint(3, on: Self.nodes)])
         _ = supervisor.step(.tick(now: 0))
         var effects = supervisor.step(.present(Self.nodes))
@@ -120,7 +120,7 @@ import Testing
             let order = try #require(Self.commands(effects).first, "it begins at once")
             places.append(order.node)
             _ = supervisor.step(.copied(order.number, problem: nil))
-            // A checkpoint in between doesn't clear the node of suspicion.
+            // A checkpoint in between does not clear the node of suspicion.
             let checkpoint = Self.checkpoint(Int64(3 + incarnation))
             let copies = Self.commands(supervisor.step(.published(checkpoint, incarnation: incarnation)))
             for copy in copies { _ = supervisor.step(.copied(copy.number, problem: nil)) }
@@ -133,7 +133,7 @@ import Testing
         #expect(places[1] != places[2])
     }
 
-    @Test func `a program begins again as often, and after such times, as whoever submitted it said`() throws {
+    @Test func `a program restarts with the limit and the delays of its restart policy`() throws {
         let policy = RestartPolicy(limit: 3, delay: 1_000, longestDelay: 3_000)
         var supervisor = StreamSupervisor(job: 1, checkpoints: [], configuration: .init(policy))
         _ = supervisor.step(.tick(now: 0))
@@ -160,7 +160,7 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `a program that fails at once isn't begun again, unless it ran before`(isNew: Bool) throws {
+    func `a program that fails immediately is restarted only if it has run before`(isNew: Bool) throws {
         var supervisor = StreamSupervisor(job: 1, checkpoints: [], isNew: isNew)
         _ = supervisor.step(.tick(now: 0))
         let order = try #require(Self.commands(supervisor.step(.present([Self.nodes[0]]))).first)
@@ -172,7 +172,7 @@ import Testing
         #expect(Self.commands(effects).isEmpty == isNew)
     }
 
-    @Test func `each restart says why, with what the program said`() throws {
+    @Test func `each restart records its reason and the error of the program`() throws {
         var supervisor = try Self.running()
 
         let failed = supervisor.step(.programEnded(incarnation: 1, .failed, detail: "{}"))
@@ -186,7 +186,7 @@ import Testing
         )
     }
 
-    @Test func `a program that has ended isn't said to begin again`() throws {
+    @Test func `no restart is reported for a program that has ended`() throws {
         var supervisor = try Self.running()
         _ = supervisor.step(.stopRequested)
 
@@ -195,7 +195,7 @@ import Testing
         #expect(effects == [.end(.cancelled, detail: "")])
     }
 
-    @Test func `nothing begins without the state that it goes on from`() throws {
+    @Test func `a program does not start without the state that it resumes from`() throws {
         var supervisor = try Self.running(on: Self.nodes[1])
 
         let effects = supervisor.step(.present([Self.nodes[0]]))
@@ -208,7 +208,7 @@ import Testing
         #expect(commands.first?.node == Self.nodes[1])
     }
 
-    @Test func `a program that always dies at the same place is given up, with the reason`() throws {
+    @Test func `a program that repeatedly dies without progress is aborted, with the reason`() throws {
         var supervisor = try Self.running()
         var now: Int64 = 0
         var effects: [StreamSupervisor.Effect] = []
@@ -231,7 +231,7 @@ import Testing
         )
     }
 
-    @Test func `where the log can't say what exists, a new run begins from it`() throws {
+    @Test func `the run is abandoned if the log does not confirm a checkpoint`() throws {
         var supervisor = try Self.running()
         let commands = Self.commands(supervisor.step(.published(Self.checkpoint(4), incarnation: 1)))
         for order in commands { _ = supervisor.step(.copied(order.number, problem: nil)) }
@@ -242,7 +242,7 @@ import Testing
         Self.check(&supervisor, .stopRequested, gives: [])
     }
 
-    @Test func `a worker that says nothing any more is replaced`() throws {
+    @Test func `a worker that stops responding is replaced`() throws {
         var supervisor = try Self.running()
 
         Self.check(&supervisor, .tick(now: 9_999), gives: [])
@@ -252,7 +252,7 @@ import Testing
         Self.check(&supervisor, .published(Self.checkpoint(4), incarnation: 1), gives: [])
     }
 
-    @Test func `a program that fails behind a checkpoint begins again elsewhere, and then says why it failed`() throws {
+    @Test func `a program that keeps failing after a checkpoint is restarted, then fails with its error`() throws {
         var supervisor = try Self.running()
         var effects: [StreamSupervisor.Effect] = []
         var now: Int64 = 0
@@ -267,7 +267,7 @@ import Testing
         #expect(effects.last == .end(.failed, detail: "{8}"))
     }
 
-    @Test func `a program that fails at its first try has failed`() throws {
+    @Test func `a program that fails on its first attempt is not restarted`() throws {
         var supervisor = StreamSupervisor(job: 7, checkpoints: [])
         _ = supervisor.step(.tick(now: 0))
         let order = try #require(Self.commands(supervisor.step(.present(Self.nodes))).first)
@@ -280,7 +280,7 @@ import Testing
         )
     }
 
-    @Test func `a slow disk holds no stream up for long, and others are asked the next time`() throws {
+    @Test func `a slow disk delays a stream only briefly, and other nodes get the next copy`() throws {
         var supervisor = StreamSupervisor(job: 7, checkpoints: [])
         let nodes = (1...5).map { ReplicaID(node: $0) }
         _ = supervisor.step(.tick(now: 0))
@@ -302,7 +302,7 @@ import Testing
         #expect(next.contains(commands[0].node) && !next.contains(commands[1].node))
     }
 
-    @Test func `a program goes where streams leave the most slots free`() throws {
+    @Test func `a program is placed on the node with the most free slots`() throws {
         var supervisor = StreamSupervisor(job: 7, checkpoints: [])
         supervisor.freeSlots = FreeSlots([Self.nodes[0]: 3, Self.nodes[1]: -1, Self.nodes[2]: 4])
         _ = supervisor.step(.tick(now: 0))
@@ -313,7 +313,7 @@ import Testing
         #expect(supervisor.place == Self.nodes[2])
     }
 
-    @Test func `a program moves behind a checkpoint where it is worthwhile, and not again soon`() throws {
+    @Test func `a program moves after a checkpoint only if that is worthwhile and it did not start recently`() throws {
         var supervisor = try Self.running()
         let hour: Int64 = 3_600_000
         func store(_ number: Int64, at now: Int64, free: [Int]) -> [StreamSupervisor.Effect] {
@@ -341,7 +341,7 @@ import Testing
         #expect(Self.commands(worthwhile).map(\.node) == [Self.nodes[0]])
     }
 
-    @Test func `a stop that the worker couldn't hear yet is said again`() throws {
+    @Test func `a stop request is repeated once the worker has connected`() throws {
         var supervisor = StreamSupervisor(job: 7, checkpoints: [])
         _ = supervisor.step(.tick(now: 0))
         let order = try #require(Self.commands(supervisor.step(.present(Self.nodes))).first)
@@ -352,7 +352,7 @@ import Testing
         Self.check(&supervisor, .heard(incarnation: 1), gives: [])
     }
 
-    @Test func `a stop waits for the last checkpoint, and for nothing where no worker runs`() throws {
+    @Test func `a stop waits for the final checkpoint, and is immediate if no worker is running`() throws {
         var supervisor = try Self.running()
         Self.check(&supervisor, .stopRequested, gives: [.stop])
         Self.check(
@@ -366,7 +366,7 @@ import Testing
     }
 }
 
-/// Why a test can't go on.
+/// An error that aborts a test.
 struct TestFailure: Error {
     let reason: String
 

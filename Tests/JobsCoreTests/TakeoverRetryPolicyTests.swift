@@ -3,7 +3,7 @@ import Testing
 @testable import JobsCore
 
 @Suite struct TakeoverRetryPolicyTests {
-    @Test func `what fails at once under another manager is tried for half a minute`() {
+    @Test func `a run that fails immediately after a takeover is retried for half a minute`() {
         var retryPolicy = TakeoverRetryPolicy(isTakenOver: true)
 
         var attemptCount = 1
@@ -12,7 +12,7 @@ import Testing
         #expect(attemptCount == 15)
     }
 
-    @Test func `a first run isn't tried again, nor one that had worked for a while`() {
+    @Test func `neither a first run nor a run that worked for a while is retried`() {
         var first = TakeoverRetryPolicy(isTakenOver: false)
         var late = TakeoverRetryPolicy(isTakenOver: true)
 

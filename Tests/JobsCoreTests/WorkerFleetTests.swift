@@ -6,7 +6,7 @@ import Testing
 struct WorkerFleetTests {
     private static let nodes = [2, 3, 5].map { ReplicaID(node: $0) }
 
-    @Test func `workers take turns at the nodes, and their successors stay once`() {
+    @Test func `workers are assigned to nodes in turn, and a successor stays on the same node once`() {
         let chosen = (0..<4).map { WorkerID(place: $0, incarnation: 1).node(among: Self.nodes, before: [])?.node }
         let successors = (1...4).map { WorkerID(place: 1, incarnation: $0).node(among: Self.nodes, before: [])?.node }
 
@@ -15,7 +15,7 @@ struct WorkerFleetTests {
         #expect(WorkerID(place: 0, incarnation: 1).node(among: [], before: Self.nodes) == nil)
     }
 
-    @Test func `a job that begins anew has its workers where they were, but for nodes that are gone`() {
+    @Test func `a restarted job keeps its workers on the same nodes, except for nodes that are gone`() {
         let before = [5, 4, 5].map { ReplicaID(node: $0) }
 
         let chosen = (0..<4).map { WorkerID(place: $0, incarnation: 1).node(among: Self.nodes, before: before)?.node }
@@ -26,7 +26,7 @@ struct WorkerFleetTests {
     private static let first = [WorkerID(place: 0, incarnation: 1), WorkerID(place: 1, incarnation: 1)]
     private static let region = RegionNumber(rawValue: 1)
 
-    @Test func `subtasks are spread over all workers, those of a stage first`() {
+    @Test func `subtasks are spread over all workers, stage by stage`() {
         let fleet = WorkerFleet(stages: [Self.shape(2), Self.shape(4)], workerCount: 3)
 
         let places = [(0, 2), (1, 4)].map { stage, parallelism in
@@ -35,7 +35,7 @@ struct WorkerFleetTests {
         #expect(places == [[0, 1], [2, 0, 1, 2]])
     }
 
-    @Test func `a run begins when all of its workers have opened their ends`() {
+    @Test func `a run starts when all of its workers have opened their channels`() {
         var fleet = WorkerFleet(stages: [Self.shape(1), Self.shape(1)], workerCount: 2)
 
         let started = fleet.step(.start([.make(1, 0), .make(0, 0)], senders: []))
@@ -51,7 +51,7 @@ struct WorkerFleetTests {
         #expect(fleet.attempts(of: Self.region, on: Self.first[1]) == [.make(1, 0)])
     }
 
-    @Test func `a lost worker takes its attempts along, and the next run gets another one`() {
+    @Test func `the attempts of a lost worker are lost, and the next run gets a new worker`() {
         var fleet = Self.makeRunning()
 
         let lost = fleet.step(.lost(Self.first[0]))
@@ -62,11 +62,11 @@ struct WorkerFleetTests {
         #expect(lost == [.lost([.make(0, 0)], with: Self.first[0])])
         #expect(again == [])
         #expect(restarted == [.launch(WorkerID(place: 0, incarnation: 2))])
-        // The next attempt behind the shuffle is on another worker than the first.
+        // The next attempt after the shuffle runs on a different worker from the first attempt.
         #expect(ready == [.open(RegionNumber(rawValue: 2), on: WorkerID(place: 0, incarnation: 2))])
     }
 
-    @Test func `a run that lost a worker before it began never begins`() {
+    @Test func `a run that loses a worker before it starts never starts`() {
         var fleet = WorkerFleet(stages: [Self.shape(1), Self.shape(1)], workerCount: 2)
         _ = fleet.step(.start([.make(1, 0), .make(0, 0)], senders: []))
         _ = fleet.step(.ready(Self.first[0]))
@@ -78,7 +78,7 @@ struct WorkerFleetTests {
         #expect(cancelled == [.cancelled([.make(0, 0)])])
     }
 
-    @Test func `without an exchange the others go on`() {
+    @Test func `without an exchange, the other workers continue`() {
         var fleet = WorkerFleet(stages: [Self.shape(2)], workerCount: 2)
         _ = fleet.step(.start([.make(0, 0), .make(0, 1)], senders: []))
         _ = fleet.step(.ready(Self.first[0]))
@@ -101,7 +101,7 @@ struct WorkerFleetTests {
         )
     }
 
-    @Test func `what a worker says that was replaced counts for nothing`() {
+    @Test func `messages from a replaced worker are ignored`() {
         var fleet = Self.makeRunning()
         _ = fleet.step(.lost(Self.first[0]))
 
@@ -111,7 +111,7 @@ struct WorkerFleetTests {
         #expect(fleet.worker(at: 0) == nil)
     }
 
-    @Test func `a worker that only sends takes part in a run, and its loss is told`() {
+    @Test func `a worker that only sends takes part in a run, and its loss is reported`() {
         var fleet = WorkerFleet(stages: [Self.shape(1), Self.shape(1)], workerCount: 2)
 
         let started = fleet.step(.start([.make(1, 0)], senders: [0]))
@@ -127,7 +127,7 @@ struct WorkerFleetTests {
         StageShape(parallelism: parallelism, readsSplits: true)
     }
 
-    /// A reader on the first worker, and a subtask that takes its records on the second.
+    /// Returns a fleet with a reader on the first worker and its consumer on the second.
     private static func makeRunning() -> WorkerFleet {
         var fleet = WorkerFleet(stages: [Self.shape(1), Self.shape(1)], workerCount: 2)
         _ = fleet.step(.start([.make(1, 0), .make(0, 0)], senders: []))

@@ -1,8 +1,10 @@
 package import CRdkafka
 
-/// Brokers in this process whose faults are commanded; other clients of the process connect to them over sockets.
+/// In-process Kafka brokers with fault injection.
 ///
-/// They keep records in memory, ignore transactions, and answer no question about times.
+/// Other clients in the process connect to them over sockets.
+///
+/// They keep records in memory, ignore transactions, and do not support lookups by timestamp.
 @safe
 package final class MockCluster {
     /// Kinds of requests, by their numbers in Kafka's protocol.
@@ -45,22 +47,22 @@ package final class MockCluster {
         precondition(code == RD_KAFKA_RESP_ERR_NO_ERROR, "the mock cluster makes a topic")
     }
 
-    /// Answers the next requests of a kind with these errors.
+    /// Makes the next requests of a kind fail with these errors.
     package func fail(_ request: Request, with errors: [rd_kafka_resp_err_t]) {
         unsafe rd_kafka_mock_push_request_errors_array(self.cluster, request.rawValue, errors.count, errors)
     }
 
-    /// Has a topic answered with an error wherever it is asked about.
+    /// Makes every request about a topic fail with an error.
     package func fail(topic: String, with error: rd_kafka_resp_err_t) {
         unsafe rd_kafka_mock_topic_set_error(self.cluster, topic, error)
     }
 
-    /// Has a partition led by nobody.
+    /// Leaves a partition without a leader.
     package func removeLeader(of topic: String, partition: Int = 0) {
         _ = unsafe rd_kafka_mock_partition_set_leader(self.cluster, topic, Int32(partition), -1)
     }
 
-    /// Has a partition led by the first broker again.
+    /// Makes the first broker the leader of a partition again.
     package func restoreLeader(of topic: String, partition: Int = 0) {
         _ = unsafe rd_kafka_mock_partition_set_leader(self.cluster, topic, Int32(partition), 1)
     }

@@ -11,7 +11,7 @@ struct LanguageReferenceTests {
         self.document = try ReferenceDocument()
     }
 
-    @Test func `every block reads`() {
+    @Test func `every block parses`() {
         let blocks = self.document.blocks("fluent") + self.document.blocks("fluent-job")
 
         #expect(blocks.count > 20)
@@ -31,7 +31,7 @@ struct LanguageReferenceTests {
         }
     }
 
-    @Test func `every example gives what it promises`() {
+    @Test func `every example produces its documented result`() {
         var checkedCount = 0
         for block in self.document.blocks("fluent") {
             let interpreter = Interpreter()
@@ -48,7 +48,7 @@ struct LanguageReferenceTests {
         #expect(checkedCount > 180)
     }
 
-    @Test func `every example gives the same on the machine`() throws {
+    @Test func `every example produces the same result on the virtual machine`() throws {
         for block in self.document.blocks("fluent") {
             let results = try #require(MachineSubject.results(of: block.source))
             let examples = block.examples
@@ -97,7 +97,7 @@ struct LanguageReferenceTests {
         #expect(codes.map(\.name).filter { !spans.contains($0) } == [])
     }
 
-    /// The value as written in a program, or the name of the error.
+    /// Returns the value as it is written in a program, or the name of the error.
     private static func shown(_ result: Result<ReferenceValue, EvaluationError>) -> String {
         switch result {
         case .success(let value): value.written.string

@@ -5,7 +5,9 @@ import JobPlan
 import ProgramRuntime
 import Testing
 
-/// The jobs of `docs/jobs`, planned: that they check is seen elsewhere.
+/// Tests that the jobs in `docs/jobs` can be planned.
+///
+/// Another suite runs the checker on them.
 struct PlannedExampleTests {
     @Test func `every job of the reference can be planned`() throws {
         var jobCount = 0
@@ -28,7 +30,7 @@ struct PlannedExampleTests {
             for case .stream(let plan) in try Self.plans(of: block) where plan.stages.isEmpty {
                 let isAggregated = if case .aggregates = plan.reduce { true } else { false }
                 #expect(isAggregated, "in the block at \(block.place): \(plan.rewrites)")
-                // What is enriched or handed on is a whole record.
+                // Enriching or forwarding a record needs the whole record.
                 let isProjected = plan.decode.fields != nil || plan.usesRecordContext
                 #expect(isProjected, "in the block at \(block.place)")
             }
@@ -47,7 +49,7 @@ struct PlannedExampleTests {
     }
 }
 
-/// Planning looks up no source and no sink.
+/// A resolver that traps, because planning must not resolve any source or sink.
 private struct NoConnectors: ConnectorResolver {
     func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> any Source {
         preconditionFailure("planning makes no source")

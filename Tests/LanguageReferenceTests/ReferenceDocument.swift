@@ -1,11 +1,11 @@
 import FluentSyntax
 import Foundation
 
-/// The pages of `docs/language` and `docs/jobs`, taken apart.
+/// The parsed pages of `docs/language` and `docs/jobs`.
 struct ReferenceDocument {
     /// A fenced block that is run.
     struct Block {
-        /// Page and line, for messages.
+        /// The page and line, for failure messages.
         let place: String
         let source: SourceFile
     }
@@ -28,12 +28,12 @@ struct ReferenceDocument {
         }
     }
 
-    /// The fenced blocks in a language.
+    /// Returns the fenced blocks in a language.
     func blocks(_ language: String) -> [Block] {
         self.pages.flatMap { $0.blocks(language) }
     }
 
-    /// Everything outside of fences that stands between backquotes.
+    /// All inline code spans outside fenced blocks.
     var codeSpans: [String] { self.pages.flatMap(\.codeSpans) }
 }
 
@@ -66,7 +66,7 @@ extension ReferenceDocument.Page {
 }
 
 extension ReferenceDocument.Block {
-    /// A form and what the comment behind it promises; nil where it promises nothing.
+    /// A form and the result that its trailing comment documents, if any.
     struct Example {
         let form: SyntaxNode
         let expected: String?

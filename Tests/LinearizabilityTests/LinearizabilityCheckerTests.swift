@@ -29,7 +29,7 @@ import Testing
         LinearizabilityChecker().check(history)
     }
 
-    @Test func `what happens one after the other is in order`() {
+    @Test func `a correct sequential history is linearizable`() {
         #expect(self.verdict([]) == .linearizable)
         #expect(self.verdict([Self.read(0, 0, 1), Self.write(1, 2, 3), Self.read(1, 4, 5)]) == .linearizable)
     }
@@ -42,14 +42,14 @@ import Testing
         #expect(self.verdict(writes + [Self.read(1, 5, 6), Self.read(2, 7, 8)]) == .linearizable)
     }
 
-    @Test func `a stale read is found, and only what is needed for it is reported`() {
+    @Test func `a stale read is found, and only the operations involved are reported`() {
         let stale = [Self.write(1, 0, 1), Self.write(2, 2, 3), Self.read(1, 4, 5)]
         let noise = [Self.write(3, 10, 11), Self.read(3, 12, 13), Self.write(4, 0, 9, key: 1)]
 
         #expect(self.verdict(stale + noise) == .notLinearizable(stale))
     }
 
-    @Test func `a value that nobody wrote is found`() {
+    @Test func `a read of a value that was never written is found`() {
         let phantom = Self.read(7, 0, 1)
 
         #expect(self.verdict([phantom, Self.write(1, 2, 3)]) == .notLinearizable([phantom]))
@@ -59,24 +59,24 @@ import Testing
         #expect(self.verdict([Self.write(1, 0, 1), Self.read(0, 2, 3)]) != .linearizable)
     }
 
-    @Test func `reads don't go back`() {
+    @Test func `a read cannot return an older value than an earlier read`() {
         let write = Self.write(1, 0, 100)
 
         #expect(self.verdict([write, Self.read(0, 1, 2), Self.read(1, 3, 4)]) == .linearizable)
         #expect(self.verdict([write, Self.read(1, 1, 2), Self.read(0, 3, 4)]) != .linearizable)
     }
 
-    @Test func `an operation without an answer may take effect late, or never`() {
+    @Test func `an operation without a response may take effect late, or never`() {
         let open = Self.write(1, 0, nil)
 
         #expect(self.verdict([open, Self.read(0, 5, 6), Self.read(1, 50, 60)]) == .linearizable)
         #expect(self.verdict([open, Self.read(0, 5, 6)]) == .linearizable)
-        // But it takes effect once.
+        // It can take effect only once.
         let history = [open, Self.read(1, 5, 6), Self.write(2, 7, 8), Self.read(1, 9, 10)]
         #expect(self.verdict(history) != .linearizable)
     }
 
-    @Test func `a compare-and-set is done only where it found what it expected`() {
+    @Test func `a compare-and-set succeeds only if it finds the expected value`() {
         let write = Self.write(1, 0, 1)
 
         #expect(self.verdict([write, Self.compareAndSet(1, 2, true, 2, 3), Self.read(2, 4, 5)]) == .linearizable)
@@ -85,13 +85,13 @@ import Testing
         #expect(self.verdict([write, Self.compareAndSet(1, 2, nil, 2, nil), Self.read(2, 4, 5)]) == .linearizable)
     }
 
-    @Test func `keys are judged apart`() {
+    @Test func `keys are checked independently`() {
         let history = [Self.write(1, 0, 1, key: 0), Self.read(0, 2, 3, key: 1)]
 
         #expect(self.verdict(history) == .linearizable)
     }
 
-    @Test func `what is reported shows where the values come from that were seen`() {
+    @Test func `a counterexample includes the writes of the values that were read`() {
         let history = [
             Self.write(2, 0, 1), Self.write(3, 2, 3), Self.write(1, 4, 5), Self.compareAndSet(1, 2, true, 6, 7),
             Self.read(2, 8, 9), Self.write(4, 10, 11), Self.read(3, 12, 13),
@@ -100,7 +100,7 @@ import Testing
         #expect(self.verdict(history) == .notLinearizable([history[1], history[5], history[6]]))
     }
 
-    @Test func `a search that takes too long says that it doesn't know`() {
+    @Test func `a search that exceeds the step limit returns unknown`() {
         let writes = (1...12).map { Self.write(UInt32($0), 0, 100) }
         let history = writes + [Self.read(0, 101, 102)]
 

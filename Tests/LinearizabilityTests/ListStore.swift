@@ -2,34 +2,35 @@ import CoreTypes
 
 @testable import Linearizability
 
-/// A store of lists that does one transaction after the other, or has a bug.
+/// A store of lists that executes transactions serially, unless it has a planted bug.
 struct ListStore {
-    /// A mistake of stores.
+    /// A bug that a store can have.
     enum Bug: CaseIterable, Sendable {
-        /// A read has a value that nobody appended.
+        /// A read returns a value that was never appended.
         case inventsValues
-        /// What was asked for once is done twice.
+        /// An append is executed twice.
         case repeatsAppends
         /// An append is acknowledged and forgotten.
         case forgetsAppends
-        /// A refused transaction leaves its appends behind.
+        /// The appends of a refused transaction remain.
         case keepsRefused
-        /// A copy that is read has its last values in another order.
+        /// A read returns the last values in a different order.
         case reordersCopies
-        /// Transactions don't see their own appends.
+        /// Transactions do not see their own appends.
         case hidesOwnAppends
         /// Each operation happens at its own time.
         case locksNothing
-        /// Each read has what is committed at its own time; appends happen together, at the end.
+        /// Each read sees the data committed at its own time, and appends are applied together at the end.
         case readsCommitted
-        /// Reads are of the time at which the transaction began, and only who appends to the same keys excludes each other.
+        /// Reads see a snapshot from the start of the transaction, and only transactions that append to the same keys
+        /// conflict.
         case readsSnapshots
-        /// Transactions that only read are answered from a copy that lags behind.
+        /// Read-only transactions are served from a lagging copy.
         case readsOldCopies
-        /// An append that nobody has read is preceded by a later one.
+        /// An append is inserted before earlier appends that have not been read yet.
         case insertsAppends
 
-        /// What must be found because of it, some time.
+        /// The anomalies that this bug must eventually cause.
         var terms: [String] {
             switch self {
             case .inventsValues: ["garbage read"]
@@ -47,17 +48,17 @@ struct ListStore {
             }
         }
 
-        /// Whether transactions would see mistakes of their own if they came back to a key.
+        /// Whether a transaction must use each key only once, because it would otherwise see an internal inconsistency.
         var usesKeysOnce: Bool { self == .readsCommitted || self == .readsSnapshots }
     }
 
-    /// A transaction on its way.
+    /// A transaction in progress.
     struct Session {
         let asked: [ListOperation]
-        /// The store when it began.
+        /// The state of the store when the transaction started.
         let snapshot: [[Int64]]
         var isRefused: Bool
-        /// Its first operations, with what they read.
+        /// The operations performed so far, with the values that they read.
         var done: [ListOperation] = []
     }
 
@@ -68,7 +69,7 @@ struct ListStore {
     private var random: SplitMix64
     private(set) var lists: [[Int64]]
 
-    /// By key, how much of its list was read.
+    /// The length of the prefix that has been read, by key.
     private var readCounts: [Int]
 
     /// The lists after each of the last transactions.
@@ -81,7 +82,7 @@ struct ListStore {
         self.readCounts = Array(repeating: 0, count: keyCount)
     }
 
-    /// Goes on with a transaction; true when it has ended.
+    /// Advances a transaction, and returns whether it has ended.
     mutating func step(_ session: inout Session) -> Bool {
         if session.isRefused {
             if self.bug == .keepsRefused { _ = session.asked.map { self.perform($0) } }

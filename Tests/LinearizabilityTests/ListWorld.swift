@@ -2,9 +2,9 @@ import CoreTypes
 
 @testable import Linearizability
 
-/// Clients that ask a store for transactions at the same time, in an order that a seed draws.
+/// A simulation of clients that run concurrent transactions on a store, in an order determined by a seed.
 ///
-/// Some transactions are refused, and some answers lost: before the transaction happened, or after.
+/// Some transactions are refused, and some get no response, whether or not they took effect.
 struct ListWorld {
     private struct Client {
         let number: Int
@@ -23,7 +23,7 @@ struct ListWorld {
     private var lastValue: Int64 = 0
     private var history = TransactionHistory()
 
-    /// Runs until so many transactions were asked for, and all were answered that will be.
+    /// Runs until `transactionCount` transactions have been invoked and no response is outstanding.
     static func history(
         seed: UInt64,
         transactionCount: Int,
@@ -47,7 +47,7 @@ struct ListWorld {
         self.store = ListStore(seed: self.random.next(), keyCount: keyCount, bug: bug)
     }
 
-    /// One client asks, waits while the store does something for it, or is answered.
+    /// Advances one client, which sends a request, waits for one step of the store, or receives its response.
     private mutating func step(at time: Int64, isEnding: Bool) throws {
         let index = self.random.next(in: 0..<Self.clientCount)
         guard var client = self.clients[index] else {

@@ -1,10 +1,10 @@
 @testable import Linearizability
 
-/// A transaction as a test writes it down: what was asked, from when to when, and how it ended.
+/// A transaction as a test specifies it: its operations, its start and end times, and its outcome.
 struct RecordedTransaction {
     let operations: [ListOperation]
     let start: Int64
-    /// Nil: no answer came.
+    /// The time of the response, or nil if there was none.
     let end: Int64?
     let isRefused: Bool
 
@@ -22,9 +22,9 @@ struct RecordedTransaction {
 }
 
 extension TransactionHistory {
-    /// Transactions are numbered as they begin, and those that begin together as they are given.
+    /// Creates a history in which transactions are numbered by start time, with ties in the given order.
     ///
-    /// Ends come before beginnings of the same time.
+    /// At equal times, ends come before starts.
     init(_ recorded: [RecordedTransaction]) throws {
         self.init()
         let transactions = recorded.enumerated().sorted {

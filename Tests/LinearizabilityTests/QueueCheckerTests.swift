@@ -3,7 +3,7 @@ import Testing
 
 @testable import Linearizability
 
-/// Histories of queues: each anomaly, and all small ones against every order.
+/// Queue histories: one for each anomaly, and small random ones compared with an exhaustive search.
 @Suite struct QueueCheckerTests {
     private static func enqueue(_ value: Int64, _ start: Int64, _ end: Int64?) -> QueueOperation {
         QueueOperation(client: 0, queue: 0, action: .enqueue(value), invokedAt: start, returnedAt: end)
@@ -50,12 +50,12 @@ import Testing
     ]
 
     @Test(arguments: examples)
-    func `each anomaly is found by its name, and its neighbour is right`(example: Example) {
+    func `each anomaly is identified, and a similar valid history passes`(example: Example) {
         #expect(QueueChecker().check(example.wrong).map(\.term) == [example.term])
         #expect(QueueChecker().check(example.right) == [])
     }
 
-    @Test func `a queue without an order may be overtaken, and loses nothing`() {
+    @Test func `an unordered queue may reorder values but must not lose them`() {
         let overtaken = Self.examples[3].wrong
 
         #expect(QueueChecker(isOrdered: false).check(overtaken) == [])
@@ -64,18 +64,18 @@ import Testing
         #expect(QueueChecker(isOrdered: false).check(Self.examples[2].wrong).map(\.term) == ["lost value"])
     }
 
-    @Test func `queues are judged apart`() {
+    @Test func `queues are checked independently`() {
         var other = Self.enqueue(1, 0, 1)
         other.queue = 1
 
         #expect(QueueChecker().check([other, Self.dequeue(nil, 2, 3)]) == [])
     }
 
-    /// A few operations of a queue, now and then with a wrong answer.
+    /// Returns a few queue operations, occasionally with a wrong response.
     private static func history(_ seed: UInt64, isOrdered: Bool, hasOpen: Bool) -> [QueueOperation] {
         var random = SplitMix64(seed: seed)
         let count = random.next(in: 3..<9)
-        // Each takes effect at a time between its question and its answer.
+        // Each operation takes effect between its invocation and its response.
         let effects = (0..<count).map { _ in Int64(random.next(in: 10..<40)) }.sorted()
         var values: [Int64] = []
         return effects.enumerated().map { index, effect in
@@ -116,9 +116,9 @@ import Testing
         return false
     }
 
-    /// With dequeues that nobody answered, only what is found is certain.
+    /// If a dequeue has no response, the checker is sound but not complete.
     @Test(arguments: [(true, false), (true, true), (false, false), (false, true)])
-    func `a history has no anomaly if and only if one of all orders explains it`(isOrdered: Bool, hasOpen: Bool) {
+    func `a history has no anomaly if and only if some serial order explains it`(isOrdered: Bool, hasOpen: Bool) {
         var counts = [false: 0, true: 0]
         for seed in 0..<UInt64(4_000) {
             let history = Self.history(seed, isOrdered: isOrdered, hasOpen: hasOpen)

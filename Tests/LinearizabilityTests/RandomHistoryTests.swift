@@ -3,7 +3,7 @@ import Testing
 
 @testable import Linearizability
 
-/// Small histories that a seed draws, judged by trying every order.
+/// Small random histories, compared with an exhaustive search of all orders.
 @Suite struct RandomHistoryTests {
     private static func history(_ seed: UInt64) -> [HistoryOperation] {
         var random = SplitMix64(seed: seed)
@@ -30,7 +30,7 @@ import Testing
         }
     }
 
-    /// Whether some order of what was answered, and of any of what wasn't, explains everything.
+    /// Returns whether some order of the completed operations and any subset of the open ones explains the history.
     private static func hasOrder(_ rest: [HistoryOperation], from value: UInt32) -> Bool {
         if rest.allSatisfy({ $0.returnedAt == nil }) { return true }
         for (index, operation) in rest.enumerated() {
@@ -43,7 +43,7 @@ import Testing
         return false
     }
 
-    @Test func `a history is linearizable if and only if one of all orders explains it`() {
+    @Test func `a history is linearizable if and only if some serial order explains it`() {
         var counts = [false: 0, true: 0]
         for seed in 0..<UInt64(20_000) {
             let history = Self.history(seed)
@@ -63,8 +63,8 @@ import Testing
         #expect(counts.values.allSatisfy { $0 > 2_000 })
     }
 
-    /// Hundreds of clients whose writes were never answered, as behind a partition: nobody saw them.
-    @Test func `writes that nobody saw cost nothing`() {
+    /// Hundreds of writes get no response and are never read, as during a partition.
+    @Test func `writes that were never read do not slow down the search`() {
         let open = (0..<400).map { index in
             HistoryOperation(client: index, key: 0, action: .write(UInt32(1_000 + index)), invokedAt: Int64(index))
         }
@@ -77,8 +77,8 @@ import Testing
         #expect(LinearizabilityChecker(stepLimit: 10_000).check(open + stale) == .notLinearizable(stale))
     }
 
-    /// Any subset of them may have happened, in any order: only what was seen decides.
-    @Test func `writes without an answer may be seen in any order`() {
+    /// Any subset of the writes may have taken effect, in any order, so only the reads constrain them.
+    @Test func `writes without a response may be seen in any order`() {
         let count: UInt32 = 40
         let open = (1...count).map { value in
             HistoryOperation(client: Int(value), key: 0, action: .write(value), invokedAt: Int64(value))
@@ -96,8 +96,8 @@ import Testing
         }
     }
 
-    /// Values come again and again: nothing can be told from them alone.
-    @Test func `one stale read at the end of a long history is shown with little else`() {
+    /// Values repeat, so a value does not identify its write.
+    @Test func `a stale read at the end of a long history gives a small counterexample`() {
         var history: [HistoryOperation] = []
         for round in 0..<Int64(20_000) {
             let value = UInt32(round % 5 + 1)
@@ -118,7 +118,7 @@ import Testing
         #expect(part.last == history.last)
     }
 
-    @Test func `a long history of many clients is judged in one pass`() {
+    @Test func `a long history of many clients is checked in one pass`() {
         var history: [HistoryOperation] = []
         for round in 0..<Int64(2_000) {
             let value = UInt32(round + 1)

@@ -3,9 +3,9 @@ import Testing
 
 @testable import Linearizability
 
-/// Histories of a store that a seed draws, right ones and others.
+/// Random histories of correct and faulty stores.
 @Suite struct RandomTransactionTests {
-    @Test func `a store that does one transaction after the other is always right`() throws {
+    @Test func `a store that executes transactions serially has no anomalies`() throws {
         for seed in 0..<UInt64(500) {
             let history = try ListWorld.history(seed: seed, transactionCount: 100)
 
@@ -14,7 +14,7 @@ import Testing
     }
 
     @Test(arguments: ListStore.Bug.allCases)
-    func `what a bug causes is found within a few seeds`(bug: ListStore.Bug) throws {
+    func `the anomalies of each bug are found within a few seeds`(bug: ListStore.Bug) throws {
         var missing = Set(bug.terms)
         for seed in 0..<UInt64(50) where !missing.isEmpty {
             missing.subtract(try ListWorld.history(seed: seed, transactionCount: 40, bug: bug).terms)
@@ -23,7 +23,7 @@ import Testing
         #expect(missing == [])
     }
 
-    /// Whether some order of what was committed, and of any of what wasn't answered, explains everything.
+    /// Returns whether some order of the committed transactions and any subset of the open ones explains the history.
     private static func hasOrder(_ rest: [RecordedTransaction], from lists: [[Int64]]) -> Bool {
         if rest.allSatisfy({ $0.end == nil }) { return true }
         for (index, transaction) in rest.enumerated() {
@@ -45,7 +45,7 @@ import Testing
         return false
     }
 
-    @Test func `a history has no anomaly if and only if one of all orders explains it`() throws {
+    @Test func `a history has no anomaly if and only if some serial order explains it`() throws {
         var counts = [false: 0, true: 0]
         let bugs = ListStore.Bug.allCases
         for seed in 0..<UInt64(6_000) {

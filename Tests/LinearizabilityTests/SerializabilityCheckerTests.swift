@@ -5,7 +5,7 @@ import Testing
 private let x = 0
 private let y = 1
 
-/// Short histories that each show one anomaly, beside neighbours that don't.
+/// Short histories that each show one anomaly, paired with similar valid histories.
 @Suite struct SerializabilityCheckerTests {
     struct Example: Sendable, CustomTestStringConvertible {
         let term: String
@@ -43,7 +43,7 @@ private let y = 1
         ]
     }
 
-    /// Each reads what the other one appends to.
+    /// Each transaction reads the key that the other appends to.
     private static func writeSkew(_ list: [Int64]) -> [RecordedTransaction] {
         [
             .done(0, 9, .read([], key: y), .append(1, key: x)), .done(0, 9, .read(list, key: x), .append(2, key: y)),
@@ -51,7 +51,9 @@ private let y = 1
         ]
     }
 
-    /// A reader sees x and not y, and another one, asked for at `start`, not even x, though y was written before.
+    /// One reader sees x but not y.
+    ///
+    /// Another, invoked at `start`, does not see x, although y was written earlier.
     private static func fork(from start: Int64) -> [RecordedTransaction] {
         [
             .done(0, 20, .read([1], key: x), .read([], key: y)), .done(1, 5, .append(2, key: y)),
@@ -121,12 +123,12 @@ private let y = 1
     ]
 
     @Test(arguments: cycles + others)
-    func `each anomaly is found by its name, and its neighbour is right`(example: Example) throws {
+    func `each anomaly is identified, and a similar valid history passes`(example: Example) throws {
         #expect(try TransactionHistory(example.wrong).terms == [example.term])
         #expect(try TransactionHistory(example.right).terms == [])
     }
 
-    @Test func `an append behind one of a refused transaction is a dirty update`() throws {
+    @Test func `an append after that of a refused transaction is a dirty update`() throws {
         let history = try TransactionHistory([
             .refused(0, 1, .append(1, key: x)), .done(2, 3, .append(2, key: x)), .done(4, 5, .read([1, 2], key: x)),
         ])
@@ -140,7 +142,7 @@ private let y = 1
         )
     }
 
-    @Test func `a cycle says why each transaction comes before the next`() throws {
+    @Test func `a cycle records why each transaction precedes the next`() throws {
         let history = try TransactionHistory(Self.fork(from: 6))
 
         #expect(
@@ -155,8 +157,8 @@ private let y = 1
         )
     }
 
-    /// One of the two appended first, whatever the list would say.
-    @Test func `an update that nobody read is lost where two transactions read the same list`() throws {
+    /// One of the two appended first, whatever the final list is.
+    @Test func `a lost update is found if two transactions read the same list, even if it is never read`() throws {
         func history(_ list: [Int64]) throws -> TransactionHistory {
             try TransactionHistory([
                 .done(0, 9, .read([], key: x), .append(1, key: x)),
@@ -168,7 +170,7 @@ private let y = 1
         #expect(try history([1]).terms == [])
     }
 
-    @Test func `a transaction without an answer happened if somebody saw a part of it, and all of it then`() throws {
+    @Test func `a transaction without a response took effect entirely if any part of it was read`() throws {
         func history(_ list: [Int64]) throws -> TransactionHistory {
             try TransactionHistory([
                 .open(0, .append(1, key: x), .append(2, key: y)), .done(1, 2, .read([], key: x)),
@@ -196,7 +198,7 @@ private let y = 1
         #expect(try TransactionHistory(long).terms == ["anti-dependency cycle (G2)"])
     }
 
-    @Test func `write skew is told with both transactions, also where nobody reads what they appended`() throws {
+    @Test func `write skew is reported even if the appended values are never read`() throws {
         let history = try TransactionHistory([
             .done(0, 2, .read([], key: 0), .append(1, key: 1)), .done(1, 3, .read([], key: 1), .append(1, key: 0)),
         ])

@@ -2,9 +2,9 @@ import Testing
 
 @testable import Linearizability
 
-/// What a history takes, and what it refuses.
+/// The operations that a history accepts and refuses.
 @Suite struct TransactionHistoryTests {
-    @Test func `a value that was to be appended before is refused, and nothing is recorded`() throws {
+    @Test func `a repeated append of a value is refused, and nothing is recorded`() throws {
         var history = TransactionHistory()
         _ = try history.begin([.append(1, key: 0)], client: 0, at: 7)
 
@@ -19,7 +19,7 @@ import Testing
         #expect(try history.begin([.append(2, key: 0), .append(3, key: 0)], client: 1, at: 10) == 1)
     }
 
-    @Test func `an answer to other operations is refused`() throws {
+    @Test func `a response that does not match the invoked operations is refused`() throws {
         var history = TransactionHistory()
         let number = try history.begin([.append(1, key: 0), .read(nil, key: 1)], client: 0, at: 0)
 
@@ -33,7 +33,7 @@ import Testing
         #expect(history.transactions[number].outcome == .open)
     }
 
-    @Test func `a history has a limit, for transactions and for what they read`() throws {
+    @Test func `the size limit of a history applies to transactions and to the lists that they read`() throws {
         var history = TransactionHistory(sizeLimit: 5)
         let number = try history.begin([.append(1, key: 0), .read(nil, key: 0)], client: 0, at: 0)
 
@@ -47,7 +47,7 @@ import Testing
         try history.commit(number, [.append(1, key: 0), .read([1, 2], key: 0)], at: 2)
     }
 
-    @Test func `a transcript has the lists that were read, also one that contradicts the longest`() throws {
+    @Test func `a transcript has the lists that were read, even one that contradicts the longest`() throws {
         let transactions: [RecordedTransaction] = [
             .done(0, 1, .read([1, 2], key: 0), .append(3, key: 1)), .done(2, 3, .read([1], key: 0), .read([2], key: 0)),
             .open(4, .read(nil, key: 0)),

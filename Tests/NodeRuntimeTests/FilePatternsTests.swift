@@ -39,7 +39,7 @@ import Testing
         """
     }
 
-    @Test func `what a program reads is known before it runs, with its parameters`() {
+    @Test func `the inputs of a program are determined from its parameters before it runs`() {
         let text = Self.job("count", reads: #"(param "in") "/more" :recursive true"#, writes: "/out")
 
         let inputs = Self.inputs(of: text, ["in": "/data/*.txt"])
@@ -47,7 +47,7 @@ import Testing
         #expect(inputs == ["/data/*.txt", "/more"].map { Self.input([$0], isRecursive: true) })
     }
 
-    @Test func `what another job of the program writes isn't looked for`() {
+    @Test func `the output of another job of the program is not treated as an input`() {
         let first = Self.job("first", reads: #""/data""#, writes: "/between")
         let second = Self.job("second", reads: #""/between/part-*" "/between-2""#, writes: "/out")
 
@@ -56,7 +56,7 @@ import Testing
         #expect(inputs == [Self.input(["/data"]), Self.input(["/between-2"])])
     }
 
-    @Test func `a directory may be written in several ways`() {
+    @Test func `different spellings of a directory are equivalent`() {
         let input = Self.input(["/a/./b//part-*", "/a/b", "a/b/c", "/a/bc"])
 
         #expect(input.within("/a/b/") == Self.input(["/a/./b//part-*", "/a/b"]))
@@ -64,7 +64,7 @@ import Testing
         #expect(input.within("/x") == nil)
     }
 
-    @Test func `looking at a program submits none of its jobs, and finds those behind`() {
+    @Test func `inspecting a program submits no job and finds the jobs defined after a submission`() {
         let first = Self.job("first", reads: #""/data""#, writes: "/between")
         let second = Self.job("second", reads: #""/more""#, writes: "/out")
         let definitions =
@@ -94,7 +94,7 @@ import Testing
         #expect(Self.inputs(of: text).isEmpty)
     }
 
-    @Test func `of many files some are asked for, from the first to the last, each at its end`() {
+    @Test func `a sample of many files spans the first to the last and uses the last split of each`() {
         let splits = (0..<3_000).map { number in
             Split(
                 id: SplitID(rawValue: number),

@@ -7,7 +7,7 @@ import Testing
 @testable import NodeRuntime
 @testable import ProgramRuntime
 
-/// Where a program that joins a cluster may be reached.
+/// The addresses on which a program that joins a cluster may listen.
 @Suite struct ProgramNodeTests {
     private static func configuration(
         host: String?,
@@ -20,7 +20,7 @@ import Testing
         return try ProgramNode.configuration(wish, directory: directory)
     }
 
-    @Test func `it listens beyond this machine only where its connections are secured, or somebody says so`() throws {
+    @Test func `a program listens on an external address only if secured or explicitly allowed`() throws {
         let token = try JoinToken(JoinToken.random(for: Digest(of: [1])).text)
 
         #expect(throws: ClusterError.self) { try Self.configuration(host: "node-1") }

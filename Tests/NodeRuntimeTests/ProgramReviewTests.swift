@@ -13,7 +13,7 @@ import Testing
         checking: ConnectorCheck(ConnectorCatalog.standard.declarations)
     )
 
-    @Test func `a program is looked at no longer than somebody wants that`() {
+    @Test func `the review of a program stops when the caller cancels it`() {
         let forms = (0..<1_000).map { "(define x\($0) (go 0))" }.joined()
         let program = JobSubmission(name: "a.fl", source: Array("(define (go n) (go (+ n 1)))\(forms)".utf8))
         let requests = Mutex(0)
@@ -29,7 +29,7 @@ import Testing
         #expect(requests.withLock { $0 } >= 10)
     }
 
-    @Test func `what is wrong with a program is said, and whether it has streams`() {
+    @Test func `a review reports the problems of a program and whether it defines streams`() {
         let stream = """
             (define-stream-processor s
               :source (distributed-files "/a") :sink (distributed-path "/b") :time (lambda (line) 0)

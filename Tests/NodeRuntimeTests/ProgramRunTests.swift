@@ -13,13 +13,13 @@ import Testing
 @testable import NodeRuntime
 @testable import ProgramRuntime
 
-/// Runs of submitted programs, on a node of their own.
+/// Runs of submitted programs on a dedicated node.
 @Suite struct ProgramRunTests {
     @Test func `a run that has ended leaves nothing in memory`() async throws {
         let directory = FileManager.default.temporaryDirectory.path + "/weir-run-\(UUID().uuidString)"
-        defer { try? FileManager.default.removeItem(atPath: directory) }  // it lies with temporary files
+        defer { try? FileManager.default.removeItem(atPath: directory) }  // harmless: the directory is temporary
         var configuration = ClusterConfiguration(directory: directory)
-        // Tests of other suites take the processors as well.
+        // Other suites compete for the processors.
         configuration.callTimeout = 60_000
         let node = ClusterNode(configuration: configuration, services: [.jobs]) { _ in }
         try await node.start(httpAddress: "127.0.0.1:0")
@@ -47,7 +47,7 @@ import Testing
 
     @Test func `the parallelism of a batch job is fixed when it is submitted, that of a stream is not`() async throws {
         let directory = FileManager.default.temporaryDirectory.path + "/weir-run-\(UUID().uuidString)"
-        defer { try? FileManager.default.removeItem(atPath: directory) }  // it lies with temporary files
+        defer { try? FileManager.default.removeItem(atPath: directory) }  // harmless: the directory is temporary
         var configuration = ClusterConfiguration(directory: directory)
         configuration.callTimeout = 60_000
         let node = ClusterNode(configuration: configuration, services: [.jobs]) { _ in }
@@ -68,7 +68,7 @@ import Testing
         weak var run: ProgramRun?
     }
 
-    /// Runs a job to its end.
+    /// Runs a job to completion.
     private static func end(
         of job: JobCatalog.Job,
         _ node: ClusterNode,

@@ -2,12 +2,15 @@ import Glibc
 import OracleWorlds
 import ReferenceInterpreter
 
-/// Compares the programs of some seeds, for `scripts/oracle`, which runs many of these.
+/// A command that compares the programs of a range of seeds.
+///
+/// `scripts/oracle` runs many instances of it.
 ///
 /// usage: oracle programs|maps FIRST COUNT, oracle show-program|show-map SEED
 ///
-/// Prints `seed N` before each program, so that whoever reads along knows which one ends the process or never ends;
-/// at the end `compared N`, and with maps `kernels N`. The first difference is printed as it is, and ends with status 1.
+/// It prints `seed N` before each program, so that the caller can identify a program that crashes or hangs. At the end
+/// it prints `compared N`, and for maps also `kernels N`. At the first difference it prints the difference and exits
+/// with status 1.
 @main
 enum OracleCommand {
     static func main() {

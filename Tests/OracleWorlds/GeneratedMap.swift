@@ -1,6 +1,6 @@
 package import FluentSyntax
 
-/// A job made from a seed, with the files it reads.
+/// A job generated from a seed, with the files that it reads.
 package struct GeneratedMap: Sendable {
     /// A file as a source delivers it: blocks of whole lines; only the last may end without a newline.
     package struct File: Sendable {
@@ -15,7 +15,9 @@ package struct GeneratedMap: Sendable {
     package let text: String
     package let files: [File]
 
-    /// Subtasks: file `i` is read by subtask `i % parallelism`.
+    /// The number of subtasks.
+    ///
+    /// File `i` is read by subtask `i % parallelism`.
     package let parallelism: Int
 
     package init(seed: UInt64, text: String, files: [File], parallelism: Int) {
@@ -27,7 +29,7 @@ package struct GeneratedMap: Sendable {
 
     package var source: SourceFile { SourceFile(name: "generated-\(self.seed).fl", text: self.text) }
 
-    /// The same over another text or other files.
+    /// Returns a copy with a different program text or different files.
     package func replacing(text: String? = nil, files: [File]? = nil) -> GeneratedMap {
         GeneratedMap(
             seed: self.seed,
@@ -37,10 +39,10 @@ package struct GeneratedMap: Sendable {
         )
     }
 
-    /// How places call file `index`.
+    /// Returns the name of file `index` in record locations.
     static func name(ofFile index: Int) -> String { "file-\(index)" }
 
-    /// The files that a subtask reads, in order.
+    /// Returns the files that a subtask reads, in order.
     func files(ofSubtask subtask: Int) -> [(index: Int, file: File)] {
         self.files.enumerated().filter { $0.offset % self.parallelism == subtask }
             .map { (index: $0.offset, file: $0.element) }

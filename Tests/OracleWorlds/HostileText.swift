@@ -1,6 +1,6 @@
 import CoreTypes
 
-/// Text that is hard to cut and to compare: what a generated map is run over.
+/// A generator of input for generated maps, with text that is hard to split and to compare.
 struct HostileText {
     private enum Alphabet {
         case ascii
@@ -11,7 +11,7 @@ struct HostileText {
     private enum Size {
         case small
         case medium
-        /// Across the batches of the kernels.
+        /// Large enough to cross the batch boundaries of the kernels.
         case large
     }
 
@@ -32,7 +32,9 @@ struct HostileText {
         [0xC3, 0x61], [0xF0, 0x9F, 0x98], [0xA9, 0x41],
     ]
 
-    /// Pieces that fill a batch of the kernels, or of the plainest plan's: it ends somewhat before its capacity.
+    /// The token counts that fill a batch of the kernels or of the simplest plan.
+    ///
+    /// A batch ends somewhat before its capacity.
     private static let batchCounts = [959, 1_024, 1_983, 2_048]
 
     private var random: SplitMix64
@@ -49,7 +51,7 @@ struct HostileText {
         self.words = (0..<self.random.next(in: 2..<9)).map { _ in self.freshWord() }
     }
 
-    /// Words that occur in the text and can stand in a program.
+    /// The words of the text that can be used as literals in a program.
     var literals: [String] {
         self.words.compactMap { String(validating: $0, as: UTF8.self) }.filter { !$0.contains("\u{FEFF}") }
     }
@@ -66,7 +68,7 @@ struct HostileText {
         default: break
         }
         if self.random.chance(percent: 25) {
-            // A word of some length around those where keys change their form.
+            // Use a length near those at which the representation of a key changes.
             let letters = self.random.chance(percent: 50) ? "abcdefgh" : "aBcDeFgH"
             let count = self.pick([14, 15, 16, 17, 31, 32, 33, 64, 65])
             return (0..<count).map { Array(letters.utf8)[$0 % letters.utf8.count] }

@@ -13,7 +13,7 @@ struct InterpretedMap {
     private let writesJSON: Bool
     private var written = MapOutcome.Written()
 
-    /// Nil if the program doesn't read.
+    /// Returns the outcome of the job, or nil if the program cannot be parsed.
     static func outcome(of map: GeneratedMap) -> MapOutcome? {
         guard var run = InterpretedMap(map.source) else { return nil }
         return run.run(map)
@@ -141,7 +141,9 @@ struct InterpretedMap {
 }
 
 extension MapOutcome {
-    /// Keys too long to show are cut, which says nothing about the work.
+    /// Returns the location of a key.
+    ///
+    /// Long keys are all named alike, because their truncation is irrelevant to the comparison.
     static func place(ofKey text: String) -> String {
         text.utf8.count > 200 ? "a long key" : "the values of key \(text)"
     }
@@ -164,7 +166,7 @@ private struct Groups {
 }
 
 extension SyntaxNode {
-    /// What stands behind `:name`.
+    /// Returns the form that follows `:name`.
     fileprivate func option(_ name: String) -> SyntaxNode? {
         guard case .list(let parts) = self.kind else { return nil }
         for (option, value) in zip(parts, parts.dropFirst()) {

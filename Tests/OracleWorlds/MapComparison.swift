@@ -2,15 +2,16 @@
 package struct MapComparison {
     private static let reportedLimit = 10
 
-    /// Jobs that all worlds ran.
+    /// The number of jobs that all implementations ran.
     package private(set) var comparedCount = 0
 
-    /// Those of them whose map had kernels.
+    /// The number of compared jobs whose map had kernels.
     package private(set) var kernelCount = 0
     package private(set) var mismatches: [String] = []
 
-    /// - Parameter changingInput: Plants a difference: what the engine reads instead, so that a test can tell that one
-    ///   is found.
+    /// Creates a comparison.
+    ///
+    /// `changingInput` alters the input of the engine, so that a test can check that a difference is detected.
     package init(changingInput: @escaping (GeneratedMap) -> GeneratedMap = { $0 }) {
         self.changingInput = changingInput
     }
@@ -32,7 +33,7 @@ package struct MapComparison {
         }
     }
 
-    /// What differs when a job runs; nil if nothing does, or somebody refuses the job.
+    /// Returns the difference between the runs of a job, or nil if there is none or the job is refused.
     package static func difference(of map: GeneratedMap) -> String? {
         Self.result(of: map) { $0 }?.difference
     }
@@ -42,7 +43,9 @@ package struct MapComparison {
         let difference: String?
     }
 
-    /// Nil where the checker or the compiler refuses the job.
+    /// Runs the job on all implementations.
+    ///
+    /// Returns nil if the checker or the compiler refuses it.
     private static func result(
         of map: GeneratedMap,
         _ changingInput: (GeneratedMap) -> GeneratedMap

@@ -34,7 +34,9 @@ extension MapGenerator {
         return "(cond \(clauses.joined(separator: " ")))"
     }
 
-    /// Bindings see those before them; a name may be bound again, or never be used.
+    /// Returns a `let` whose bindings see the earlier ones.
+    ///
+    /// A name may be rebound or unused.
     private mutating func binding(_ depth: Int) -> String {
         let outer = self.scope
         var bindings: [String] = []
@@ -85,7 +87,7 @@ extension MapGenerator {
         }
     }
 
-    // MARK: Texts
+    // MARK: Strings
 
     mutating func text(_ depth: Int) -> String {
         if self.isForeign() { return self.foreignText(depth) }

@@ -1,6 +1,6 @@
 import CoreTypes
 
-/// Makes jobs whose maps have kernels, or nearly: the same one from the same seed.
+/// A deterministic generator of jobs whose maps can, or almost can, be compiled to kernels.
 package struct MapGenerator {
     enum Kind {
         case text
@@ -12,7 +12,7 @@ package struct MapGenerator {
         let kind: Kind
     }
 
-    /// Forms without a kernel are put in here and there in this share of the programs.
+    /// The percentage of programs that may contain forms without a kernel.
     private static let nearPercent = 25
 
     private let seed: UInt64
@@ -22,19 +22,19 @@ package struct MapGenerator {
     let literals: [String]
     private var freshCount = 0
 
-    /// Texts and integers that can be named here.
+    /// The string and integer variables in scope.
     var scope: [Variable] = []
 
-    /// What the rows are: the pieces of a line, or lines.
+    /// The name of the row variable, which holds either a token or a line.
     var element = ""
 
-    /// Whether forms without a kernel may come.
+    /// Whether forms without a kernel may be generated.
     let isNear: Bool
 
-    /// Whether forms may come that kernels leave to the machine for some rows.
+    /// Whether forms may be generated for which kernels fall back to the virtual machine on some rows.
     let mayBail: Bool
 
-    /// Kinds of the values emitted so far: they decide which reduce makes sense.
+    /// The kinds of the values emitted so far, which determine the applicable reduces.
     var emitted: Set<Kind> = []
 
     package static func map(seed: UInt64) -> GeneratedMap {
@@ -79,7 +79,7 @@ package struct MapGenerator {
         elements[self.random.next(in: 0..<elements.count)]
     }
 
-    /// Whether a form without a kernel comes here.
+    /// Decides whether to generate a form without a kernel next.
     mutating func isForeign() -> Bool { self.isNear && self.random.chance(percent: 6) }
 
     mutating func freshName(_ prefix: String) -> String {
@@ -109,7 +109,8 @@ package struct MapGenerator {
         (0..<self.pick([1, 1, 1, 1, 2, 3])).map { _ in self.statement(depth) }.joined(separator: " ")
     }
 
-    /// The pieces, sometimes changed in case, mapped and filtered, which the planner moves into the loop.
+    /// Returns the token sequence, sometimes with a case conversion, map or filter that the planner moves into the
+    /// loop.
     private mutating func sequence() -> String {
         let code = self.separator.code
         guard self.mayBail else { return "(split line \(code))" }
@@ -124,7 +125,7 @@ package struct MapGenerator {
         }
     }
 
-    /// Loops that aren't one loop over the pieces of the line.
+    /// Returns a map that is not a single loop over the tokens of the line.
     private mutating func nearLoop(_ depth: Int) -> String {
         let body = self.body(depth)
         let code = self.separator.code
@@ -163,8 +164,8 @@ package struct MapGenerator {
         }
         var reduces = anyReduces
         if !isMixed { reduces += orderedReduces }
-        // A sum of texts is an error that must be the same everywhere. What `min` says of texts and integers together
-        // depends on which comes first, and no order is promised.
+        // A sum of strings is an error that must be the same in every implementation. The error of `min` on mixed
+        // strings and integers depends on their order, which is not guaranteed.
         if !hasText || self.random.chance(percent: 10) { reduces += numberReduces + numberReduces }
         return ":reduce (lambda (k vs) \(self.pick(reduces)))"
     }

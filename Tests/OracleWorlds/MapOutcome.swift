@@ -1,25 +1,29 @@
 package import FluentSyntax
 
-/// What running a job showed.
+/// The outcome of running a job.
 package enum MapOutcome {
     case written(Written)
-    /// One of these stopped it: several where no order is promised in which keys are reduced.
+    /// The job failed with one of these failures.
+    ///
+    /// There can be several, because keys are reduced in no guaranteed order.
     case failed([Failure])
-    /// Something that no lambda can cause.
+    /// The job failed in a way that no lambda can cause.
     case broken(String)
-    /// A limit was hit, which worlds count differently: nothing to compare.
+    /// The job hit a limit.
+    ///
+    /// Implementations count limits differently, so there is nothing to compare.
     case limited
 
     package struct Written {
-        /// With a reduce one part of all lines, sorted; without one a part for each subtask, its lines as they come.
+        /// The output lines: one sorted part with a reduce, and otherwise one part per subtask in emission order.
         package var parts: [[[UInt8]]] = []
         package var recordCount = 0
         package var pairCount = 0
 
-        /// Records, and keys, that the policy left out.
+        /// The number of records and keys that the error policy skipped.
         package var rejectedCount = 0
 
-        /// The first records that each subtask left out.
+        /// The first records that each subtask skipped.
         package var rejected: [Failure] = []
     }
 
@@ -50,7 +54,7 @@ extension MapOutcome.Failure {
 extension MapOutcome {
     var isLimited: Bool { if case .limited = self { true } else { false } }
 
-    /// What an engine showed differently from this, which is the reference; nil if nothing.
+    /// Returns how the outcome of an engine differs from this reference outcome, or nil if it does not.
     package func difference(from engine: MapOutcome) -> String? {
         switch (self, engine) {
         case (.limited, _), (_, .limited): nil

@@ -1,8 +1,8 @@
 import ReferenceInterpreter
 
-/// Makes a job that shows a difference smaller while it still shows one: first its input, then its text.
+/// A shrinker that minimises a job while it still shows a difference, first its input and then its text.
 struct MapShrinker {
-    /// Jobs tried before the smallest input found so far is good enough.
+    /// The number of jobs to try before the smallest input so far is accepted.
     private static let trialLimit = 2_000
 
     private let stillFails: (GeneratedMap) -> Bool
@@ -33,7 +33,7 @@ struct MapShrinker {
         return best
     }
 
-    /// Tries to leave out ever smaller parts of a block.
+    /// Tries to remove successively smaller parts of a block.
     private mutating func cut(_ best: inout GeneratedMap, _ index: Int, _ block: Int) {
         var length = best.files[index].blocks[block].count / 2
         while length >= 1 {

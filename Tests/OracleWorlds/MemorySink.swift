@@ -2,13 +2,13 @@ import ConnectorKit
 import Engine
 import Synchronization
 
-/// Keeps what is written, part by part.
+/// A sink that keeps each written part in memory.
 final class MemorySink: Sink {
     private let written = Mutex<[[UInt8]]>([])
 
     var summary: String { "memory" }
 
-    /// What each writer got, in the order in which they were made.
+    /// The bytes that each writer received, in the order in which the writers were created.
     var parts: [[UInt8]] { self.written.withLock { $0 } }
 
     func prepare() {}
@@ -52,7 +52,7 @@ private final class MemoryWriter: SinkWriter {
     func discard() {}
 }
 
-/// Generated jobs are far from their memory limits.
+/// A spill store that always fails, because generated jobs stay far below their memory limits.
 struct NoSpill: SpillStore {
     func makeRun() throws(SpillError) -> any SpillRunWriter {
         throw SpillError(.failed, "a generated job must not spill")

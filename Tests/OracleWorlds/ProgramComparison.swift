@@ -1,8 +1,8 @@
 package import ReferenceInterpreter
 
-/// Runs generated programs on the reference interpreter and on something else, and reports what differs.
+/// A comparison of generated programs on the reference interpreter and on another implementation.
 package struct ProgramComparison {
-    /// What the other side said; nil if it can't run the program.
+    /// The implementation under test, which returns nil if it cannot run the program.
     package typealias Subject = (GeneratedProgram) -> ProgramOutcome?
 
     private static let reportedLimit = 10
@@ -28,7 +28,8 @@ package struct ProgramComparison {
     }
 
     private static func difference(_ program: GeneratedProgram, _ subject: Subject) -> String? {
-        // Shrinking must not drift to what each side may answer differently: hashes, and calls from outside.
+        // Shrinking must not drift to programs on which the two sides may legitimately differ: hashes, and calls from
+        // outside.
         let hashCount = program.text.split(separator: "(hash ").count - 1
         let comparedCount = program.text.split(separator: "(= (hash ").count - 1
         guard hashCount == comparedCount * 2 else { return nil }

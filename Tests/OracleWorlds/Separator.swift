@@ -1,9 +1,9 @@
-/// What a generated map splits at.
+/// A separator at which a generated map splits lines.
 struct Separator {
     /// The second argument of `split`.
     let code: String
 
-    /// What text must hold for it to split.
+    /// Byte sequences that match the separator.
     let samples: [[UInt8]]
 
     private init(_ code: String, _ samples: [String]) {
@@ -11,7 +11,7 @@ struct Separator {
         self.samples = samples.map { Array($0.utf8) }
     }
 
-    /// Those that kernels cut at.
+    /// The separators that kernels support.
     static let plain: [Separator] = [
         Separator("\" \"", [" "]), Separator("\",\"", [","]), Separator("\"\\t\"", ["\t"]), Separator("\"a\"", ["a"]),
         Separator("\"\\0\"", ["\0"]), Separator("\"0\"", ["0"]), Separator(#"#"\s+""#, [" ", "\t", "  ", "\u{B}"]),
@@ -31,7 +31,7 @@ struct Separator {
         Separator(#"#"[\n,]+""#, [","]), Separator(#"#"\t""#, ["\t"]), Separator(#"#"[ \t]+""#, [" ", "\t"]),
     ]
 
-    /// Those that are the machine's.
+    /// The separators that only the virtual machine supports.
     static let others: [Separator] = [
         Separator("\"\"", [""]), Separator("\", \"", [", "]), Separator("\"é\"", ["é"]), Separator("\"\\r\"", ["\r"]),
         Separator("#\"[^a-z]\"", [" ", "é"]), Separator("#\"(,|;)+\"", [",", ";"]), Separator("#\"é+\"", ["é", "éé"]),

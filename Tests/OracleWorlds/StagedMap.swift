@@ -8,7 +8,7 @@ import WireFormat
 
 /// Runs a generated job through the engine's own stages on one thread, with kernels or without.
 struct StagedMap {
-    /// Far beyond what a generated program needs.
+    /// Limits far above what a generated program needs.
     private static let limits = {
         var limits = MachineLimits(steps: 3_000_000, memoryBytes: 64 << 20)
         limits.isStressed = MachineSubject.isStressed
@@ -22,7 +22,7 @@ struct StagedMap {
     private let sink: MemorySink
     private let policySkips: Bool
 
-    /// Nil where the compiler refuses the job.
+    /// Compiles the job, or returns nil if the compiler refuses it.
     init?(_ map: GeneratedMap, _ definition: JobDefinition, kernelsEnabled: Bool) {
         let options = PlanOptions(parallelism: map.parallelism, kernelsEnabled: kernelsEnabled)
         let graph = PlannedJob(definition, options: options).graph
@@ -119,14 +119,14 @@ struct StagedMap {
         }
     }
 
-    /// Every line of an output has an end.
+    /// Splits output into lines, each of which ends with a newline.
     private static func lines(_ bytes: [UInt8]) -> [[UInt8]] {
         bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).dropLast().map { Array($0) }
     }
 }
 
 extension SourceBlock {
-    /// A block with something behind its end, which nobody may take for its own.
+    /// Creates a block whose padding holds garbage, which readers must not treat as content.
     fileprivate convenience init(holding bytes: [UInt8], at position: Int64) {
         self.init(capacity: max(bytes.count, 1))
         let after: [UInt8] = Array("behind the end\r\n, é ".utf8)
@@ -144,7 +144,7 @@ extension SourceBlock {
 
 extension RecordPlace {
     fileprivate var text: String {
-        // Scalars of a key may combine with what stands before them, which makes another character of it.
+        // Compare bytes, because the first scalar of a key may combine with the preceding space into one character.
         let prefix = "the values of key ".utf8
         guard self.resource.utf8.starts(with: prefix) else { return "\(self.resource):\(self.offset)" }
         return MapOutcome.place(ofKey: String(decoding: self.resource.utf8.dropFirst(prefix.count), as: UTF8.self))

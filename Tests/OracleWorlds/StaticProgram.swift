@@ -1,23 +1,23 @@
 package import FluentSyntax
 package import JobPlan
 
-/// A program of definitions and one job whose options are literals and functions: what needs no evaluation.
+/// A program of definitions and one job whose options are literals and functions, so that it needs no evaluation.
 package struct StaticProgram {
     private let form: JobForm
     private let values: [String: Constant]
     private let range: SourceRange
 
-    /// Nil where its options are wrong.
+    /// The batch job, or nil if its options are invalid.
     var definition: JobDefinition? {
         try? JobDefinition(form: self.form, values: self.values, range: self.range)
     }
 
-    /// The same for a program whose job is a stream.
+    /// The stream, or nil if its options are invalid.
     package var stream: StreamDefinition? {
         try? StreamDefinition(form: self.form, values: self.values, range: self.range)
     }
 
-    /// Nil if the checker refuses the program, or something must be evaluated.
+    /// Reads a program, or returns nil if the checker refuses it or it needs evaluation.
     package init?(_ source: SourceFile) {
         guard let forms = Frontend.check(source).program?.forms else { return nil }
         var globals: [String: Constant] = [:]

@@ -3,7 +3,7 @@ import Testing
 @testable import Platform
 
 @Suite struct DirectoryLockTests {
-    @Test func `a directory is locked once, and free again when the lock is gone`() throws {
+    @Test func `a directory can be locked only once, and is free again when the lock is released`() throws {
         let scratch = ScratchDirectory()
         let directory = "\(scratch.path)/state/job"
 

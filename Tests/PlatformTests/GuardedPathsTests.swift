@@ -7,7 +7,7 @@ import Testing
 @Suite struct GuardedPathsTests {
     private let scratch = ScratchDirectory()
 
-    @Test func `what is guarded is found behind links and dots, and what lies beside it is free`() throws {
+    @Test func `guarded paths are recognised through links and dots, and their siblings are not guarded`() throws {
         let path = self.scratch.path
         try LocalDisk().createDirectory(path + "/data/keys")
         try FileManager.default.createSymbolicLink(atPath: path + "/link", withDestinationPath: path + "/data")

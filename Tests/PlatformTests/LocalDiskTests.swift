@@ -8,7 +8,7 @@ import Testing
     private let disk = LocalDisk()
     private let scratch = ScratchDirectory()
 
-    @Test func `what is appended is read back at any place`() throws {
+    @Test func `appended bytes can be read back at any offset`() throws {
         let file = try self.disk.createFile(self.scratch.path + "/file")
 
         try Self.append("alpha", to: file)
@@ -21,7 +21,7 @@ import Testing
         #expect(try Self.read(10, at: 9, from: file) == "")
     }
 
-    @Test func `names are listed, changed and removed`() throws {
+    @Test func `files are listed, renamed and removed`() throws {
         let path = self.scratch.path
         _ = try self.disk.createFile(path + "/b")
         _ = try self.disk.createFile(path + "/a")
@@ -35,7 +35,7 @@ import Testing
         #expect(try self.disk.list(path + "/c") == ["d"])
     }
 
-    @Test func `a directory that exists is fine, a file in its place isn't`() throws {
+    @Test func `creating a directory succeeds if it exists and fails if a file has its name`() throws {
         try self.disk.createDirectory(self.scratch.path)
         _ = try self.disk.createFile(self.scratch.path + "/file")
 
@@ -46,8 +46,8 @@ import Testing
         #expect(error?.reason == .alreadyExists)
     }
 
-    /// C ends a path at its first zero.
-    @Test func `a path with a zero in it names nothing, and what stands before the zero is left alone`() throws {
+    /// C ends a path at its first NUL byte.
+    @Test func `a path that contains a NUL byte is refused, and the path before the NUL is untouched`() throws {
         _ = try self.disk.createFile(self.scratch.path + "/file")
         try self.disk.createDirectory(self.scratch.path + "/empty")
 
@@ -69,7 +69,7 @@ import Testing
         #expect(try self.disk.list(self.scratch.path) == ["empty", "file"])
     }
 
-    @Test func `of a link in a tree the name goes, and what it leads to stays`() throws {
+    @Test func `removing a tree removes a link but not its target`() throws {
         let path = self.scratch.path
         try self.disk.createDirectory(path + "/kept")
         _ = try self.disk.createFile(path + "/kept/file")
@@ -85,7 +85,7 @@ import Testing
         #expect(try self.disk.list(path + "/kept") == ["file"])
     }
 
-    @Test func `an unnamed file can be written and read and isn't listed`() throws {
+    @Test func `an unnamed file can be written and read and is not listed`() throws {
         let file = try self.disk.createUnnamedFile(in: self.scratch.path)
 
         try Self.append("alpha", to: file)
@@ -94,7 +94,7 @@ import Testing
         #expect(try self.disk.list(self.scratch.path) == [])
     }
 
-    @Test func `a range that is discarded costs nothing and leaves the rest`() throws {
+    @Test func `discarding a range keeps the size and the rest of the file`() throws {
         let file = try self.disk.createFile(self.scratch.path + "/file")
         for _ in 0..<3 {
             try Self.append(String(repeating: "x", count: 65_536), to: file)
@@ -119,7 +119,7 @@ import Testing
         #expect(taken?.reason == .alreadyExists)
     }
 
-    @Test func `a full disk is told apart`() throws {
+    @Test func `a full disk has its own error reason`() throws {
         let file = try self.disk.openWritable("/dev/full")
 
         let error = #expect(throws: EnvironmentError.self) { try Self.append("alpha", to: file) }

@@ -9,7 +9,7 @@ import Testing
     private let scratch = ScratchDirectory()
     private let space = LocalScratchSpace()
 
-    @Test func `a directory goes away with all that is in it when nobody refers to it`() throws {
+    @Test func `a directory and its contents are removed when the last reference is released`() throws {
         let path = self.scratch.path + "/made"
         var directory: (any Environment.ScratchDirectory)? = try self.space.makeDirectory(in: path)
         let made = try #require(directory?.path)
@@ -23,7 +23,7 @@ import Testing
         #expect(try self.disk.list(path) == [])
     }
 
-    @Test func `directories that are in use don't meet, and stay when leftovers are removed`() throws {
+    @Test func `directories in use are distinct, and are kept when leftovers are removed`() throws {
         let path = self.scratch.path
         let directories = try (0..<8).map { _ in try self.space.makeDirectory(in: path) }
         for directory in directories { _ = try self.disk.createFile(directory.path + "/file") }
@@ -34,9 +34,9 @@ import Testing
         for directory in directories { #expect(try self.disk.list(directory.path) == ["file"]) }
     }
 
-    @Test func `what a process that was killed has left is removed, and nothing else`() throws {
+    @Test func `only the leftovers of a killed process are removed`() throws {
         let path = self.scratch.path
-        // A lock that nobody holds, with its directory and without one.
+        // Create locks that no process holds, one with its directory and one without.
         _ = try self.disk.createFile(path + "/.weir-state-abc.lock")
         try self.disk.createDirectory(path + "/.weir-state-abc")
         _ = try self.disk.createFile(path + "/.weir-state-abc/000001.sst")
@@ -49,8 +49,8 @@ import Testing
         #expect(try self.disk.list(path) == [".weir-state-mine", "mine.lock"])
     }
 
-    /// systemd-tmpfiles passes over directories that are locked, and over files with the sticky bit.
-    @Test func `a directory and its file are kept from what cleans temporary ones`() throws {
+    /// systemd-tmpfiles skips locked directories and files with the sticky bit.
+    @Test func `a directory and its lock file are protected from temporary file cleaners`() throws {
         func isFree(_ path: String) -> Bool {
             let descriptor = unsafe open(path, O_RDONLY | O_DIRECTORY)
             defer { close(descriptor) }
@@ -66,7 +66,7 @@ import Testing
         withExtendedLifetime((directory, lock)) {}
     }
 
-    @Test func `a directory that can't be made is named`() throws {
+    @Test func `the error names a directory that cannot be created`() throws {
         _ = try self.disk.createFile(self.scratch.path + "/file")
 
         let error = #expect(throws: EnvironmentError.self) {

@@ -17,7 +17,7 @@ import Testing
         #expect(seen.withLock { $0.sorted() } == [0, 1, 2, 3, 4])
     }
 
-    /// As libraries make threads: without attributes.
+    /// Returns the processor list of a thread that is created without attributes, as libraries create them.
     private static func listOfNewThread() -> String {
         final class Note: Sendable { let text = Mutex("") }
         let note = Note()
@@ -42,7 +42,7 @@ import Testing
         status.split(separator: "\n").first { $0.hasPrefix("Cpus_allowed_list:") }.map(String.init) ?? ""
     }
 
-    @Test func `threads that are made on a pinned one run on any processor`() throws {
+    @Test func `threads that a pinned thread creates can run on any processor`() throws {
         let lists = Mutex<[String]>([])
 
         let threads = try PinnedThreads(count: 1, name: "test") { _ in
@@ -82,7 +82,7 @@ import Testing
             ("", [:], nil),
         ] as [(String, [String: String], Int?)]
     )
-    func `the time that control groups give counts as processors`(
+    func `the CPU quota of control groups is converted to a processor count`(
         membership: String,
         files: [String: String],
         count: Int?
@@ -91,7 +91,7 @@ import Testing
     }
 
     @Test(.enabled(if: (Processors.quota() ?? .max) >= Processors.allowed().count))
-    func `threads keep to one processor each and have a name`() throws {
+    func `each thread is pinned to one processor and has a name`() throws {
         let count = Processors.count
         let seen = Mutex<[Int: String]>([:])
 
@@ -109,7 +109,7 @@ import Testing
         #expect(seen.withLock { $0.count } == count)
     }
 
-    @Test func `the processors are those of this process`() {
+    @Test func `the list of allowed processors is sorted and not empty`() {
         let processors = Processors.allowed()
 
         #expect(!processors.isEmpty)

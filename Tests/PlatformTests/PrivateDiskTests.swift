@@ -13,7 +13,7 @@ import Testing
         return try #require(attributes[.posixPermissions] as? Int)
     }
 
-    @Test func `what is created is this user's alone, and what is there keeps its rights`() throws {
+    @Test func `new files and directories are private, and existing ones keep their permissions`() throws {
         let path = self.scratch.path
         try LocalDisk().createDirectory(path + "/shared")
         let before = try self.rights(of: "shared")
@@ -28,7 +28,7 @@ import Testing
         #expect(try self.rights(of: "shared/a/b/file") == 0o600)
     }
 
-    @Test func `a directory that others could read is taken from them with all in it, once`() throws {
+    @Test func `claiming a directory that others can read makes it and its contents private, once`() throws {
         let path = self.scratch.path + "/data"
         try LocalDisk().createDirectory(path + "/logs")
         _ = try LocalDisk().createFile(path + "/logs/file")

@@ -3,15 +3,17 @@ import Testing
 
 @testable import Platform
 
-/// Pages of their own, which are given back at once; nil where there are none.
+/// Maps private pages, which are returned to the system as soon as they are unmapped.
+///
+/// Returns nil if mapping fails.
 private func mappedMemory(_ byteCount: Int) -> UnsafeMutableRawPointer? {
     let memory = unsafe mmap(nil, byteCount, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)
     return unsafe memory == MAP_FAILED ? nil : memory
 }
 
 @Suite struct ProcessMetricsTests {
-    @Test func `memory that is touched shows in the figures`() async {
-        // In a process of its own, because other tests take and give memory meanwhile.
+    @Test func `touched memory appears in the metrics`() async {
+        // Run in a separate process, because other tests allocate and free memory concurrently.
         await #expect(processExitsWith: .success) {
             let byteCount = 128 << 20
             let before = ProcessUsage.current()
@@ -27,7 +29,7 @@ private func mappedMemory(_ byteCount: Int) -> UnsafeMutableRawPointer? {
             unsafe munmap(memory, byteCount)
             let after = ProcessUsage.current()
 
-            // The kernel counts in batches.
+            // The kernel updates its counters in batches.
             let most = Int64(byteCount) * 9 / 10
             #expect(during.anonymousBytes - before.anonymousBytes > most)
             #expect(during.anonymousBytes - after.anonymousBytes > most)
@@ -35,7 +37,7 @@ private func mappedMemory(_ byteCount: Int) -> UnsafeMutableRawPointer? {
         }
     }
 
-    @Test func `the peak of memory is kept`() {
+    @Test func `peak memory usage is recorded`() {
         let watch = PeakMemoryWatch()
         let byteCount = 16 << 20
 
@@ -74,7 +76,7 @@ private func mappedMemory(_ byteCount: Int) -> UnsafeMutableRawPointer? {
         #expect(available <= machine)
     }
 
-    @Test func `the tightest of nested control groups counts, without its cached files`() {
+    @Test func `the tightest nested control group applies, excluding its cached files`() {
         let files = [
             "/sys/fs/cgroup/a/b/memory.max": "max\n",
             "/sys/fs/cgroup/a/b/memory.current": "100\n",
@@ -106,7 +108,7 @@ private func mappedMemory(_ byteCount: Int) -> UnsafeMutableRawPointer? {
         #expect(version1 == 750)
     }
 
-    @Test func `memory beyond which a control group is slowed down isn't there`() {
+    @Test func `memory above the throttling limit of a control group is not available`() {
         let files = [
             "/sys/fs/cgroup/a/memory.max": "9000\n", "/sys/fs/cgroup/a/memory.high": "1000\n",
             "/sys/fs/cgroup/a/memory.current": "300\n",
@@ -115,7 +117,7 @@ private func mappedMemory(_ byteCount: Int) -> UnsafeMutableRawPointer? {
         #expect(AvailableMemory.controlGroupBytes(membership: "0::/a\n") { files[$0] } == 700)
     }
 
-    @Test func `as many files may be open as the system allows`() async {
+    @Test func `the limit on open files is raised to the system maximum`() async {
         await #expect(processExitsWith: .success) {
             var limit = rlimit()
             _ = unsafe getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
@@ -130,7 +132,7 @@ private func mappedMemory(_ byteCount: Int) -> UnsafeMutableRawPointer? {
         }
     }
 
-    @Test func `the end of a child is known also where this process was started to ignore its children`() async {
+    @Test func `the exit status of a child is available even if SIGCHLD was ignored at startup`() async {
         await #expect(processExitsWith: .success) {
             signal(SIGCHLD, SIG_IGN)
 
@@ -140,7 +142,7 @@ private func mappedMemory(_ byteCount: Int) -> UnsafeMutableRawPointer? {
         }
     }
 
-    @Test func `control groups of the first version count as well`() {
+    @Test func `version 1 control groups are supported`() {
         let files = [
             "/sys/fs/cgroup/memory/job/memory.limit_in_bytes": "4096\n",
             "/sys/fs/cgroup/memory/job/memory.usage_in_bytes": "96\n",
@@ -151,11 +153,11 @@ private func mappedMemory(_ byteCount: Int) -> UnsafeMutableRawPointer? {
         #expect(bytes == 4_000)
     }
 
-    @Test func `without control groups nothing limits`() {
+    @Test func `without control groups there is no limit`() {
         #expect(AvailableMemory.controlGroupBytes(membership: "") { _ in nil } == nil)
     }
 
-    @Test func `a terminal has a width even where there is none`() {
+    @Test func `a terminal width is reported even without a terminal`() {
         #expect(Terminal.standardOutput().columnCount > 0)
     }
 }

@@ -3,23 +3,23 @@ import Foundation
 
 @testable import Platform
 
-/// A directory of its own for one test, removed when the test ends.
+/// A private directory for one test, which is removed when the test ends.
 final class ScratchDirectory: Sendable {
     let path = FileManager.default.temporaryDirectory.path + "/weir-platform-\(UUID().uuidString)"
 
     init() {
-        // A directory that can't be made shows in the first use of it.
+        // If the directory cannot be created, its first use fails.
         try? LocalDisk().createDirectory(self.path)
     }
 
     deinit {
-        // What stays behind lies among temporary files anyway.
+        // A failure is harmless, because the directory is temporary.
         try? FileManager.default.removeItem(atPath: self.path)
     }
 }
 
 extension LocalDisk {
-    /// Opens something that exists for writing: a device.
+    /// Opens an existing file, such as a device, for writing.
     func openWritable(_ path: String) throws -> any DiskFile {
         LocalFile(path: path, descriptor: unsafe open(path, O_WRONLY))
     }

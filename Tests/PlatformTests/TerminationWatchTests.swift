@@ -22,7 +22,7 @@ import Testing
         withExtendedLifetime(watch) {}
     }
 
-    @Test func `without the watch a signal means what it meant`() async {
+    @Test func `releasing the watch restores the default signal action`() async {
         await #expect(processExitsWith: .signal(SIGTERM)) {
             var watch: TerminationWatch? = try TerminationWatch { _ in }
             withExtendedLifetime(watch) {}
@@ -32,7 +32,7 @@ import Testing
         }
     }
 
-    @Test func `signals come through that the parent process had blocked`() async {
+    @Test func `signals that the parent process had blocked are delivered`() async {
         await #expect(processExitsWith: .exitCode(130)) {
             var signals = sigset_t()
             unsafe sigemptyset(&signals)

@@ -2,9 +2,11 @@ import Testing
 
 @testable import Platform
 
-/// The clock of the machine is the subject here: lower bounds alone are demanded, which a slow machine meets too.
+/// Tests against the real clock.
+///
+/// They check only lower bounds, which a slow machine also meets.
 @Suite struct WakeupTests {
-    @Test func `a ring that nobody waited for ends the next wait, and that one alone`() {
+    @Test func `a signal without a waiter ends only the next wait`() {
         let bell = Wakeup()
         bell.signal()
         bell.signal()
@@ -17,24 +19,24 @@ import Testing
     }
 
     @Test(arguments: [0, -1, -5_000, Int64.min] as [Int64])
-    func `no time to wait is over at once`(milliseconds: Int64) {
+    func `a zero or negative timeout returns immediately`(milliseconds: Int64) {
         let bell = Wakeup()
 
         #expect(Self.duration { bell.wait(milliseconds: milliseconds) } < .seconds(3_000))
     }
 
     @Test(arguments: [1, 30, 1_001] as [Int64])
-    func `without a ring all of the time passes`(milliseconds: Int64) {
+    func `without a signal the wait lasts for the whole timeout`(milliseconds: Int64) {
         let bell = Wakeup()
 
         #expect(Self.duration { bell.wait(milliseconds: milliseconds) } >= .milliseconds(milliseconds))
     }
 
     @Test(arguments: [3_600_000, Int64.max])
-    func `a ring from another thread ends a long wait`(milliseconds: Int64) throws {
+    func `a signal from another thread ends a long wait`(milliseconds: Int64) throws {
         let (mine, other) = (Wakeup(), Wakeup())
         let threads = try PinnedThreads(count: 1, name: "weir-test") { _ in
-            // Until the test is about to wait.
+            // Wait until the test is about to wait.
             other.wait()
             mine.signal()
         }

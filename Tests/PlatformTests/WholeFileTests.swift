@@ -9,7 +9,7 @@ import Testing
 
     private var path: String { self.scratch.path + "/file" }
 
-    @Test func `a file is replaced as a whole, whatever a crash left`() throws {
+    @Test func `a file is replaced atomically, even if a crash left a temporary file`() throws {
         try WholeFile.write([1, 2, 3], to: self.path)
         try Data([9]).write(to: URL(filePath: self.path + ".new"))
 
@@ -19,7 +19,7 @@ import Testing
         #expect(try LocalDisk().list(self.scratch.path) == ["file"])
     }
 
-    @Test func `only this user may read it, whatever was there before`() throws {
+    @Test func `only the owner may read the file, whatever its previous permissions were`() throws {
         try Data([9]).write(to: URL(filePath: self.path))
 
         try WholeFile.write([], to: self.path)
@@ -29,7 +29,7 @@ import Testing
         #expect(try WholeFile.read(self.path, byteLimit: 0) == [])
     }
 
-    @Test func `a file that is too long isn't read, and one that isn't there is none`() throws {
+    @Test func `reading a file that is too long fails, and a missing file reads as nil`() throws {
         try WholeFile.write([1, 2], to: self.path)
 
         let error = #expect(throws: EnvironmentError.self) { try WholeFile.read(self.path, byteLimit: 1) }

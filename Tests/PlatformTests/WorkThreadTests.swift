@@ -19,7 +19,7 @@ import Testing
         #expect(notes.numbers.withLock { $0 } == Array(0..<100))
     }
 
-    /// Signals when nobody knows it any more.
+    /// An object that signals when its last reference is released.
     private final class Token: Sendable {
         private let end: Wakeup
 
@@ -30,7 +30,7 @@ import Testing
         deinit { self.end.signal() }
     }
 
-    @Test func `closing lets go of work that waits, and waits for the end of what is under way`() throws {
+    @Test func `closing releases queued work and waits for the work in progress`() throws {
         let thread = try WorkThread(name: "test")
         let (begun, released, notes) = (Wakeup(), Wakeup(), Notes())
         thread.post {

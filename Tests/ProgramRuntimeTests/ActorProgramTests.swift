@@ -40,7 +40,7 @@ import Testing
         #expect(run.lines == ["5", "6"])
     }
 
-    @Test func `no message is lost or taken twice, however many actors write to each other`() throws {
+    @Test func `no message is lost or handled twice, however many actors send to each other`() throws {
         let run = try self.run(
             """
             (define-distributed-actor ring
@@ -72,7 +72,7 @@ import Testing
         #expect(run.lines == ["19900", "10200"])
     }
 
-    @Test func `a message that fails changes nothing, and whoever asked is told`() throws {
+    @Test func `a message that fails changes nothing, and the caller receives the error`() throws {
         let run = try self.run(
             Self.counter + """
                 (define c (actor counter))
@@ -93,13 +93,13 @@ import Testing
         #expect(run.notes.count { $0.contains("didn't take divide") } == 1)
     }
 
-    @Test func `a program without actors may move those of nodes that come and go`() throws {
+    @Test func `a program without actors may call the rebalancing and migration builtins`() throws {
         let run = try self.run("(rebalance-actors) (migrate-actors-from {:id 2}) (println 1)")
 
         #expect(run.lines == ["1"])
     }
 
-    @Test func `messages for later come when their time has come, and the program ends behind the last`() throws {
+    @Test func `delayed messages arrive when they are due, and the program ends after the last one`() throws {
         let run = try self.run(
             """
             (define-distributed-actor clock
@@ -118,7 +118,7 @@ import Testing
         #expect(run.lines == ["begun", "tick 3", "tick 2", "tick 1"])
     }
 
-    @Test func `an actor that ends is forgotten, and who watches it is told`() throws {
+    @Test func `an actor that stops is removed, and its watcher is notified`() throws {
         let run = try self.run(
             """
             (define-distributed-actor worker (receive ((work) (println "works") (stop))))
@@ -134,7 +134,7 @@ import Testing
         #expect(run.lines == ["works", "worker stopped"])
     }
 
-    @Test func `a program that fails doesn't wait for its actors`() throws {
+    @Test func `a program that fails does not wait for its actors`() throws {
         let text = """
             (define-distributed-actor loop :placement 'singleton (receive ((again) (! (self) (again)))))
             (! (actor loop) (again))
@@ -150,7 +150,7 @@ import Testing
         #expect(reason.contains("zero"))
     }
 
-    @Test func `a program whose actors never end is stopped from outside`() throws {
+    @Test func `a program whose actors never end can be cancelled`() throws {
         let text = """
             (define-distributed-actor loop :placement 'singleton (receive ((again) (println "again") (! (self) (again)))))
             (! (actor loop) (again))
@@ -167,13 +167,13 @@ import Testing
         }
     }
 
-    @Test func `an answer can be waited for twice`() throws {
+    @Test func `a reply can be awaited twice`() throws {
         let run = try self.run(Self.counter + "(let ((q (? (actor counter) get))) (println (await q) (await q)))")
 
         #expect(run.lines == ["0 0"])
     }
 
-    @Test func `a program that waits for an answer which nobody will give is told so`() throws {
+    @Test func `a program that awaits a reply that can never arrive gets an error`() throws {
         let run = try self.run(
             """
             (define-distributed-actor mute :placement 'singleton (receive ((get _reply-to) nil)))
@@ -196,7 +196,7 @@ import Testing
         #expect(run.lines == ["500"])
     }
 
-    @Test func `actors know what is computed and defined below them`() throws {
+    @Test func `actors can use definitions that appear later in the program`() throws {
         let run = try self.run(
             """
             (define-distributed-actor a :placement 'singleton (receive ((get reply-to) (! reply-to (twice limit)))))

@@ -51,7 +51,7 @@ import Testing
 
     @Test func `a state directory keeps a Raft node between runs`() throws {
         let directory = FileManager.default.temporaryDirectory.path + "/weir-groups-\(UUID().uuidString)"
-        defer { try? FileManager.default.removeItem(atPath: directory) }  // it lies with temporary files
+        defer { try? FileManager.default.removeItem(atPath: directory) }  // harmless: the directory is temporary
         var options = RunOptions()
         options.streaming.stateDirectory = directory
 
