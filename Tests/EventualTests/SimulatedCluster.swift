@@ -92,7 +92,7 @@ struct SimulatedCluster {
         self.packets.removeAll { [time] in $0.arrival <= time }
         for packet in due where self[packet.target].isUp {
             guard let message = try? EventualMessage(packet.bytes, now: self.moment(of: packet.target).now) else {
-                preconditionFailure("a node can't read a message")
+                preconditionFailure("a node cannot read a message")
             }
             self.nodes[packet.target]?.inputs.append(.received(message, from: packet.source))
             self[packet.target].knownStamp = max(self[packet.target].knownStamp, packet.knownStamp)
@@ -161,7 +161,7 @@ struct SimulatedCluster {
     mutating func restart(_ number: UInt32) {
         var replica = EventualReplica(node: number, seed: self.random.next())
         for bytes in self[number].disk {
-            guard var record = try? EventualRecord(bytes) else { preconditionFailure("a node can't read its record") }
+            guard var record = try? EventualRecord(bytes) else { preconditionFailure("a node cannot read its record") }
             if self.bug == .restartForgetsSequence, case .shard(let name, let delta, _, let hasCounted) = record.content
             {
                 record.content = .shard(name, delta, issued: 0, hasCounted: hasCounted)

@@ -107,7 +107,7 @@ import Testing
         ("(! (actor counter) (incremnt 1))", "did you mean increment?"),
         (
             "(? (actor counter) (increment 1))",
-            "? adds that as the last argument: write ((increment … reply-to) (! reply-to value))"
+            "? passes the reply address as the last argument; write ((increment … reply-to) (! reply-to value))"
         ),
     ])
     func `a mistake gets a suggestion`(text: String, help: String) {

@@ -89,7 +89,7 @@ import Testing
         ("(println +5)", "write 5"),
         (
             "(let ((go (lambda (n) (go n)))) (go 1))",
-            "let binds it after its value: use letrec for a function that calls itself"
+            "a let binding is not visible in its own value; use letrec for a recursive function"
         ),
         ("(println xx)", "define it at the top level, or bind it with let"),
         ("(let ((lamda 1)) (lambd (x) x lamda))", "did you mean lambda?"),
@@ -164,7 +164,7 @@ import Testing
         let checked = Frontend.check(source) { $0 == "(" ? "missing )" : nil }
 
         #expect(checked.diagnostics.map(\.code) == ["invalid-pattern", "invalid-pattern"])
-        #expect(checked.diagnostics.first?.message == "this regular expression doesn't compile: missing )")
+        #expect(checked.diagnostics.first?.message == "this regular expression does not compile: missing )")
     }
 
     static func codes(_ text: String) -> [String] {

@@ -25,7 +25,7 @@ import Testing
         let none = Self.diagnostics("(distributed-set \"c\" :replication 0)")
 
         #expect(eventual == [])
-        #expect(strong.map(\.message) == ["the option :replication is for eventually consistent maps"])
+        #expect(strong.map(\.message) == ["the option :replication applies only to eventually consistent maps"])
         #expect(none.map(\.code) == ["option-value"])
     }
 
@@ -69,7 +69,7 @@ import Testing
         )
 
         #expect(found.map(\.code) == ["not-in-actor"])
-        #expect(found.first?.help.hasPrefix("leave it out") == true)
+        #expect(found.first?.help.hasPrefix("remove the lock") == true)
     }
 
     @Test func `job functions cannot access the store`() {

@@ -167,7 +167,7 @@ import Testing
 
         let diagnostic = try #require(diagnostics.first)
         #expect(diagnostics.map(\.code) == ["cannot-travel"])
-        #expect(diagnostic.message == "\(message), which emit can't hand on: only data travels")
+        #expect(diagnostic.message == "\(message), which emit cannot serialise: only data can be sent or stored")
         #expect(!diagnostic.help.isEmpty)
         #expect(
             String(decoding: text.utf8.dropFirst(diagnostic.range.start).prefix(place.utf8.count), as: UTF8.self)
@@ -192,17 +192,20 @@ import Testing
     }
 
     @Test(arguments: [
-        (":map (lambda (r) (println r) (emit r 1))", "println works only in the program, not inside a job"),
-        (":map (lambda (r) (for-each println [r]) (emit r 1))", "println works only in the program, not inside a job"),
+        (":map (lambda (r) (println r) (emit r 1))", "println cannot be used inside a job"),
+        (":map (lambda (r) (for-each println [r]) (emit r 1))", "println cannot be used inside a job"),
         (
             ":map (lambda (r) (emit r 1)) :reduce (lambda (k v) (log-warn k) (emit k (sum v)))",
-            "log-warn works only in the program, not inside a job"
+            "log-warn cannot be used inside a job"
         ),
         (
             ":map (lambda (r) (outer r))",
-            "outer calls log-info, which works only in the program, not inside a job"
+            "outer calls log-info, which cannot be used inside a job"
         ),
-        (":map (lambda (r) (when (= r 1) (alert r)) (emit r 1))", "alert works only where a stream's windows"),
+        (
+            ":map (lambda (r) (when (= r 1) (alert r)) (emit r 1))",
+            "alert works only in the reduce function of a window"
+        ),
     ])
     func `builtins that print cannot be used inside a job`(functions: String, message: String) throws {
         let text = """
@@ -217,7 +220,7 @@ import Testing
 
         #expect(diagnostics.count == 1)
         #expect(diagnostics.first?.message.hasPrefix(message) == true, "\(diagnostics)")
-        #expect(diagnostics.first?.help.contains("emit what is") == true)
+        #expect(diagnostics.first?.help.contains("use emit") == true)
     }
 
     @Test(arguments: ["job:status", "job:wait-completion", "job:get-results", "job:cancel", "job:id", "await"])
@@ -228,7 +231,7 @@ import Testing
         let right = CheckerTests.codes("\(job) (let ((h (submit-job j))) (println (\(builtin) h)))")
 
         #expect(wrong.map(\.code) == ["not-submitted"])
-        #expect(wrong.first?.message == "\(builtin) needs a submitted job, and j is the definition of one")
+        #expect(wrong.first?.message == "\(builtin) needs a submitted job, but j is a job definition")
         #expect(wrong.first?.help.contains("(submit-job j)") == true)
         #expect(right == [])
     }

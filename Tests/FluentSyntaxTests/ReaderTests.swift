@@ -246,6 +246,6 @@ import Testing
         let result = Reader.read(.make(String(repeating: ", ", count: 1_000)))
 
         #expect(result.diagnostics.count == 201)
-        #expect(result.diagnostics.last?.message == "800 more problems aren't shown")
+        #expect(result.diagnostics.last?.message == "800 more problems are not shown")
     }
 }

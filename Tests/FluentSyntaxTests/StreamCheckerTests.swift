@@ -68,7 +68,11 @@ import Testing
         (":combiner mean :reduce reducer", "not-combinable", "mean"),
         (":reduce (lambda (k) (emit k 1))", "argument-count", "(lambda (k) (emit k 1))"),
     ])
-    func `an invalid option of a streaming job produces one error at its location`(options: String, code: String, place: String) {
+    func `an invalid option of a streaming job produces one error at its location`(
+        options: String,
+        code: String,
+        place: String
+    ) {
         let text = Self.text(options)
         let diagnostics = Frontend.check(.make(text)).diagnostics
 
@@ -294,8 +298,8 @@ import Testing
         let steps = String(repeating: "(filter big) ", count: 65)
         let aggregates = (0..<101).map { ":a\($0) (count)" }.joined(separator: " ")
 
-        #expect(Self.check(":n (count)", steps: steps).map(\.message) == ["a processor has at most 64 steps"])
-        #expect(Self.check(aggregates).map(\.message) == ["a processor has at most 100 aggregates"])
+        #expect(Self.check(":n (count)", steps: steps).map(\.message) == ["a processor can have at most 64 steps"])
+        #expect(Self.check(aggregates).map(\.message) == ["a processor can have at most 100 aggregates"])
     }
 
     @Test func `functions, fields and numbers become options`() throws {

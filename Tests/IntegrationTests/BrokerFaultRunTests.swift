@@ -76,7 +76,7 @@ import Testing
         self.cluster.fail(.fetch, with: passing + passing)
         self.cluster.setRoundTrip(milliseconds: 50)
         self.cluster.setDown()
-        try process.wait(until: "it says that the brokers are away") { self.isWarning() }
+        try process.wait(until: "the stream reports that the brokers are down") { self.isWarning() }
         self.cluster.setUp()
 
         let outcome = try process.wait()

@@ -46,7 +46,8 @@ import Testing
     private static let results = Self.events.results(size: 60_000, slide: 60_000)
 
     @Test(arguments: Order.allCases, [[], ["--parallelism", "1"], ["--state", "state"]])
-    func `windows contain all records of a file, in whatever order they appear`(order: Order, options: [String]) throws {
+    func `windows contain all records of a file, in whatever order they appear`(order: Order, options: [String]) throws
+    {
         try self.folder.write(Self.events(in: order).lines, to: "in/events.jsonl")
         try self.folder.write(Self.program(), to: "job.fl")
 
@@ -54,7 +55,7 @@ import Testing
 
         #expect(outcome.code == 0, "\(outcome.notes)")
         #expect(try self.folder.lines().sorted() == Self.results)
-        let tells = outcome.notes.contains("isn't in order of time")
+        let tells = outcome.notes.contains("is not ordered by time")
         // If records are out of order from the start, the watermark already lags far enough.
         guard order != .shuffled else { return }
         #expect(tells == (order != .sorted && !options.contains("--state")), "\(outcome.notes)")

@@ -42,7 +42,7 @@ import Testing
         let options = ["run", "job.fl", "--state", "state", "--checkpoint-interval", "50ms"]
         try self.folder.write(Self.lines(1...1_000), to: "in/app.json")
         let first = try WeirProcess(options, in: self.folder)
-        try first.wait(until: "what was there is written") { self.isWritten(1_000) }
+        try first.wait(until: "the existing lines are written") { self.isWritten(1_000) }
         first.send(SIGKILL)
         _ = try first.wait()
 
@@ -50,10 +50,10 @@ import Testing
         try self.move("in/app.json", "in/app.json.1")
         try self.folder.write(Self.lines(1_501...2_000), to: "in/app.json")
         let second = try WeirProcess(options + ["--resume"], in: self.folder)
-        try second.wait(until: "what was written meanwhile is read") { self.isWritten(2_000) }
+        try second.wait(until: "the lines appended in the meantime are read") { self.isWritten(2_000) }
         try self.folder.write(Self.lines(2_001...2_001), to: "in/.new")
         try self.move("in/.new", "in/new.json")
-        try second.wait(until: "a file that comes is read") { self.isWritten(2_001) }
+        try second.wait(until: "the new file is read") { self.isWritten(2_001) }
         second.send(SIGKILL)
         _ = try second.wait()
         let last = try WeirProcess(options + ["--resume", "--until-idle", "100ms"], in: self.folder).wait()

@@ -16,7 +16,7 @@ import Testing
         try self.folder.writeWordCount(input: "in/*.txt")
 
         try self.expectFailure([
-            "no file matches 'in/*.txt'", "the directory 'in' has nothing of that name", "check the path",
+            "no file matches 'in/*.txt'", "the directory 'in' has no matching entry", "check the path",
         ])
     }
 
@@ -24,7 +24,7 @@ import Testing
         try FileManager.default.createDirectory(atPath: self.folder.file("empty"), withIntermediateDirectories: true)
         try self.folder.writeWordCount(input: "empty")
 
-        try self.expectFailure(["can't read 'empty': the directory holds no files", "name another directory"])
+        try self.expectFailure(["cannot read 'empty': the directory contains no files", "specify another directory"])
     }
 
     @Test func `a file that is reached through several names is read once`() throws {
@@ -40,7 +40,7 @@ import Testing
         #expect(try self.folder.lines() == ["a\t2", "b\t1"])
         expect(
             outcome.notes,
-            contains: ["warning: job job: 'link' stands for the file that is found as 'in/text' too", "read once"]
+            contains: ["warning: job job: 'link' is the same file as 'in/text'", "read once"]
         )
     }
 
@@ -48,13 +48,13 @@ import Testing
         try self.folder.write(self.folder.compressed("a b\n", "gzip") + Array("garbage".utf8), to: "in/text")
         try self.folder.writeJob(map: "(emit line 1)", options: ":on-error 'skip")
 
-        try self.expectFailure(["can't decompress 'in/text' (gzip)", "fetch the file again"])
+        try self.expectFailure(["cannot decompress 'in/text' (gzip)", "fetch the file again"])
     }
 
     @Test func `a path with a missing directory reports that directory`() throws {
         try self.folder.writeWordCount(input: "in/books/*.txt")
 
-        try self.expectFailure(["no file matches 'in/books/*.txt'", "'in/books' isn't a directory", "check the path"])
+        try self.expectFailure(["no file matches 'in/books/*.txt'", "'in/books' is not a directory", "check the path"])
     }
 
     @Test(.enabled(if: FileManager.default.isExecutableFile(atPath: "/usr/bin/setpriv") || geteuid() != 0))
@@ -65,7 +65,7 @@ import Testing
         let prefix = geteuid() == 0 ? ["/usr/bin/setpriv", "--bounding-set=-dac_override,-dac_read_search"] : []
 
         try self.expectFailure(
-            ["can't read 'in/text'", "Permission denied (EACCES)", "check the permissions"],
+            ["cannot read 'in/text'", "Permission denied (EACCES)", "check the permissions"],
             prefix: prefix
         )
     }
@@ -117,18 +117,21 @@ import Testing
         try self.folder.writeWordCount()
 
         try self.expectFailure([
-            "can't decompress 'in/text' (\(format))", "end too early, at byte \(whole.count / 2) of the file",
+            "cannot decompress 'in/text' (\(format))", "is truncated at byte \(whole.count / 2) of the file",
             "check it with '\(format) --test'",
         ])
     }
 
     @Test(arguments: [("gz", [0x1F, 0x8B, 8]), ("zst", [0x28, 0xB5, 0x2F])], 1...3)
-    func `a compressed file truncated within its magic number is not read as text`(file: (ending: String, bytes: [UInt8]), count: Int) throws {
+    func `a compressed file truncated within its magic number is not read as text`(
+        file: (ending: String, bytes: [UInt8]),
+        count: Int
+    ) throws {
         try self.folder.write(file.bytes.prefix(count), to: "in/text.\(file.ending)")
         try self.folder.writeWordCount(input: "in/*.\(file.ending)")
 
         try self.expectFailure([
-            "can't decompress 'in/text.\(file.ending)'", "end too early, at byte \(count) of the file",
+            "cannot decompress 'in/text.\(file.ending)'", "is truncated at byte \(count) of the file",
         ])
     }
 
@@ -155,7 +158,7 @@ import Testing
         try self.folder.writeJob(map: #"(emit (get line "x") 1)"#, options: ":format (csv :header true)")
 
         try self.expectFailure([
-            "line 5 of in/text, offset 16", "it has 1 field", "write :short-rows true", "record: 4",
+            "line 5 of in/text, offset 16", "it has 1 field", "set :short-rows true", "record: 4",
         ])
     }
 

@@ -31,14 +31,14 @@ import Testing
             advice: "use floats"
         ),
         Fault(
-            name: "endless recursion",
+            name: "infinite recursion",
             definitions: "(define f (lambda (n) (+ 1 (f n))))",
             map: "(emit line (f 1))",
             code: "call-depth-limit",
-            advice: "is there an endless recursion?"
+            advice: "is there an infinite recursion?"
         ),
         Fault(
-            name: "endless loop",
+            name: "infinite loop",
             definitions: "(define f (lambda (n) (f (+ n 1))))",
             map: "(emit line (f 1))",
             arguments: ["--step-limit", "100_000"],
@@ -46,7 +46,7 @@ import Testing
             advice: "--step-limit raises the limit"
         ),
         Fault(
-            name: "string without end",
+            name: "unbounded string",
             definitions: "(define f (lambda (s) (f (str s s))))",
             map: "(emit (f line) 1)",
             arguments: ["--record-memory", "1MiB"],
@@ -69,7 +69,8 @@ import Testing
     ]
 
     @Test(arguments: faults, [[], ["--no-kernels"]])
-    func `an error in a map reports its location in the program and in the input`(fault: Fault, engine: [String]) throws {
+    func `an error in a map reports its location in the program and in the input`(fault: Fault, engine: [String]) throws
+    {
         let folder = try TemporaryFolder()
         try folder.write("two\n", to: "in/text")
         try folder.writeJob(map: fault.map, definitions: fault.definitions)
@@ -111,7 +112,10 @@ import Testing
         #expect(outcome.code == 1)
         expect(
             outcome.notes,
-            contains: ["job.fl:6:", "error[division-by-zero]", "help: it was working on the values of key b\n"]
+            contains: [
+                "job.fl:6:", "error[division-by-zero]",
+                "help: the error occurred while processing the values of key b\n",
+            ]
         )
         #expect(folder.isWithoutOutput)
     }

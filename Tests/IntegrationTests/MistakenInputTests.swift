@@ -28,7 +28,10 @@ import Testing
 
         let resumed = try self.folder.run("--state", "state", "--resume", "-D", "input=\(self.folder.file("in/*"))")
 
-        expect(resumed.notes, contains: ["under its name, such as 'in/events.jsonl", "name it as before"])
+        expect(
+            resumed.notes,
+            contains: ["that the checkpoint recorded, such as 'in/events.jsonl", "use the earlier names"]
+        )
     }
 
     @Test func `a stream reports once that a file is not UTF-8`() throws {
@@ -49,13 +52,13 @@ import Testing
         let outcome = try self.folder.run()
 
         #expect(outcome.code == 0)
-        expect(outcome.notes, contains: ["stream job: 'in/latin' isn't in UTF-8 (byte E9 in line 2)"])
+        expect(outcome.notes, contains: ["stream job: 'in/latin' is not valid UTF-8 (byte E9 in line 2)"])
     }
 
     @Test func `weir submit refuses a parameter that the program does not read`() throws {
         let outcome = try WeirProcess(["submit", "job.fl", "-D", "inptu=in/*"], in: self.folder).wait()
 
         #expect(outcome.code == 2)
-        expect(outcome.notes, contains: ["can't use -D inptu=…", "did you mean 'input'?"])
+        expect(outcome.notes, contains: ["cannot use -D inptu=…", "did you mean 'input'?"])
     }
 }

@@ -48,14 +48,14 @@ import Testing
             "1000"
         )
         let job = String(submitted.results.dropLast())
-        try node.wait(until: "a checkpoint is there") { (try? self.folder.lines().count) == 1 }
+        try node.wait(until: "a checkpoint exists") { (try? self.folder.lines().count) == 1 }
 
         let file = try #require(FileHandle(forWritingAtPath: self.folder.file("in/events.json")))
         try file.seekToEnd()
         try file.write(contentsOf: Data("oops {not json\n".utf8))
         var text = ""
         // The reason arrives through the log, shortly after the run ends.
-        try node.wait(until: "the job has begun again, and says why") {
+        try node.wait(until: "the job has restarted and reports why") {
             text = (try? self.ask(http, "job", job).results) ?? ""
             return text.contains(" restart") && text.contains("offset 21")
         }
@@ -65,7 +65,7 @@ import Testing
         node.send(SIGTERM)
         _ = try node.wait()
 
-        #expect(text.contains("can't decode the record at"), "\(text)")
+        #expect(text.contains("cannot decode the record at"), "\(text)")
         #expect(text.contains("in/events.json") && text.contains("offset 21"), "\(text)")
         #expect(why.contains("offset 21"), "\(why)")
         let words = list.split(whereSeparator: \.isWhitespace).joined(separator: " ")
@@ -89,7 +89,7 @@ import Testing
         let program = self.folder.file("stream.fl")
         let first = try self.ask(http, "submit", program, "-D", input, "--checkpoint-interval", "100ms").results
             .dropLast()
-        try node.wait(until: "a checkpoint is there") { (try? self.folder.lines().count) == 1 }
+        try node.wait(until: "a checkpoint exists") { (try? self.folder.lines().count) == 1 }
         _ = try self.ask(http, "cancel", String(first))
         _ = try self.ask(http, "job", String(first), "--wait")
 
@@ -99,7 +99,7 @@ import Testing
             atPath: self.folder.file("in/.more"),
             toPath: self.folder.file("in/more.json")
         )
-        try node.wait(until: "what comes is read") { (try? self.folder.lines().count) == 2 }
+        try node.wait(until: "the new file is read") { (try? self.folder.lines().count) == 2 }
         _ = try self.ask(http, "cancel", String(second.results.dropLast()))
         node.send(SIGTERM)
 
@@ -141,6 +141,6 @@ import Testing
         _ = try node.wait()
 
         #expect(outcome.code == 0, "\(outcome.notes)")
-        #expect(alone.code == 3 && alone.notes.contains("nobody takes connections there"))
+        #expect(alone.code == 3 && alone.notes.contains("connection refused"))
     }
 }

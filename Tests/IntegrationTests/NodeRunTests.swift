@@ -63,11 +63,13 @@ import Testing
         )
         let (first, http) = try self.start(["--http", "127.0.0.1:0"])
         let waiting = try WeirProcess(["submit", "job.fl", "--wait", "--server", http], in: self.folder)
-        try first.wait(until: "the job is at work") { self.folder.names(in: "out") != nil }
+        try first.wait(until: "the job is running") { self.folder.names(in: "out") != nil }
 
         first.send(SIGKILL)
         _ = try first.wait()
-        try waiting.wait(until: "it was noticed") { self.folder.hasText("notes.log", "still waiting for job-") }
+        try waiting.wait(until: "the client has noticed the outage") {
+            self.folder.hasText("notes.log", "still waiting for job-")
+        }
         let (second, _) = try self.start(["--http", http])
         let outcome = try waiting.wait()
         second.send(SIGTERM)

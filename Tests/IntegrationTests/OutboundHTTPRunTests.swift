@@ -71,7 +71,7 @@ import Testing
         ["run", "(distributed-transaction (lambda () CALL))", "transaction"],
         ["run", "(define-distributed-actor a :placement 'singleton :state 0 (receive ((go) CALL)))", "actor"],
         ["run", "(define-mapreduce j :input (generate) :output (stdout) :map (lambda (r) (emit 1 CALL)))", "job"],
-        ["sim", "(define m (distributed-map \"m\")) CALL", "isn't simulated"],
+        ["sim", "(define m (distributed-map \"m\")) CALL", "is not simulated"],
     ]
 
     @Test(arguments: Self.refusals)

@@ -17,7 +17,7 @@ import Testing
         let outcome = try self.folder.run()
 
         #expect(outcome.code == 1)
-        expect(outcome.notes, contains: ["can't write to 'out'", "isn't empty ('notes')", ":overwrite true"])
+        expect(outcome.notes, contains: ["cannot write to 'out'", "is not empty ('notes')", ":overwrite true"])
         #expect(self.folder.names(in: "out") == ["notes"])
     }
 
@@ -41,7 +41,7 @@ import Testing
         #expect(outcome.code == 1)
         expect(
             outcome.notes,
-            contains: ["can't overwrite 'out'", "the job reads 'out/text'", "choose another directory"]
+            contains: ["cannot overwrite 'out'", "the job reads 'out/text'", "choose another output directory"]
         )
         #expect(self.folder.names(in: "out") == ["text"])
     }
@@ -77,7 +77,7 @@ import Testing
         let outcome = try self.folder.run()
 
         #expect(outcome.code == 1)
-        expect(outcome.notes, contains: ["can't overwrite '", "the job reads '", "choose another directory"])
+        expect(outcome.notes, contains: ["cannot overwrite '", "the job reads '", "choose another output directory"])
         #expect(self.folder.names(in: "in") == names)
     }
 
@@ -96,8 +96,8 @@ import Testing
         #expect(outcome.code == 1)
         #expect(!outcome.notes.contains("EEXIST"))
         // The second job may start after the first has ended.
-        if !outcome.notes.contains("isn't empty") {
-            expect(outcome.notes, contains: ["can't write to 'out'", "writing there"])
+        if !outcome.notes.contains("is not empty") {
+            expect(outcome.notes, contains: ["cannot write to 'out'", "writing there"])
         }
         #expect(try self.folder.lines() == ["a b a\t1"])
     }
@@ -111,7 +111,7 @@ import Testing
         let outcome = try self.folder.run()
 
         #expect(outcome.code == 1)
-        expect(outcome.notes, contains: ["can't write to 'out'", "this job's other sink", "its own directory"])
+        expect(outcome.notes, contains: ["cannot write to 'out'", "another sink of this job", "its own directory"])
         #expect(self.folder.isWithoutOutput)
     }
 
@@ -143,7 +143,7 @@ import Testing
         expect(
             outcome.notes,
             contains: [
-                "can't write", "bytes to 'out/.weir-tmp-", "No space left on device (ENOSPC)", "free some space",
+                "cannot write", "bytes to 'out/.weir-tmp-", "No space left on device (ENOSPC)", "free some space",
             ]
         )
         #expect(self.folder.names(in: "disk") == [])
@@ -174,7 +174,7 @@ import Testing
         expect(
             outcome.notes,
             contains: [
-                "can't spill", "'\(self.folder.file("disk"))'", "No space left on device (ENOSPC)", "free some space",
+                "cannot spill", "'\(self.folder.file("disk"))'", "No space left on device (ENOSPC)", "free some space",
             ]
         )
         #expect(self.folder.isWithoutOutput)
@@ -189,7 +189,9 @@ import Testing
         #expect(outcome.code == 1)
         expect(
             outcome.notes,
-            contains: ["to standard output", "No space left on device (ENOSPC)", "free some space on the disk"]
+            contains: [
+                "to standard output", "No space left on device (ENOSPC)", "free some space on the destination disk",
+            ]
         )
     }
 

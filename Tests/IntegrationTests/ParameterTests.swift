@@ -78,13 +78,14 @@ import Testing
         #expect(outcome.code == 2)
         expect(
             outcome.notes,
-            contains: ["job.fl:1:53: error[unset-parameter]", "the parameter pattern isn't set", "-D pattern=…"]
+            contains: ["job.fl:1:53: error[unset-parameter]", "the parameter pattern is not set", "-D pattern=…"]
         )
         #expect(self.folder.isWithoutOutput)
     }
 
     @Test(arguments: ["run", "explain"])
-    func `an unset parameter that a map reads for every record is refused before the job starts`(command: String) throws {
+    func `an unset parameter that a map reads for every record is refused before the job starts`(command: String) throws
+    {
         try self.folder.writeJob(map: #"(when (contains? line (param "word")) (emit line 1))"#)
 
         let outcome = try WeirProcess([command, "job.fl"], in: self.folder).wait()

@@ -57,7 +57,7 @@ import Testing
         expect(
             outcome.notes,
             contains: [
-                "job.fl:1:1: error[no-submission]: the program defines 2 jobs and submits none, so that none runs",
+                "job.fl:1:1: error[no-submission]: the program defines 2 jobs but submits none, so none of them runs",
                 "add (submit-job counts)",
             ]
         )
@@ -86,7 +86,7 @@ import Testing
         expect(
             outcome.notes,
             contains: [
-                "job:status: it needs a submitted job, and counts is the definition of one", "(submit-job counts)",
+                "job:status: it needs a submitted job, but counts is a job definition", "(submit-job counts)",
             ]
         )
     }
@@ -111,7 +111,8 @@ import Testing
     }
 
     @Test(arguments: ["", "(await (job:wait-completion first))"])
-    func `a job that is submitted twice reports that this program already writes to its output`(between: String) throws {
+    func `a job that is submitted twice reports that this program already writes to its output`(between: String) throws
+    {
         try self.folder.write(
             Self.twoJobs + """
                 (let ((first (submit-job counts)))
@@ -124,7 +125,7 @@ import Testing
         let outcome = try self.folder.run("--quiet")
 
         #expect(outcome.code == 1)
-        expect(outcome.notes, contains: ["can't write to 'out/counts'", "job of this program"])
+        expect(outcome.notes, contains: ["cannot write to 'out/counts'", "job of this program"])
         #expect(!outcome.notes.contains("another run"))
     }
 

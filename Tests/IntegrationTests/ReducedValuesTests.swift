@@ -30,7 +30,11 @@ import Testing
         (#"(emit key (if (= values ["2"]) "two" "others"))"#, "others", "two"),
         ("(emit key (for (x [1 2]) values))", #"[["1","3"],["1","3"]]"#, #"[["2"],["2"]]"#),
     ])
-    func `the values behave as a list when they are stored, compared or written`(reduce: String, a: String, b: String) throws {
+    func `the values behave as a list when they are stored, compared or written`(
+        reduce: String,
+        a: String,
+        b: String
+    ) throws {
         for options in [[], ["--no-kernels"]] {
             try? FileManager.default.removeItem(atPath: self.folder.file("out"))
             #expect(try self.lines(reduce: reduce, options.first ?? "--quiet") == ["a\t\(a)", "b\t\(b)"])
@@ -44,7 +48,7 @@ import Testing
         let outcome = try self.folder.run()
 
         #expect(outcome.code == 2)
-        expect(outcome.notes, contains: ["which emit can't hand on", reduce])
+        expect(outcome.notes, contains: ["which emit cannot serialise", reduce])
         #expect(self.folder.isWithoutOutput)
     }
 
@@ -63,6 +67,6 @@ import Testing
 
         #expect(others.code == 0, "\(others.notes)")
         #expect(all.code == 1)
-        expect(all.notes, contains: ["in/b", "isn't UTF-8", "rename"])
+        expect(all.notes, contains: ["in/b", "is not valid UTF-8", "rename"])
     }
 }

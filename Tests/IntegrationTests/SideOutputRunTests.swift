@@ -82,7 +82,7 @@ import Testing
         let outcome = try self.folder.run()
 
         #expect(outcome.code == 1)
-        expect(outcome.notes, contains: ["no side output is called :even", "there are :odd"])
+        expect(outcome.notes, contains: ["there is no side output named :even", "the side outputs are :odd"])
     }
 
     @Test func `a table that cannot be built stops the stream and reports the location in its input`() throws {

@@ -39,7 +39,7 @@ import Testing
             let arguments = ["run", "job.fl"] + options + Self.small + (round == 0 ? [] : ["--resume"])
             let process = try WeirProcess(arguments, in: self.folder, environment: ["TMPDIR": self.scratch])
             let known = self.manifests()
-            try process.wait(until: "a checkpoint is complete and a database there") {
+            try process.wait(until: "a checkpoint is complete and a database exists") {
                 self.manifests().count > known.count && !(self.folder.names(in: "scratch") ?? []).isEmpty
             }
             process.send(SIGKILL)
@@ -89,7 +89,7 @@ import Testing
         ).wait()
 
         #expect(outcome.code == 1)
-        #expect(outcome.notes.contains("can't spill"), "\(outcome.notes)")
+        #expect(outcome.notes.contains("cannot spill"), "\(outcome.notes)")
         #expect(outcome.notes.contains(self.folder.file("file")), "\(outcome.notes)")
     }
 }

@@ -19,7 +19,7 @@ import Testing
 
     @Test func `a killed run leaves nothing that looks like output, and the next one succeeds`() throws {
         let process = try WeirProcess(["run", "job.fl"], in: self.folder)
-        try process.wait(until: "a part was begun") { self.isWriting }
+        try process.wait(until: "a part file exists") { self.isWriting }
 
         process.send(SIGKILL)
         let outcome = try process.wait()
@@ -39,7 +39,7 @@ import Testing
     @Test(arguments: [(SIGINT, 130), (SIGTERM, 143)])
     func `a signal cancels the run and leaves nothing`(signal: Int32, code: Int) throws {
         let process = try WeirProcess(["run", "job.fl"], in: self.folder)
-        try process.wait(until: "a part was begun") { self.isWriting }
+        try process.wait(until: "a part file exists") { self.isWriting }
 
         process.send(signal)
         let outcome = try process.wait()
@@ -58,7 +58,7 @@ import Testing
             definitions: SlowFunction.definition
         )
         let process = try WeirProcess(["run", "job.fl", "--step-limit", "1000000000000"], in: self.folder)
-        try process.wait(until: "the job has begun") {
+        try process.wait(until: "the job has started") {
             self.folder.names(in: "out")?.contains { $0.hasPrefix(".weir-tmp-") } == true
         }
 
@@ -78,7 +78,7 @@ import Testing
             definitions: SlowFunction.definition
         )
         let process = try WeirProcess(["run", "job.fl", "--step-limit", "1000000000000"], in: self.folder)
-        try process.wait(until: "the job has begun") {
+        try process.wait(until: "the job has started") {
             self.folder.names(in: "out")?.contains { $0.hasPrefix(".weir-tmp-") } == true
         }
 
@@ -100,7 +100,7 @@ import Testing
             to: "job.fl"
         )
         let process = try WeirProcess(["run", "job.fl", "--step-limit", "1000000000000"], in: self.folder)
-        try process.wait(until: "the program has begun") {
+        try process.wait(until: "the program has started") {
             (try? self.folder.read("results.log")).map { String(decoding: $0, as: UTF8.self) } == "begun\n"
         }
 
@@ -113,7 +113,7 @@ import Testing
 
     @Test func `a second run into the same directory is refused while the first is running`() throws {
         let process = try WeirProcess(["run", "job.fl"], in: self.folder)
-        try process.wait(until: "a part was begun") { self.isWriting }
+        try process.wait(until: "a part file exists") { self.isWriting }
         try self.folder.writeWordCount()
         let second = try TemporaryFolder()
         try second.write(self.folder.read("job.fl"), to: "job.fl")
@@ -128,12 +128,15 @@ import Testing
         _ = try process.wait()
 
         #expect(outcome.code == 1)
-        expect(outcome.notes, contains: ["can't write to 'out'", "another run is writing there", "wait for its end"])
+        expect(
+            outcome.notes,
+            contains: ["cannot write to 'out'", "another run is writing there", "wait for it to finish"]
+        )
     }
 
     @Test func `a file that shrinks while it is read is reported`() throws {
         let process = try WeirProcess(["run", "job.fl"], in: self.folder)
-        try process.wait(until: "a part was begun") { self.isWriting }
+        try process.wait(until: "a part file exists") { self.isWriting }
 
         unsafe truncate(self.folder.file("in/text"), 1_000)
         let outcome = try process.wait()
@@ -141,7 +144,9 @@ import Testing
         #expect(outcome.code == 1)
         expect(
             outcome.notes,
-            contains: ["can't read 'in/text'", "while it was read", "run the job when nobody changes it"]
+            contains: [
+                "cannot read 'in/text'", "while it was being read", "run the job when no other process is modifying it",
+            ]
         )
         #expect(self.folder.isWithoutOutput)
     }

@@ -173,7 +173,7 @@ import Testing
         ("(changes (distributed-map \"m\" :consistency 'eventual))", "(stdout)", "'strong"),
         ("(distributed-queue \"q\")", "(distributed-map \"m\" :consistency 'eventual)", "'strong"),
         ("(distributed-queue \"q\")", "'missing", "no other program exports one"),
-        ("(distributed-queue \"q\")", "(stdout) :late (distributed-queue \"late\")", "the sink of :late can't be"),
+        ("(distributed-queue \"q\")", "(stdout) :late (distributed-queue \"late\")", "the sink of :late cannot be"),
         ("(generate :records 1 :format 'json) :time :time", "(distributed-map \"m\")", "a record has no key"),
     ]
 

@@ -31,7 +31,7 @@ import Testing
     @Test func `a stream reports the effect of SIGTERM, and weir why reports its state before and after`() throws {
         try self.writeSlowJob()
         let process = try WeirProcess(["run", "job.fl", "--state", "state"], in: self.folder)
-        try process.wait(until: "its figures are there") { self.hasStatus("running") }
+        try process.wait(until: "the status file exists") { self.hasStatus("running") }
         let elsewhere = try TemporaryFolder()
         let asked = try WeirProcess(["why", self.folder.file("state")], in: elsewhere).wait()
         process.send(SIGTERM)
@@ -40,8 +40,11 @@ import Testing
 
         #expect(asked.code == 0 && asked.results.hasPrefix("shop: running\n"), "\(asked.results)\(asked.notes)")
         #expect(outcome.code == 0)
-        expect(outcome.notes, contains: ["stopping behind a last checkpoint, a savepoint; once more ends at once"])
-        #expect(after.results == "shop: finished\n  it has ended: finished\n")
+        expect(
+            outcome.notes,
+            contains: ["stopping after a final checkpoint (savepoint); press Ctrl-C again to exit immediately"]
+        )
+        #expect(after.results == "shop: finished\n  the stream has ended: finished\n")
     }
 
     @Test func `a savepoint copied from a running stream can be resumed from`() throws {
@@ -68,7 +71,7 @@ import Testing
         _ = try process.wait()
         let savepoint = copied.results.trimmingCharacters(in: .newlines)
         #expect(again.code == 1)
-        expect(again.notes, contains: ["exists; name another directory"])
+        expect(again.notes, contains: ["already exists; specify another directory"])
 
         #expect(copied.code == 0, "\(copied.notes)")
         try self.folder.write(ShopEvents.program(), to: "job.fl")
@@ -93,14 +96,14 @@ import Testing
         let outcome = try WeirProcess(["why", "in"], in: self.folder).wait()
 
         #expect(outcome.code == 1)
-        expect(outcome.notes, contains: ["can't find a stream's figures in 'in'", "--state"])
+        expect(outcome.notes, contains: ["cannot find stream metrics in 'in'", "--state"])
     }
 
     @Test func `watched metrics are printed as one object per line, followed by the summary`() throws {
         try self.writeSlowJob()
 
         let process = try WeirProcess(["run", "job.fl", "--json", "--watch", "--parallelism", "1"], in: self.folder)
-        try process.wait(until: "figures are printed") { self.folder.hasText("results.log", "\"inputPerSecond\":") }
+        try process.wait(until: "metrics are printed") { self.folder.hasText("results.log", "\"inputPerSecond\":") }
         process.send(SIGTERM)
         let lines = try process.wait().results.split(separator: "\n").map(String.init)
 

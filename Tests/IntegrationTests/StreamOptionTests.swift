@@ -23,7 +23,8 @@ import Testing
         expect(
             outcome.notes,
             contains: [
-                "can't use \(options[0]): only streams heed it, and job.fl defines none", "define-streaming-job",
+                "cannot use \(options[0]): only streams support it, and job.fl defines no stream",
+                "define-streaming-job",
             ]
         )
         #expect(self.folder.isWithoutOutput)
@@ -36,14 +37,14 @@ import Testing
         #expect(outcome.code == 2)
         #expect(try outcome.report().state == "refused")
         let failure = try outcome.report().failure ?? ""
-        expect(failure, contains: ["can't use --state, --resume, --watch: only streams heed them"])
+        expect(failure, contains: ["cannot use --state, --resume, --watch: only streams support them"])
     }
 
     @Test func `a development broker is not started for a program without a stream`() throws {
         let outcome = try self.folder.run("--dev-broker", "--fill", "topic=none.jsonl")
 
         #expect(outcome.code == 2)
-        expect(outcome.notes, contains: ["can't use --dev-broker, --fill: only streams heed them"])
+        expect(outcome.notes, contains: ["cannot use --dev-broker, --fill: only streams support them"])
         #expect(!outcome.notes.contains("development broker, in memory"))
         #expect(!outcome.notes.contains("none.jsonl"))
     }

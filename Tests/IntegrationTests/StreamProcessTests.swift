@@ -83,7 +83,10 @@ import Testing
         let outcome = try process.wait()
 
         #expect(outcome.code == 0, "\(outcome.notes)")
-        expect(outcome.notes, contains: ["was ended by signal 9 (Killed); it goes on from its newest checkpoint"])
+        expect(
+            outcome.notes,
+            contains: ["was ended by signal 9 (Killed); the stream resumes from its newest checkpoint"]
+        )
         try self.expectAllOnce()
     }
 
@@ -121,7 +124,10 @@ import Testing
         let outcome = try process.wait()
 
         #expect(outcome.code == 0, "\(outcome.notes)")
-        expect(outcome.notes, contains: ["it said nothing for 15 s", "it goes on from its newest checkpoint"])
+        expect(
+            outcome.notes,
+            contains: ["the peer sent nothing for 15 s", "the stream resumes from its newest checkpoint"]
+        )
         try self.expectAllOnce()
     }
 
@@ -167,7 +173,7 @@ import Testing
     {
         try self.write(spin: 100_000)
         let process = try WeirProcess(["run", "job.fl", "--processes", "2"], in: self.folder)
-        try process.wait(until: "the other process works") { process.children.count == 1 && self.isWriting }
+        try process.wait(until: "the other process is running") { process.children.count == 1 && self.isWriting }
 
         for child in process.children { kill(child, SIGKILL) }
         let outcome = try process.wait()

@@ -97,11 +97,13 @@ import Testing
         #expect(try self.folder.lines().sorted() == self.expected)
         let names = self.folder.names(in: "state/shop") ?? []
         let places = Set(names.filter { $0.hasPrefix("checkpoint-") }.compactMap { $0.split(separator: "/").first })
-        #expect(places.count == 2, "what a killed run left is gone, and the end counts: \(names)")
+        #expect(
+            places.count == 2,
+            "leftovers of killed runs are removed, and the final checkpoint is retained: \(names)"
+        )
     }
 
-    @Test func `a terminated stream takes a savepoint, exits with 0 and resumes at another parallelism`() throws
-    {
+    @Test func `a terminated stream takes a savepoint, exits with 0 and resumes at another parallelism`() throws {
         try self.writeSlowJob()
         let process = try WeirProcess(["run", "job.fl", "--parallelism", "2"] + Self.often, in: self.folder)
         try process.wait(until: "a checkpoint is complete") { self.hasCheckpoint(self.folder) }
@@ -177,13 +179,13 @@ import Testing
     {
         try self.writeSlowJob()
         let process = try WeirProcess(["run", "job.fl", "--parallelism", "2"], in: self.folder)
-        try process.wait(until: "it has begun to write") { self.folder.names(in: "out")?.isEmpty == false }
+        try process.wait(until: "the stream has started to write") { self.folder.names(in: "out")?.isEmpty == false }
         process.send(SIGTERM)
 
         let outcome = try process.wait()
 
         #expect(outcome.code == 143)
-        expect(outcome.notes, contains: ["shop was stopped after", "what it wrote stays"])
+        expect(outcome.notes, contains: ["shop was stopped after", "its output is kept"])
         #expect(!(self.folder.names(in: "out") ?? []).contains("_SUCCESS"))
     }
 
@@ -230,7 +232,7 @@ import Testing
         let outcome = try self.folder.run("--state", "state", "--resume", "--allow-duplicates")
 
         #expect(outcome.code == 0, "\(outcome.notes)")
-        expect(outcome.notes, contains: ["went on from checkpoint", "checkpoint \(newest)"])
+        expect(outcome.notes, contains: ["resumed from checkpoint", "checkpoint \(newest)"])
         #expect(Set(try self.folder.lines()) == Set(self.expected))
     }
 
@@ -247,7 +249,7 @@ import Testing
         let outcome = try self.folder.run("--state", "state", "--resume")
 
         #expect(outcome.code == 1)
-        expect(outcome.notes, contains: ["is there already and would come again", "--allow-duplicates"])
+        expect(outcome.notes, contains: ["already exists and would be duplicated", "--allow-duplicates"])
     }
 
     @Test(.enabled(if: SmallDisk.isPossible, "only root may mount"), arguments: [16, 24])
@@ -256,7 +258,7 @@ import Testing
         try self.writeSlowJob()
 
         let first = try self.folder.run("--state", "state", "--checkpoint-interval", "100ms", "--parallelism", "2")
-        #expect(first.notes.contains("given up"), "\(first.notes)")
+        #expect(first.notes.contains(" aborted"), "\(first.notes)")
         // If even the final checkpoint cannot be written, the run fails, and it resumes once there is space.
         if first.code != 0 {
             expect(first.notes, contains: ["No space left on device", "free some space"])
@@ -302,12 +304,13 @@ import Testing
         let outcome = try self.folder.run()
 
         #expect(outcome.code == 0, "\(outcome.notes)")
-        expect(outcome.notes, contains: ["rejected", "1 record", ":time gives nil"])
+        expect(outcome.notes, contains: ["rejected", "1 record", ":time returned nil"])
         #expect(try self.folder.lines().sorted() == self.expected)
     }
 
     @Test(arguments: ["", "(submit-job shop)"])
-    func `a stream without a configured broker reports how to set one and where it is needed`(submission: String) throws {
+    func `a stream without a configured broker reports how to set one and where it is needed`(submission: String) throws
+    {
         let topic = ShopEvents.program().replacing(#"(distributed-files "in/*")"#, with: #"(kafka-topic "clicks")"#)
         try self.folder.write("\(topic)\n\(submission)\n", to: "job.fl")
 
@@ -324,6 +327,6 @@ import Testing
         let outcome = try self.folder.run()
 
         #expect(outcome.code == 2)
-        expect(outcome.notes, contains: ["distributed-files gives its records no time", ":time"])
+        expect(outcome.notes, contains: ["distributed-files does not provide event times", ":time"])
     }
 }

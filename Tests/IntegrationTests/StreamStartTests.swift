@@ -21,8 +21,8 @@ import Testing
 
     @Test func `a stream that waits for a broker reports that, and ends immediately when it is stopped`() throws {
         let process = try WeirProcess(["run", "job.fl", "--state", "state"], in: self.folder)
-        try process.wait(until: "it says what it waits for") {
-            self.folder.hasText("state/clicks/status", "no broker answers")
+        try process.wait(until: "the stream reports what it is waiting for") {
+            self.folder.hasText("state/clicks/status", "no broker is responding")
         }
 
         let why = try WeirProcess(["why", self.folder.file("state")], in: try TemporaryFolder()).wait()
@@ -30,7 +30,9 @@ import Testing
         process.send(SIGINT)
         let outcome = try process.wait()
 
-        #expect(why.results.contains("it hasn't begun to read yet: no broker answers (Kafka at 127.0.0.1"))
+        #expect(
+            why.results.contains("the stream has not started reading yet: no broker is responding (Kafka at 127.0.0.1")
+        )
         #expect(why.results.contains("tried "))
         #expect(outcome.code == 130, "\(outcome.notes)")
         // Without the signal, the stream would wait for half a minute.

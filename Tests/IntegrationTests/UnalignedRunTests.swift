@@ -50,7 +50,7 @@ import Testing
     private func killAfterUnaligned(_ options: String...) throws {
         let process = try WeirProcess(["run", "job.fl"] + Self.options + options, in: self.folder)
         let known = self.unaligned
-        try process.wait(until: "a checkpoint has overtaken something") {
+        try process.wait(until: "an unaligned checkpoint contains in-flight records") {
             !self.unaligned.subtracting(known).isEmpty
         }
         process.send(SIGKILL)
@@ -122,6 +122,9 @@ import Testing
         let outcome = try self.folder.run("--state", "state", "--resume", "--parallelism", "3")
 
         #expect(outcome.code == 1)
-        expect(outcome.notes, contains: ["restores at its own parallelism, 2", "--parallelism 2", "savepoint"])
+        expect(
+            outcome.notes,
+            contains: ["can only be restored at its own parallelism, 2", "--parallelism 2", "savepoint"]
+        )
     }
 }

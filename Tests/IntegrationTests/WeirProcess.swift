@@ -80,7 +80,7 @@ final class WeirProcess {
             self.send(SIGKILL)
             self.ended.wait()
         }
-        #expect(isEnded, "the process didn't end in \(Self.secondsLimit) s")
+        #expect(isEnded, "the process did not exit within \(Self.secondsLimit) s")
         let isSignal = self.process.terminationReason == .uncaughtSignal
         return Outcome(
             code: isSignal ? 128 + self.process.terminationStatus : self.process.terminationStatus,

@@ -43,7 +43,7 @@ import Testing
         let outcome = try process.wait()
 
         #expect(outcome.code == 0, "\(outcome.notes)")
-        expect(outcome.notes, contains: ["was ended by signal 9 (Killed); its work starts again"])
+        expect(outcome.notes, contains: ["was ended by signal 9 (Killed); restarting its work"])
         #expect(try self.folder.lines() == expected)
     }
 
@@ -65,7 +65,7 @@ import Testing
         #expect(outcome.code == 1)
         expect(
             outcome.notes,
-            contains: ["3 worker processes were lost at the same place: in/only, in the records from byte 0 on"]
+            contains: ["3 worker processes were lost on the same input: in/only, in the records starting at byte 0"]
         )
         #expect(self.folder.isWithoutOutput)
     }
@@ -74,7 +74,7 @@ import Testing
         try self.writeSlowJob(reduce: nil, rounds: 900_000_000_000)
         let arguments = ["run", "job.fl", "--processes", "2", "--step-limit", "1000000000000"]
         let process = try WeirProcess(arguments, in: self.folder)
-        try process.wait(until: "the workers are at work") { process.children.count == 2 && self.isWriting }
+        try process.wait(until: "the workers are running") { process.children.count == 2 && self.isWriting }
         let workers = process.children
 
         process.send(SIGKILL)
@@ -90,7 +90,7 @@ import Testing
         try self.writeSlowJob(reduce: nil, rounds: 900_000_000_000)
         let arguments = ["run", "job.fl", "--processes", "2", "--step-limit", "1000000000000"]
         let process = try WeirProcess(arguments, in: self.folder)
-        try process.wait(until: "the workers are at work") { process.children.count == 2 && self.isWriting }
+        try process.wait(until: "the workers are running") { process.children.count == 2 && self.isWriting }
 
         process.send(signal)
         let outcome = try process.wait()

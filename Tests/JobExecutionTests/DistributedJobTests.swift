@@ -47,7 +47,7 @@ import WorkerService
         #expect(summary.state == .finished, "\(summary.failure)")
         #expect(run.sink.lines == local.sink.lines)
         #expect(run.sink.openWriterCount == 0)
-        let noteCount = run.notes.lines.withLock { $0.count { $0.contains("not all nodes see 'kept'") } }
+        let noteCount = run.notes.lines.withLock { $0.count { $0.contains("not all nodes can access 'kept'") } }
         // Without a reduce, the other workers may have read everything before those without access started.
         #expect(noteCount == 1 || !hasReduce && noteCount == 0)
     }
@@ -117,7 +117,7 @@ import WorkerService
         let summary = run.job.run()
 
         #expect(summary.state == .failed)
-        #expect(summary.failure.contains("3 worker processes were lost at the same place: text-0"))
+        #expect(summary.failure.contains("3 worker processes were lost on the same input: text-0"))
         #expect(run.sink.partitions == nil)
         #expect(run.sink.events.last == .aborted)
     }

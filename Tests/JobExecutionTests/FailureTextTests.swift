@@ -21,8 +21,8 @@ import Testing
                 job.fl:2:3: error[division-by-zero]: \(error.code.message)
                     (/ 1 0))
                     ^^^^^^^
-                help: it was evaluating the record at in/a.txt, offset 17
-                help: :on-error 'skip leaves such records out
+                help: the error occurred while evaluating the record at in/a.txt, offset 17
+                help: set :on-error 'skip to skip such records
 
                 """
         )
@@ -34,14 +34,14 @@ import Testing
 
         let failure = Self.text.failure(of: .evaluation(error, place))
 
-        #expect(failure.message.contains("help: it was working on the values of key a\n"))
+        #expect(failure.message.contains("help: the error occurred while processing the values of key a\n"))
         #expect(!failure.message.contains("offset"))
     }
 
     @Test func `an unreadable file is reported without advice about skipping records`() {
-        let failure = Self.text.failure(of: .unreadable(resource: "in/a.csv", reason: "can't read the header; mend it"))
+        let failure = Self.text.failure(of: .unreadable(resource: "in/a.csv", reason: "cannot read the header; fix it"))
 
-        #expect(failure == JobFailure(.userError, message: "in/a.csv: can't read the header; mend it"))
+        #expect(failure == JobFailure(.userError, message: "in/a.csv: cannot read the header; fix it"))
     }
 
     @Test func `an undecodable record is reported with its location and advice on skipping it`() {
@@ -50,8 +50,8 @@ import Testing
         #expect(failure.cause == .userError)
         #expect(
             failure.message
-                == "can't decode the record at in/a.txt, offset 17: a quote is open; "
-                + ":on-error 'skip leaves such records out"
+                == "cannot decode the record at in/a.txt, offset 17: a quote is open; set :on-error 'skip to skip "
+                + "such records"
         )
     }
 
@@ -60,15 +60,15 @@ import Testing
         (.reader, .readerGone),
     ])
     func `the message of a connector error is passed through`(domain: ConnectorError.Domain, cause: JobFailure.Cause) {
-        let failure = Self.text.failure(of: .connector(ConnectorError(domain, retry: .never, "can't read x: gone")))
+        let failure = Self.text.failure(of: .connector(ConnectorError(domain, retry: .never, "cannot read x: gone")))
 
-        #expect(failure == JobFailure(cause, message: "can't read x: gone"))
+        #expect(failure == JobFailure(cause, message: "cannot read x: gone"))
     }
 
     @Test func `a full disk is not a user error`() {
-        let failure = Self.text.failure(of: .spill(SpillError(.noSpace, "can't spill: it is full; free some space")))
+        let failure = Self.text.failure(of: .spill(SpillError(.noSpace, "cannot spill: it is full; free some space")))
 
-        #expect(failure == JobFailure(.permanent, message: "can't spill: it is full; free some space"))
+        #expect(failure == JobFailure(.permanent, message: "cannot spill: it is full; free some space"))
     }
 
     @Test func `corruption is reported as an internal error`() {

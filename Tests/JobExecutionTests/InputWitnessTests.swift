@@ -29,13 +29,13 @@ import WorkerService
     }
 
     @Test func `a log that was replaced fails both the job and the checkpoint`() {
-        self.log.replies = [.failure(ConnectorError(.external, retry: .never, "the topic was made anew"))]
+        self.log.replies = [.failure(ConnectorError(.external, retry: .never, "the topic was recreated"))]
         let witness = self.witness(beginning: 5)
 
-        #expect(throws: CheckpointError.state("the topic was made anew")) {
+        #expect(throws: CheckpointError.state("the topic was recreated")) {
             try witness.check([0: [Self.split(10)]])
         }
-        #expect(self.failures.messages == ["the topic was made anew"])
+        #expect(self.failures.messages == ["the topic was recreated"])
     }
 
     private func witness(beginning position: Int64) -> InputWitness {
@@ -92,12 +92,12 @@ private struct WitnessedSource: StreamSource {
     func discoverSplits() throws(ConnectorError) -> [StreamSplit] { [] }
 
     func makeStreamReader(wake: @escaping @Sendable () -> Void) throws(ConnectorError) -> any StreamReader {
-        throw ConnectorError(.internal, retry: .never, "nobody reads it")
+        throw ConnectorError(.internal, retry: .never, "this source is never read")
     }
 
     func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] { [] }
 
     func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
-        throw ConnectorError(.internal, retry: .never, "nobody reads it")
+        throw ConnectorError(.internal, retry: .never, "this source is never read")
     }
 }

@@ -109,7 +109,7 @@ import Testing
         let run = try LocalRun(.makeWordCount(), source: InMemorySource([Self.text], fault: .enumerating))
 
         #expect(run.summary.state == .failed)
-        #expect(run.summary.failure.hasPrefix("can't list 'memory'"))
+        #expect(run.summary.failure.hasPrefix("cannot list 'memory'"))
         #expect(run.sink.events.isEmpty)
         #expect(run.source.calls.opened == 0)
         #expect(!run.isHeld)
@@ -121,7 +121,7 @@ import Testing
         let run = try LocalRun(.makeWordCount(), source: InMemorySource([Self.text]), sink: sink)
 
         #expect(run.summary.state == .failed)
-        #expect(run.summary.failure.hasPrefix("can't write to 'kept'"))
+        #expect(run.summary.failure.hasPrefix("cannot write to 'kept'"))
         #expect(run.sink.events == [.prepared, .aborted])
         #expect(run.source.calls.opened == 0)
         run.expectNothingIsLeft()
@@ -185,7 +185,7 @@ import Testing
         let run = try LocalRun(.makeWordCount(), source: InMemorySource([Self.text]), sink: sink)
 
         #expect(run.summary.state == .failed)
-        #expect(run.summary.failure.hasPrefix("can't commit 'kept'"))
+        #expect(run.summary.failure.hasPrefix("cannot commit 'kept'"))
         #expect(run.sink.commitCount == 1)
         run.expectNothingIsLeft()
     }
@@ -202,7 +202,7 @@ import Testing
         )
 
         #expect(run.summary.state == .failed)
-        #expect(run.summary.failure.hasPrefix("can't spill"))
+        #expect(run.summary.failure.hasPrefix("cannot spill"))
         run.expectNothingIsLeft()
     }
 

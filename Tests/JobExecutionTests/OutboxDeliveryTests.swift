@@ -9,8 +9,8 @@ import WorkerService
 
 /// The handling of failed deliveries.
 @Suite struct OutboxDeliveryTests {
-    private static let passing = ConnectorError(.external, retry: .after(.milliseconds(1)), "the coordinator moves")
-    private static let lasting = ConnectorError(.user, retry: .never, "no right to write")
+    private static let passing = ConnectorError(.external, retry: .after(.milliseconds(1)), "the coordinator is moving")
+    private static let lasting = ConnectorError(.user, retry: .never, "no write permission")
 
     @Test func `a delivery that fails transiently is retried from its first record`() throws {
         let delivery = ScriptedDelivery([Self.passing, Self.passing])
@@ -36,7 +36,7 @@ import WorkerService
     }
 
     @Test func `a delivery that is abandoned during a backoff ends and reports the last error`() throws {
-        let delivery = ScriptedDelivery([ConnectorError(.external, retry: .after(.seconds(500)), "brokers are away")])
+        let delivery = ScriptedDelivery([ConnectorError(.external, retry: .after(.seconds(500)), "brokers are down")])
         let outbox = try OutboxFolder(delivery, records: ["a"])
         outbox.delivery.start(outbox.tokens, checkpoint: 3, recorded: nil) {}
         delivery.called.wait()
@@ -45,7 +45,7 @@ import WorkerService
         outbox.delivery.wait()
 
         #expect(delivery.isInterrupted)
-        #expect(outbox.delivery.failure?.message == "brokers are away")
+        #expect(outbox.delivery.failure?.message == "brokers are down")
         #expect(!outbox.delivery.isBusy)
     }
 

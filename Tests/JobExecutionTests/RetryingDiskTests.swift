@@ -56,7 +56,7 @@ private final class CrampedDisk: Disk {
         self.left.withLock { left in
             guard left > 0 else { return nil }
             left -= 1
-            return EnvironmentError("write", reason: .noSpace, detail: "the test wants it so")
+            return EnvironmentError("write", reason: .noSpace, detail: "injected fault")
         }
     }
 

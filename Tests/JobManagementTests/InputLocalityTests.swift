@@ -43,10 +43,14 @@ import Testing
     }
 
     @Test func `files that a node has but cannot read are reported as a problem, not as missing`() {
-        let locality = Self.locality([["", ""], ["can't read /a/1", ""], ["no /a", ""]])
+        let locality = Self.locality([["", ""], ["cannot read /a/1", ""], ["no /a", ""]])
 
-        #expect(locality.problem == "node 2 says: can't read /a/1")
-        #expect(locality.remarks == ["node 2 says: can't read /a/1", "node 3 doesn't see '/a'; others read it"])
+        #expect(locality.problem == "node 2 reports: cannot read /a/1")
+        #expect(
+            locality.remarks == [
+                "node 2 reports: cannot read /a/1", "node 3 does not see '/a'; other nodes will read it",
+            ]
+        )
     }
 
     @Test func `a stream runs on nodes that see every input that any node sees`() {
@@ -54,8 +58,8 @@ import Testing
 
         #expect(locality.seeingAll == [Self.nodes[1], Self.nodes[2]])
         #expect(locality.seeingAny == [Self.nodes[1], Self.nodes[2]])
-        #expect(locality.remarks[0] == "node 1 doesn't see '/a'; others read it")
-        #expect(locality.remarks[1].hasPrefix("no node sees the input: no b; a path without /"))
+        #expect(locality.remarks[0] == "node 1 does not see '/a'; other nodes will read it")
+        #expect(locality.remarks[1].hasPrefix("no node sees the input: no b; a relative path"))
     }
 
     @Test func `input that only a lost node had is reported as missing`() {

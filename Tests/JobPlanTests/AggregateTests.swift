@@ -22,8 +22,11 @@ struct AggregateTests {
     }
 
     @Test(arguments: [
-        ("(count-distinct vs)", "no partial states are kept of count-distinct"),
-        ("[(count vs) (sum (map (fn (v) (* v v)) vs))]", "no partial states are kept of sum of a part of each value"),
+        ("(count-distinct vs)", "partial aggregation is not supported for count-distinct"),
+        (
+            "[(count vs) (sum (map (fn (v) (* v v)) vs))]",
+            "partial aggregation is not supported for sum of a part of each value"
+        ),
     ])
     func `aggregates without partial states are computed after the shuffle, and the plan reports it`(
         result: String,
@@ -36,7 +39,7 @@ struct AggregateTests {
         #expect(plan.optimised.combine == nil)
         #expect(plan.graph.memory.combineTableBytes == 0)
         #expect(!rewrite.isApplied && rewrite.range != nil)
-        #expect(rewrite.reason == "no combiner: values are shipped whole because " + reason)
+        #expect(rewrite.reason == "no combiner: all values are shuffled because " + reason)
     }
 
     @Test(arguments: [
@@ -85,8 +88,9 @@ struct AggregateTests {
         #expect(!rewrite.isApplied)
         #expect(rewrite.range != nil)
         #expect(
-            rewrite.reason == "no combiner: values are shipped whole because vs is read other than through "
-                + "sum, count, min, max, mean and count-distinct"
+            rewrite.reason
+                == "no combiner: all values are shuffled because vs is read other than through sum, count, min, max, mean "
+                + "and count-distinct"
         )
     }
 
@@ -97,7 +101,7 @@ struct AggregateTests {
         let always = try JobText.plan("\(Self.map) :reduce (lambda (k vs) (when (> (sum vs) 9) (emit k (sum vs))))")
         let harmless = try JobText.plan("\(Self.map) :reduce (lambda (k vs) (when k (emit k (count vs))))")
 
-        #expect(sometimes.reason(.aggregates) == "(mean …) could fail and isn't evaluated for every key")
+        #expect(sometimes.reason(.aggregates) == "(mean …) could fail and is not evaluated for every key")
         #expect(always.aggregateTexts == ["sum"])
         #expect(harmless.aggregateTexts == ["count"])
     }
@@ -130,8 +134,8 @@ struct AggregateTests {
         #expect(plan.optimised.isShippingPartialStates)
         #expect(
             plan.reason(.combiner)
-                == "the combiner sum is the aggregate of reduce itself: "
-                + "partial states of the aggregates are built before the shuffle"
+                == "the combiner sum is the same as the aggregate in reduce: partial states of the aggregates are "
+                + "built before the shuffle"
         )
     }
 
@@ -143,8 +147,8 @@ struct AggregateTests {
         #expect(!plan.optimised.isShippingPartialStates)
         #expect(
             plan.reason(.combiner)
-                == "the combiner max runs in the combine tables before the shuffle, and again where a reduce table is "
-                + "spilled; reduce gets its results"
+                == "the combiner max runs in the combine tables before the shuffle, and again when a reduce table is "
+                + "spilled; reduce receives its results"
         )
     }
 
@@ -164,8 +168,8 @@ struct AggregateTests {
         #expect(closure.lambda.parameters.count == 1)
         #expect(
             plan.reason(.combiner)
-                == "the combiner lambda runs over the values that the combine tables collect before the shuffle, "
-                + "key by key, and again where a reduce table is spilled; reduce gets its results"
+                == "the combiner lambda runs on the values of each key that the combine tables collect before the "
+                + "shuffle, and again when a reduce table is spilled; reduce receives its results"
         )
         #expect(plan.optimised.rewrite(.combiner)?.isApplied == true)
         #expect(plan.optimised.aggregateReduce == nil)

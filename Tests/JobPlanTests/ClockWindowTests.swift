@@ -18,7 +18,12 @@ import Testing
     }
 
     @Test(arguments: [("\"7 d\" \"1 d\"", day, Int64(0), 7 as Int64), ("\"4 w\" \"1 w\"", 7 * day, 4 * day, 4)])
-    func `a sliding window may follow the calendar of a time zone`(spans: String, slide: Int64, offset: Int64, count: Int64) throws {
+    func `a sliding window may follow the calendar of a time zone`(
+        spans: String,
+        slide: Int64,
+        offset: Int64,
+        count: Int64
+    ) throws {
         let job = try JobText(Self.text("(sliding-window \(spans) :zone \"Europe/Berlin\")"))
 
         let window = ClockWindow(length: .span(slide), offset: offset, zone: "Europe/Berlin", count: count)
@@ -35,14 +40,20 @@ import Testing
 
     @Test(arguments: [
         ("(tumbling-window \"1 d\" :zone 1)", ":zone of tumbling-window needs the name of a time zone"),
-        ("(sliding-window \"2 d\" :zone \"UTC\")", "with :zone sliding-window needs the slide too"),
-        ("(sliding-window \"36 h\" \"1 d\" :zone \"UTC\")", "with :zone the size of sliding-window is a multiple"),
-        ("(tumbling-window \"1 month\" :offset \"28 d\")", ":offset of tumbling-window can't be as long as the window"),
-        ("(session-window \"1 month\")", "the gap of session-window needs a time of at most 36525 days"),
+        ("(sliding-window \"2 d\" :zone \"UTC\")", "sliding-window requires a slide if :zone is set"),
+        ("(sliding-window \"36 h\" \"1 d\" :zone \"UTC\")", "the size of sliding-window must be a multiple"),
+        (
+            "(tumbling-window \"1 month\" :offset \"28 d\")",
+            ":offset of tumbling-window must be shorter than the window"
+        ),
+        ("(session-window \"1 month\")", "the gap of session-window needs a duration of at most 36525 days"),
         ("(do (parse-time \"\" \"YYYY\") (global-window))", "the pattern \"YYYY\" has the letter Y"),
         ("(do (format-time 0 \"DD\") (global-window))", "the pattern \"DD\" has the letter D"),
         ("(do (parse-time \"\" \"hh:mm\") (global-window))", "the pattern \"hh:mm\" has hh"),
-        ("(do (format-time 0 \"yyy\") (global-window))", "the pattern \"yyy\" has yyy, which is no field"),
+        (
+            "(do (format-time 0 \"yyy\") (global-window))",
+            "the pattern \"yyy\" has yyy, which is the wrong number of letters"
+        ),
     ])
     func `invalid windows and time patterns are rejected by the checker`(window: String, message: String) {
         let source = SourceFile(name: "job.fl", text: Self.text(window))

@@ -24,7 +24,7 @@ struct InlinerTests {
         )
 
         #expect(plan.mapText == "(lambda (line) (let ((word (trim line))) (emit (lower word) 1)))")
-        #expect(plan.reason(.inlining) == "map: functions built in: count-word, clean; constants built in: 1")
+        #expect(plan.reason(.inlining) == "map: functions inlined: count-word, clean; constants inlined: 1")
     }
 
     @Test func `a recursive function is not inlined`() throws {
@@ -34,7 +34,7 @@ struct InlinerTests {
         )
 
         #expect(plan.mapText == "(lambda (line) (emit (shrink line) 1))")
-        #expect(plan.reason(.inlining) == "map: shrink calls itself")
+        #expect(plan.reason(.inlining) == "map: shrink is recursive")
         #expect(plan.optimised.map?.closure.globals.keys.sorted() == ["shrink"])
     }
 
@@ -229,7 +229,7 @@ struct InlinerTests {
 
         let plan = try JobText.plan(":map (lambda (line) (emit \(nested) (f0 line)))", before: before)
 
-        #expect(plan.reason(.inlining)?.hasPrefix("map: functions built in: f0, f1, ") == true)
+        #expect(plan.reason(.inlining)?.hasPrefix("map: functions inlined: f0, f1, ") == true)
         #expect(plan.mapText?.contains("(f\(Inliner.depthLimit) ") == true)
     }
 
@@ -241,7 +241,7 @@ struct InlinerTests {
         )
 
         #expect(plan.mapText == "(lambda (line) (emit (huge line) 1))")
-        #expect(plan.reason(.inlining) == "map: huge is too large, or too deep inside of others, to be built in")
+        #expect(plan.reason(.inlining) == "map: huge is too large or too deeply nested to be inlined")
     }
 }
 

@@ -73,7 +73,7 @@ struct JobDefinitionTests {
         let problems = try Self.make(":map (lambda (l) (emit l 1))", sink: sink).problems()
 
         #expect(problems.map(\.code) == ["option-value"])
-        #expect(problems.first?.message.contains("only what a :reduce writes can be sorted") == true)
+        #expect(problems.first?.message.contains("only the output of :reduce can be sorted") == true)
         #expect(try Self.make(Self.functions, sink: sink).problems().isEmpty)
     }
 
@@ -124,8 +124,9 @@ struct JobDefinitionTests {
         let problems = try Self.make("\(Self.functions) :combiner count-up").problems()
 
         #expect(
-            problems.first?.message == "count can't be a combiner: a combiner may run any number of times, also none, "
-                + "also on its own results, and the count of counts isn't the count of the values"
+            problems.first?.message
+                == "count cannot be a combiner: a combiner may run zero or more times, including on its own results, and "
+                + "the count of counts is not the count of the values"
         )
     }
 

@@ -111,7 +111,7 @@ struct JobGraphTests {
         let plan = PlannedJob(WordCount.makeDefinition(), options: options)
 
         #expect(plan.optimised.decode?.lines == .perLine)
-        #expect(plan.reason(.lineElision) == "kernels are off, and the machine takes records")
+        #expect(plan.reason(.lineElision) == "kernels are disabled, and the virtual machine needs whole records")
         #expect(!plan.graph.kernelsEnabled)
     }
 }

@@ -14,7 +14,7 @@ struct PlanExplanationTests {
         let text = Self.make().text
 
         #expect(text.contains("logical plan\n  source (distributed-files \"books/*.txt\")"))
-        #expect(text.contains("  + elide-lines: the map only walks over the pieces of its line"))
+        #expect(text.contains("  + elide-lines: the map only iterates over the tokens of each line"))
         #expect(text.contains("    word-count/combine-0 partial states of sum"))
         #expect(text.contains("stage 0: 2 subtasks, reads splits, feeds stage 1, at most 384 MiB"))
     }
@@ -33,8 +33,8 @@ struct PlanExplanationTests {
 
         #expect(
             text.contains(
-                "  - place-combiner: no combiner: values are shipped whole because vs is read other than through "
-                    + "sum, count, min, max, mean and count-distinct at 3:40"
+                "  - place-combiner: no combiner: all values are shuffled because vs is read other than through sum, "
+                    + "count, min, max, mean and count-distinct at 3:40"
             )
         )
     }
@@ -104,7 +104,7 @@ struct PlanExplanationTests {
 
     @Test(arguments: [
         (":combiner max", "the combiner max runs in the combine tables before the shuffle", true),
-        ("", "no combiner: values are shipped whole because vs is read other than through", false),
+        ("", "no combiner: all values are shuffled because vs is read other than through", false),
     ])
     func `every form reports where the combiner runs, or why there is none`(
         option: String,

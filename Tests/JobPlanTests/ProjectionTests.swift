@@ -64,7 +64,10 @@ struct ProjectionTests {
         ("(emit (get event :a (param \"x\")) 1)", 12),
         ("(emit (count event) 1)", 14),
     ])
-    func `a record that is used as a whole is not projected, and the location is reported`(body: String, offset: Int) throws {
+    func `a record that is used as a whole is not projected, and the location is reported`(
+        body: String,
+        offset: Int
+    ) throws {
         let before = "(define-mapreduce job :input (distributed-files \"in\" :format 'json) :output (stdout) :map "
         let job = try JobText("\(before)(lambda (event) \(body)))")
         let plan = PlannedJob(try job.definition(), options: PlanOptions(parallelism: 1))
@@ -110,11 +113,11 @@ struct LineElisionTests {
     }
 
     @Test(arguments: [
-        ("(emit line 1)", "the map isn't one loop over (split line …)"),
-        (#"(for (w (split line " ")) (emit w line))"#, "the loop also reads what the line as a whole says"),
-        (#"(for (w (split line " ")) (emit w key))"#, "the loop also reads what the line as a whole says"),
-        (#"(for (w (split line (str key))) (emit w 1))"#, "the separator isn't a constant"),
-        (##"(for (w (split (lower line) #"[^a-z]+")) (emit w 1))"##, "the map isn't one loop over (split line …)"),
+        ("(emit line 1)", "the map is not one loop over (split line …)"),
+        (#"(for (w (split line " ")) (emit w line))"#, "the loop also reads the whole line or its key"),
+        (#"(for (w (split line " ")) (emit w key))"#, "the loop also reads the whole line or its key"),
+        (#"(for (w (split line (str key))) (emit w 1))"#, "the separator is not a constant"),
+        (##"(for (w (split (lower line) #"[^a-z]+")) (emit w 1))"##, "the map is not one loop over (split line …)"),
     ])
     func `any other map needs whole lines, and the plan reports why`(body: String, reason: String) throws {
         let plan = try JobText.plan(":map (lambda (key line) \(body))")
@@ -126,7 +129,7 @@ struct LineElisionTests {
     @Test func `only text has lines`() throws {
         let plan = try JobText.plan(#":map (lambda (r) (for (w (split r " ")) (emit w 1)))"#, format: "'json")
 
-        #expect(plan.reason(.lineElision) == "records of format json aren't lines of text")
+        #expect(plan.reason(.lineElision) == "records of format json are not lines of text")
     }
 }
 

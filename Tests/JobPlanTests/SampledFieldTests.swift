@@ -39,7 +39,7 @@ import Testing
         ("(emit (get-in order [:user :nmae]) 1)", "a field 'nmae' in 'user'", "did you mean 'name'?"),
         ("(let ((user (:user order))) (emit (:agee user) 1))", "a field 'agee'", "did you mean 'age'?"),
         ("(for (item (get order :items)) (emit (get item :prize) 1))", "a field 'prize'", "did you mean 'price'?"),
-        ("(emit (get order :country) 1)", "a field 'country'", "Where few records have it"),
+        ("(emit (get order :country) 1)", "a field 'country'", "If the field is optional"),
     ])
     func `a field that no record has is reported with the nearest name`(
         map: String,

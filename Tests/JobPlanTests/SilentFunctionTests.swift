@@ -27,7 +27,7 @@ import Testing
     @Test func `a map that never emits is reported`() throws {
         let warnings = try Self.warnings(":map (lambda (line) (length line))")
 
-        #expect(warnings == ["this :map never emits, so no record comes out of it"])
+        #expect(warnings == ["this :map never emits, so it produces no records"])
     }
 
     @Test(arguments: [
@@ -36,7 +36,10 @@ import Testing
         ("(lambda (word counts) (outer word))", "(define (inner x) (emit x 1)) (define (outer x) (inner x))"),
         ("made", "(define (make n) (lambda (word counts) (emit word n))) (define made (make 3))"),
     ])
-    func `a function that emits conditionally or through other functions is not reported`(reduce: String, text: String) throws {
+    func `a function that emits conditionally or through other functions is not reported`(
+        reduce: String,
+        text: String
+    ) throws {
         #expect(try Self.warnings(":map \(Self.map) :reduce \(reduce)", text).isEmpty)
     }
 }

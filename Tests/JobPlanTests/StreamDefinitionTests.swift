@@ -142,7 +142,7 @@ struct StreamDefinitionTests {
         #expect(job.streamProblems().map(\.code) == ["option-value"])
         #expect(
             job.streamProblems().map(\.message)
-                == ["the size of tumbling-window needs a time of at most 36525 days, found \"5 parsecs\""]
+                == ["the size of tumbling-window needs a duration of at most 36525 days, found \"5 parsecs\""]
         )
     }
 

@@ -18,8 +18,8 @@ struct StreamExplanationTests {
             optimised == """
                   source (kafka-topic "clicks")
                   decode json, fields user-id, page, time-on-page
-                  time as the source gives it
-                  watermark as far behind as the source is known for, of files alone none is late, idle after 10 s
+                  time provided by the source
+                  watermark the source's default delay, no late records if all sources are files, idle after 10 s
                   map (lambda (user-id page time-on-page) (emit user-id [page time-on-page]))
                   shuffle by key, ships 2 values
                   window sliding, 5 min, one every 30 s
@@ -31,7 +31,11 @@ struct StreamExplanationTests {
                   sink (kafka-topic "analytics")
                 """
         )
-        #expect(text.contains("  + choose-slide: no slide is given: a window begins every 30 s, a tenth of the size\n"))
+        #expect(
+            text.contains(
+                "  + choose-slide: no slide is specified, so a window starts every 30 s, a tenth of the size\n"
+            )
+        )
     }
 
     @Test func `settings and side outputs are described in words`() throws {
@@ -51,8 +55,8 @@ struct StreamExplanationTests {
         #expect(text.contains("  window session, ended by 30 min without a record, kept 1 h for late records\n"))
         #expect(
             text.contains(
-                "  trigger every 10 s before the end, every 5 records before the end, at the end, "
-                    + "for late records together\n"
+                "  trigger every 10 s before the end, every 5 records before the end, at the end, for late records in "
+                    + "batches\n"
             )
         )
         #expect(text.contains("  sink (stdout)\n  late (kafka-topic \"late\")\n  alerts (kafka-topic \"alerts\")\n"))

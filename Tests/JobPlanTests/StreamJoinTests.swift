@@ -69,14 +69,17 @@ import Testing
     }
 
     @Test(arguments: [
-        ("(union (generate) :orders (generate))", "has no source :payments, and its sources are :orders"),
-        ("(generate)", "has no source :orders, and its sources have no names"),
-        ("(union (generate) :orders (generate) :payments (generate))", "a source without a name is on no side"),
+        ("(union (generate) :orders (generate))", "has no source named :payments; its sources are :orders"),
+        ("(generate)", "has no source named :orders; its sources have no names"),
+        (
+            "(union (generate) :orders (generate) :payments (generate))",
+            "a source without a name belongs to neither side"
+        ),
         (
             "(union :orders (generate) :payments (generate) :more (union :new (generate)))",
-            "the source :more:new is on no side"
+            "the source :more:new belongs to neither side"
         ),
-        ("(union :orders (generate) :payments-2 (generate))", "has no source :payments,"),
+        ("(union :orders (generate) :payments-2 (generate))", "has no source named :payments;"),
     ])
     func `computed sources are checked against the sides when they are known`(source: String, message: String) throws {
         let job = try Self.job(
@@ -93,9 +96,9 @@ import Testing
     }
 
     @Test(arguments: [
-        (":to x", "5", "", ""), (":from x :to 5", "6", "option-value", "can't end, at 5 ms, before"),
-        (":to x", "-1", "option-value", "can't end, at -1 ms, before it begins, at 0 ms"),
-        (":to x", "\"soon\"", "option-value", ":to needs a time"),
+        (":to x", "5", "", ""), (":from x :to 5", "6", "option-value", "cannot end (5 ms) before"),
+        (":to x", "-1", "option-value", "cannot end (-1 ms) before it starts (0 ms)"),
+        (":to x", "\"soon\"", "option-value", ":to needs a positive or negative duration"),
         (":to 5 x", "keys", "option-type", "a function of two records"), (":to 5 x", "merge", "", ""),
         (":to 5 x", "7", "option-type", "a function of two records"),
     ])

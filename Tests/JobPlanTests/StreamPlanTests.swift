@@ -33,7 +33,7 @@ struct StreamPlanTests {
         )
         #expect(plan.definition.window == .sliding(size: 300_000, slide: 30_000))
         #expect(
-            plan.rewrite(.slide)?.reason == "no slide is given: a window begins every 30 s, a tenth of the size"
+            plan.rewrite(.slide)?.reason == "no slide is specified, so a window starts every 30 s, a tenth of the size"
         )
     }
 
@@ -84,7 +84,7 @@ struct StreamPlanTests {
         #expect(plan.mapText == "(lambda (user) (emit user 3))")
         #expect(!plan.map.takesKey)
         #expect(plan.reduceText == "(lambda (k sum-of-vs) (emit k sum-of-vs))")
-        #expect(plan.rewrites.contains { $0.reason == "time: functions built in: stamp" })
+        #expect(plan.rewrites.contains { $0.reason == "time: functions inlined: stamp" })
     }
 
     @Test func `the functions of a processor are inlined into its map`() throws {
@@ -184,7 +184,11 @@ struct ColumnPlacementTests {
         ),
         (":map (lambda (e) (emit (get e :user) (get e :x)))", "(count (map (lambda (v) (+ v 1)) vs))", "(+ v 1)"),
     ])
-    func `an expression that could fail is evaluated after the window`(map: String, aggregate: String, part: String) throws {
+    func `an expression that could fail is evaluated after the window`(
+        map: String,
+        aggregate: String,
+        part: String
+    ) throws {
         let plan = try StreamText.plan("\(map) :reduce (lambda (k vs) (emit k \(aggregate)))")
 
         #expect(plan.aggregateTexts == nil)
@@ -242,7 +246,7 @@ struct ColumnPlacementTests {
         )
 
         #expect(plan.aggregateTexts == nil)
-        #expect(plan.rewrite(.aggregates)?.reason == "the map hands on a function that emits as a value")
+        #expect(plan.rewrite(.aggregates)?.reason == "the map passes a function that emits as a value")
     }
 
     @Test func `a reduce that never reads its values counts them`() throws {
@@ -253,8 +257,8 @@ struct ColumnPlacementTests {
     }
 
     @Test(arguments: [
-        ("(sum vs)", "the combiner isn't needed: the aggregates of reduce are kept as records come"),
-        ("(sort vs)", "the combiner isn't used: a window keeps its values as they are"),
+        ("(sum vs)", "the combiner is not needed, because the aggregates of reduce are updated incrementally"),
+        ("(sort vs)", "the combiner is not used, because the window stores the raw values"),
     ])
     func `a combiner is not run, and the plan reports why`(value: String, reason: String) throws {
         let plan = try StreamText.plan("\(Self.reading) :combiner sum :reduce (lambda (k vs) (emit k \(value)))")

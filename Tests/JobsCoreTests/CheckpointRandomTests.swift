@@ -97,13 +97,16 @@ private struct CheckpointWorld {
         let deadline = self.now + timeout
         self.apply(.requested(now: self.now))
         while self.completedCount == before, self.now < deadline { self.act() }
-        self.check(self.completedCount > before, "a checkpoint is taken once nothing breaks any more")
-        self.check(self.kept.count <= self.configuration.retainedCount, "no more are kept than are wanted")
+        self.check(self.completedCount > before, "a checkpoint completes once the faults stop")
+        self.check(
+            self.kept.count <= self.configuration.retainedCount,
+            "no more than the configured number are retained"
+        )
         self.check(self.coordinator.newest == self.kept.last, "the newest is known")
         self.apply(.stopRequested(now: self.now))
         let end = self.now + timeout
         while !self.hasStopped, self.now < end { self.act() }
-        self.check(self.hasStopped, "a stop comes once nothing breaks any more")
+        self.check(self.hasStopped, "a stop completes once the faults stop")
     }
 
     private mutating func act() {
@@ -158,47 +161,53 @@ private struct CheckpointWorld {
 
     private mutating func apply(_ input: CheckpointCoordinator.Input) {
         for effect in self.coordinator.step(input) { self.take(effect) }
-        self.check(self.coordinator.pendingNumber == self.pending?.number, "one is pending at most, and known")
+        self.check(
+            self.coordinator.pendingNumber == self.pending?.number,
+            "at most one checkpoint is pending, and the coordinator knows which"
+        )
     }
 
     private mutating func take(_ effect: CheckpointCoordinator.Effect) {
         switch effect {
         case .stop:
-            self.check(!self.hasStopped, "a stop comes once")
-            self.check(self.kept.last == self.lastOne, "a stop comes behind the last checkpoint")
+            self.check(!self.hasStopped, "the stream stops once")
+            self.check(self.kept.last == self.lastOne, "a stop follows the final checkpoint")
             self.hasStopped = true
-        case .failStop: self.check(false, "a stop fails only while something breaks")
+        case .failStop: self.check(false, "a stop fails only while faults occur")
         case .trigger(let number), .triggerLast(let number):
             if case .triggerLast = effect { self.lastOne = number }
-            self.check(!self.hasStopped, "nothing begins behind a stop")
-            self.check(self.pending == nil, "one is taken at a time")
+            self.check(!self.hasStopped, "no checkpoint starts after a stop")
+            self.check(self.pending == nil, "only one checkpoint is in progress at a time")
             self.check(number == self.lastNumber + 1, "a number is used once")
             self.lastNumber = number
             self.pending = (number, .pending(acknowledged: []))
             for subtask in 0..<self.subtaskCount { self.parts.append((number, subtask)) }
         case .unalign(let number):
             let isPending = if case .pending = self.pending?.phase { true } else { false }
-            self.check(isPending && self.pending?.number == number, "only one that waits for parts overtakes")
-            self.check(self.unaligned != number, "it is said once")
-            self.check(self.lastOne != number, "the last one before a stop waits")
+            self.check(
+                isPending && self.pending?.number == number,
+                "only a checkpoint that waits for parts becomes unaligned"
+            )
+            self.check(self.unaligned != number, "a checkpoint becomes unaligned once")
+            self.check(self.lastOne != number, "the final checkpoint stays aligned")
             self.unaligned = number
             self.unalignedCount += 1
         case .store(let number):
             guard let pending = self.pending, case .pending(let acknowledged) = pending.phase else {
-                return self.check(false, "it is written once")
+                return self.check(false, "a checkpoint is stored once")
             }
-            self.check(pending.number == number && acknowledged.count == self.subtaskCount, "all parts have come")
+            self.check(pending.number == number && acknowledged.count == self.subtaskCount, "all parts have arrived")
             self.pending?.phase = .storing
         case .complete(let number):
             guard let pending = self.pending, case .stored = pending.phase else {
-                return self.check(false, "only what is stored is complete")
+                return self.check(false, "only a stored checkpoint completes")
             }
-            self.check(pending.number == number, "the pending one is complete")
+            self.check(pending.number == number, "only the pending checkpoint completes")
             self.pending = nil
             self.kept.append(number)
             self.completedCount += 1
         case .abandon(let number, let reason):
-            self.check(self.pending?.number == number, "only the pending one is given up")
+            self.check(self.pending?.number == number, "only the pending checkpoint is abandoned")
             self.pending = nil
             if reason == .timeout { self.timeoutCount += 1 } else { self.failureCount += 1 }
         case .remove(let number):

@@ -72,7 +72,7 @@ import Testing
             submission.trace = trace
 
             guard case .submit(let read) = JobCommand(JobCommand.submit(submission).encoded) else {
-                Issue.record("it can't be read: \(submission)")
+                Issue.record("cannot decode \(submission)")
                 continue
             }
 
@@ -91,7 +91,7 @@ import Testing
             submission.restart = policy
 
             guard case .submit(let read) = JobCommand(JobCommand.submit(submission).encoded) else {
-                Issue.record("it can't be read: \(submission)")
+                Issue.record("cannot decode \(submission)")
                 continue
             }
             #expect(read.restart == policy)

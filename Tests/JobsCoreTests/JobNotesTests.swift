@@ -52,7 +52,7 @@ import WireFormat
 
     @Test func `parameters that only resemble metadata stay with the program and its successors`() throws {
         guard case .submit(let first) = JobCommand(Self.entry(Self.logged)) else {
-            Issue.record("it can't be read")
+            Issue.record("the entry cannot be decoded")
             return
         }
         var second = JobSubmission(name: "b.fl", source: [])

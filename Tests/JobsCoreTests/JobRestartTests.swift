@@ -25,7 +25,7 @@ import Testing
     }
 
     @Test func `a repeated reason is recorded once, with its count and its first and last times`() throws {
-        let reason = "its program failed: can't decode the record at clicks/0, offset 100\nhelp: look there"
+        let reason = "its program failed: cannot decode the record at clicks/0, offset 100\nhelp: look there"
         let restarts = [0, 500, 1_500].map { Self.restart(reason, at: $0) } + [Self.restart(reason, at: 3_500, on: 2)]
 
         let job = try #require(Self.catalog(restarts)[1])

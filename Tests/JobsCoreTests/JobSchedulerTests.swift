@@ -36,7 +36,7 @@ import Testing
 
         #expect(first.beginning.map(\.id) == [1])
         #expect(second == JobScheduler.Decision())
-        #expect(scheduler.waiting[2]?.contains("it wants 2 slots, and 2 of the cluster's 2 are taken") == true)
+        #expect(scheduler.waiting[2]?.contains("it needs 2 slots, and 2 of the cluster's 2 are in use") == true)
     }
 
     @Test func `a run that ends immediately is not restarted within a second`() {

@@ -41,7 +41,7 @@ extension SplitID {
 }
 
 extension JobFailure {
-    static let transient = JobFailure(.transient, message: "can't read: the disk went away")
+    static let transient = JobFailure(.transient, message: "cannot read: the disk went away")
 }
 
 extension SubtaskAttempt {

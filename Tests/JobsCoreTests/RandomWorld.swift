@@ -58,14 +58,14 @@ struct RandomWorld {
             self.act()
             stepCount += 1
         }
-        self.check(self.coordinator.state.isTerminal, "the job ends once nothing breaks any more")
+        self.check(self.coordinator.state.isTerminal, "the job ends once the faults stop")
         self.check(self.live.isEmpty, "nothing runs when the job has ended")
         self.check(
             (self.coordinator.state == .finished) == (self.commitCount == 1 && !self.hasCommitFailed),
             "finished means committed"
         )
         if self.coordinator.state != .finished, self.hasPrepared {
-            self.check(self.abortCount == 1, "what isn't finished is aborted")
+            self.check(self.abortCount == 1, "an unfinished job aborts its sinks")
         }
     }
 
@@ -155,7 +155,7 @@ extension RandomWorld {
     private mutating func apply(_ input: BatchCoordinator.Input) {
         for effect in self.coordinator.step(input) { self.perform(effect) }
         let progress = self.coordinator.progress
-        self.check(progress.finishedWeightBytes <= progress.weightBytes, "progress stays below the whole")
+        self.check(progress.finishedWeightBytes <= progress.weightBytes, "progress does not exceed the total")
     }
 
     private mutating func perform(_ effect: BatchCoordinator.Effect) {
@@ -171,20 +171,20 @@ extension RandomWorld {
         case .assign(let group, let attempt):
             self.assign(group, to: attempt)
         case .noMoreSplits(let attempt):
-            self.check(self.live[attempt]?.isStopping == false, "only those who may read are answered")
+            self.check(self.live[attempt]?.isStopping == false, "only subtasks that may read get a reply")
             self.live[attempt]?.hasSplitsEnd = true
         case .store, .removeOutputs:
-            self.check(false, "nothing is stored where records are sent as they are made")
+            self.check(false, "nothing is stored in a pipelined shuffle")
         case .cancel(let attempt):
-            self.check(self.live[attempt]?.isStopping == false, "who runs is told to stop once")
+            self.check(self.live[attempt]?.isStopping == false, "a running attempt is cancelled once")
             self.live[attempt]?.isStopping = true
         case .commitSinks(let attempts):
             self.commit(attempts)
         case .abortSinks:
             self.abortCount += 1
-            self.check(self.live.isEmpty, "nobody writes while sinks are aborted")
+            self.check(self.live.isEmpty, "no subtask writes while sinks are aborted")
             self.check(self.abortCount == 1, "sinks are aborted once")
-            self.check(self.commitCount == 0 || self.hasCommitFailed, "what was committed isn't aborted")
+            self.check(self.commitCount == 0 || self.hasCommitFailed, "committed sinks are not aborted")
             self.errands.append(.abort)
         }
     }
@@ -201,11 +201,14 @@ extension RandomWorld {
 
     private mutating func assign(_ group: [SplitID], to attempt: SubtaskAttempt) {
         self.check(!group.isEmpty, "a group holds splits")
-        self.check(self.live[attempt]?.isStopping == false, "nothing is assigned to what has ended or is ending")
+        self.check(
+            self.live[attempt]?.isStopping == false,
+            "no split is assigned to an attempt that has ended or is ending"
+        )
         for split in group {
             let isHeld = self.live.values.contains { $0.open.contains(split) }
             self.check(!isHeld, "a split has one reader at a time")
-            self.check(self.readers[split, default: []].isEmpty, "a split that was read isn't read again")
+            self.check(self.readers[split, default: []].isEmpty, "a split that was read is not read again")
         }
         self.live[attempt]?.open += group
     }
@@ -213,10 +216,10 @@ extension RandomWorld {
     private mutating func commit(_ attempts: [SubtaskAttempt]) {
         self.commitCount += 1
         self.check(self.commitCount == 1 && self.abortCount == 0, "sinks are committed once, and not after an abort")
-        self.check(self.live.isEmpty, "nobody writes while sinks are committed")
+        self.check(self.live.isEmpty, "no subtask writes while sinks are committed")
         let isReadOnce = self.splits.allSatisfy { self.readers[$0.id, default: []].count == 1 }
         self.check(isReadOnce, "every split is read exactly once")
-        self.check(attempts.allSatisfy { self.ended.contains($0) }, "what is committed has finished")
+        self.check(attempts.allSatisfy { self.ended.contains($0) }, "only finished attempts are committed")
         self.errands.append(.commit)
     }
 

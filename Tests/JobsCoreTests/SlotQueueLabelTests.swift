@@ -33,7 +33,7 @@ import Testing
         let verdict = Self.admitted(jobs, on: [try Self.node()])
 
         #expect(verdict.beginning.map(\.id) == [2])
-        #expect(verdict.waiting == [1: "waits for a node with gpu=yes"])
+        #expect(verdict.waiting == [1: "is waiting for a node with gpu=yes"])
     }
 
     @Test func `a job that is being cancelled does not wait`() throws {
@@ -52,7 +52,7 @@ import Testing
         #expect(verdict.beginning.isEmpty)
         #expect(
             verdict.waiting[2]
-                == "waits for others to end: it wants 1 slot, and 2 of the 2 on nodes with gpu=yes are taken"
+                == "is waiting for other jobs to end: it needs 1 slot, and 2 of the 2 on nodes with gpu=yes are in use"
         )
     }
 

@@ -113,7 +113,7 @@ struct StoredShuffleWorld {
             self.act()
             stepCount += 1
         }
-        self.check(self.coordinator.state == .finished, "the job finishes once nothing breaks any more")
+        self.check(self.coordinator.state == .finished, "the job finishes once the faults stop")
     }
 
     private mutating func act() {
@@ -266,13 +266,13 @@ struct StoredShuffleWorld {
             return nil
         }
         let splits = (self.sent[run] ?? []).flatMap(\.splits).sorted { $0.rawValue < $1.rawValue }
-        self.check(splits == self.splits.map(\.id), "a subtask behind the shuffle gets every split once")
+        self.check(splits == self.splits.map(\.id), "a subtask after the shuffle gets every split once")
         subtask.hasInput = true
         return .inputEnded(attempt)
     }
 
     private mutating func report(_ input: BatchCoordinator.Input) {
-        self.check(self.coordinator.accepts(input), "what workers do is accepted: \(input)")
+        self.check(self.coordinator.accepts(input), "the report of a worker is accepted: \(input)")
         self.apply(input)
     }
 
@@ -294,11 +294,14 @@ struct StoredShuffleWorld {
             case .noMoreSplits(let attempt): self.send(.noMoreSplits(attempt), to: attempt)
             case .store(let attempt): self.send(.store(attempt), to: attempt)
             case .removeOutputs:
-                self.check(self.workers.values.allSatisfy(\.subtasks.isEmpty), "nobody stores what is removed")
+                self.check(
+                    self.workers.values.allSatisfy(\.subtasks.isEmpty),
+                    "no subtask is storing output while outputs are removed"
+                )
                 self.disks = [:]
             case .prepareSinks: self.errands.append(.sinksPrepared)
             case .commitSinks(let attempts): self.commit(attempts)
-            case .abortSinks: self.check(false, "nothing ends a job that may start again")
+            case .abortSinks: self.check(false, "a job that may restart is never aborted")
             }
         }
         if !stops.isEmpty { self.apply(.cancel(stops)) }
@@ -335,7 +338,7 @@ struct StoredShuffleWorld {
         let isWriting = self.workers.values.contains { worker in
             worker.subtasks.keys.contains { $0.subtask.stage.rawValue > 0 }
         }
-        self.check(!isWriting, "nobody writes while sinks are committed")
+        self.check(!isWriting, "no subtask writes while sinks are committed")
         self.errands.append(.sinksCommitted)
     }
 

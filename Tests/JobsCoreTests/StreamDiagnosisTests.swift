@@ -36,19 +36,19 @@ import Testing
     @Test func `a stream that waits for its broker reports that before it has read anything`() {
         var status = StreamStatus.healthy(Self.now)
         status.state = "created"
-        status.warning = "no broker answers"
+        status.warning = "no broker is responding"
 
         let verdicts = StreamDiagnosis(status, now: Self.now).verdicts
 
-        #expect(verdicts == [.starting(reason: "no broker answers")])
-        #expect(verdicts.first?.description == "it hasn't begun to read yet: no broker answers")
+        #expect(verdicts == [.starting(reason: "no broker is responding")])
+        #expect(verdicts.first?.description == "the stream has not started reading yet: no broker is responding")
     }
 
     @Test func `the diagnosis reports the event time that closes the windows, and the silent splits`() {
         var status = StreamStatus.healthy(Self.now)
         status.waitingKeys = 50
         status.closingTime = 1_700_000_717_000
-        #expect(StreamDiagnosis(status, now: Self.now).verdicts.count == 1, "nothing has come out yet")
+        #expect(StreamDiagnosis(status, now: Self.now).verdicts.count == 1, "there is no output yet")
         status.outputRecords = 7
         #expect(StreamDiagnosis(status, now: Self.now).verdicts == [.noProblems])
         (status.silence, status.inputPerSecond, status.lagRecords) = (41_000, 0, 0)
@@ -58,8 +58,8 @@ import Testing
 
         #expect(
             verdicts.map(\.description) == [
-                "50 keys wait in windows, the first of which closes when a record of 2023-11-14T22:25:17Z or later comes; "
-                    + "2 splits have been silent for 40 s"
+                "50 keys are waiting in open windows; the first window closes when a record with an event time of "
+                    + "2023-11-14T22:25:17Z or later arrives; 2 splits have been silent for 40 s"
             ]
         )
     }
@@ -67,12 +67,12 @@ import Testing
     @Test func `the most urgent verdict comes first`() {
         var status = StreamStatus.healthy(Self.now)
         status.lagRecords = 1_000_000
-        status.warning = "can't reach b:9092"
+        status.warning = "cannot reach b:9092"
         status.windowPressure = 90
 
         #expect(
             StreamDiagnosis(status, now: Self.now).verdicts == [
-                .sourceUnavailable(reason: "can't reach b:9092"), .slowSink(percent: 90),
+                .sourceUnavailable(reason: "cannot reach b:9092"), .slowSink(percent: 90),
                 .lag(records: 1_000_000, seconds: 1_000),
             ]
         )

@@ -107,7 +107,10 @@ private struct SupervisedWorld {
         let number = worker.number + 1
         self.disks[worker.node, default: []].insert(number)
         self.inputs.append(
-            .published(StreamCheckpoint(job: self.seed, stream: "s", number: number, digest: 0), incarnation: worker.incarnation)
+            .published(
+                StreamCheckpoint(job: self.seed, stream: "s", number: number, digest: 0),
+                incarnation: worker.incarnation
+            )
         )
     }
 
@@ -124,25 +127,27 @@ private struct SupervisedWorld {
             self.incarnationCount += 1
             let newest = self.log.last?.number ?? 0
             if self.disks[node, default: []].max() ?? 0 != newest {
-                self.problem = "life \(incarnation) begins on node \(node) with \(self.disks[node] ?? []), not with \(newest)"
+                self.problem =
+                    "incarnation \(incarnation) starts on node \(node) with \(self.disks[node] ?? []), not with "
+                    + "\(newest)"
             }
             self.worker = (incarnation, node, newest, false)
             if !self.up.contains(node) { self.loseWorker(isNodeLost: true) }
         case .log(let checkpoint):
             for holder in checkpoint.holders where !self.disks[holder, default: []].contains(checkpoint.number) {
-                self.problem = "node \(holder) doesn't have checkpoint \(checkpoint.number)"
+                self.problem = "node \(holder) does not have checkpoint \(checkpoint.number)"
             }
             if let last = self.log.last, last.number >= checkpoint.number {
-                self.problem = "\(checkpoint.number) came twice"
+                self.problem = "\(checkpoint.number) was logged twice"
             }
             self.log.append(checkpoint)
             self.inputs.append(.logged(checkpoint, isCommitted: true))
         case .reply(let checkpoint, _):
-            if self.log.last != checkpoint { self.problem = "\(checkpoint.number) isn't the newest" }
+            if self.log.last != checkpoint { self.problem = "\(checkpoint.number) is not the newest" }
             self.worker?.waits = false
         case .endWorker: self.loseWorker(isNodeLost: false)
         case .note, .restart: break
-        case .stop, .end, .giveUp, .abandon: self.problem = "\(effect) though nobody asked"
+        case .stop, .end, .giveUp, .abandon: self.problem = "unexpected effect \(effect)"
         }
     }
 
@@ -158,7 +163,7 @@ private struct SupervisedWorld {
             let isThere = sources.contains { node in
                 self.up.contains(node) && self.disks[node, default: []].contains(checkpoint.number)
             }
-            guard isThere else { return self.inputs.append(.copied(order.number, problem: "nobody has it")) }
+            guard isThere else { return self.inputs.append(.copied(order.number, problem: "no node has it")) }
             disk.insert(checkpoint.number)
         }
         self.disks[order.node] = disk

@@ -45,19 +45,27 @@ import Testing
 
         #expect(order.node == Self.nodes[2] && order.isForWorker)
         #expect(order.checkpoints == [Self.checkpoint(3, on: [Self.nodes[2]])])
-        Self.check(&supervisor, .copied(order.number, problem: nil), gives: [.launch(incarnation: 1, node: Self.nodes[2])])
+        Self.check(
+            &supervisor,
+            .copied(order.number, problem: nil),
+            gives: [.launch(incarnation: 1, node: Self.nodes[2])]
+        )
     }
 
     @Test func `a program waits for a node with its labels, and others keep copies`() throws {
         var supervisor = StreamSupervisor(job: 7, checkpoints: [Self.checkpoint(3, on: [Self.nodes[2]])])
         Self.check(&supervisor, .tick(now: 0), gives: [])
         Self.check(&supervisor, .present(Self.nodes, lacking: Set(Self.nodes)), gives: [])
-        #expect(supervisor.situation == "waits for a node with its labels")
+        #expect(supervisor.situation == "is waiting for a node with its labels")
 
         let commands = Self.commands(supervisor.step(.present(Self.nodes, lacking: [Self.nodes[1], Self.nodes[2]])))
         let order = try #require(commands.first)
         #expect(order.node == Self.nodes[0])
-        Self.check(&supervisor, .copied(order.number, problem: nil), gives: [.launch(incarnation: 1, node: Self.nodes[0])])
+        Self.check(
+            &supervisor,
+            .copied(order.number, problem: nil),
+            gives: [.launch(incarnation: 1, node: Self.nodes[0])]
+        )
         _ = supervisor.step(.heard(incarnation: 1))
 
         let copies = Self.commands(supervisor.step(.published(Self.checkpoint(4), incarnation: 1)))
@@ -103,12 +111,12 @@ import Testing
         let logged = Self.checkpoint(4, on: [Self.nodes[1], Self.nodes[2], Self.nodes[0]])
 
         _ = supervisor.step(.workerEnded(incarnation: 1, how: "died", isNodeLost: true))
-        #expect(supervisor.situation == "starts again soon")
+        #expect(supervisor.situation == "is restarting")
         let next = Self.commands(supervisor.step(.logged(logged, isCommitted: true)))
         let order = try #require(next.first)
 
         #expect(order.checkpoints == [logged])
-        #expect(order.node != Self.nodes[1], "what ended it may be there still")
+        #expect(order.node != Self.nodes[1], "the cause of the failure may persist on that node")
     }
 
     @Test func `a lost worker restarts on the same node, and on another one if it is lost again`() throws {
@@ -117,7 +125,7 @@ import Testing
         var effects = supervisor.step(.present(Self.nodes))
         var places: [ReplicaID] = []
         for incarnation in 1...3 {
-            let order = try #require(Self.commands(effects).first, "it begins at once")
+            let order = try #require(Self.commands(effects).first, "the worker starts immediately")
             places.append(order.node)
             _ = supervisor.step(.copied(order.number, problem: nil))
             // A checkpoint in between does not clear the node of suspicion.
@@ -125,7 +133,9 @@ import Testing
             let copies = Self.commands(supervisor.step(.published(checkpoint, incarnation: incarnation)))
             for copy in copies { _ = supervisor.step(.copied(copy.number, problem: nil)) }
             _ = supervisor.step(.logged(Self.checkpoint(checkpoint.number, on: Self.nodes), isCommitted: true))
-            effects = supervisor.step(.workerEnded(incarnation: incarnation, how: "was ended by signal 9", isNodeLost: false))
+            effects = supervisor.step(
+                .workerEnded(incarnation: incarnation, how: "was ended by signal 9", isNodeLost: false)
+            )
             effects += supervisor.step(.tick(now: Int64(incarnation) * StreamSupervisor.Configuration().pauseMaximum))
         }
 
@@ -154,7 +164,7 @@ import Testing
 
         #expect(pauses == [1_000, 2_000, 3_000, 0])
         guard case .giveUp = effects.last else {
-            Issue.record("it goes on: \(effects)")
+            Issue.record("the supervisor did not abort: \(effects)")
             return
         }
     }
@@ -203,7 +213,7 @@ import Testing
         let begun = Self.commands(supervisor.step(.workerEnded(incarnation: 1, how: "died", isNodeLost: true)))
         #expect(begun.isEmpty)
 
-        #expect(supervisor.situation == "waits for one of the nodes 2, which have checkpoint 3 of clicks")
+        #expect(supervisor.situation == "is waiting for one of the nodes 2, which have checkpoint 3 of clicks")
         let commands = Self.commands(supervisor.step(.present(Self.nodes)))
         #expect(commands.first?.node == Self.nodes[1])
     }
@@ -214,7 +224,9 @@ import Testing
         var effects: [StreamSupervisor.Effect] = []
         var incarnation = 1
         while !effects.contains(where: { if case .giveUp = $0 { true } else { false } }) {
-            effects = supervisor.step(.workerEnded(incarnation: incarnation, how: "was ended by signal 4", isNodeLost: false))
+            effects = supervisor.step(
+                .workerEnded(incarnation: incarnation, how: "was ended by signal 4", isNodeLost: false)
+            )
             guard incarnation <= StreamSupervisor.Configuration().fruitlessLimit else { break }
             now += StreamSupervisor.Configuration().pauseMaximum
             for order in Self.commands(effects + supervisor.step(.tick(now: now))) {
@@ -226,7 +238,8 @@ import Testing
         #expect(
             effects.last
                 == .giveUp(
-                    "it was begun 8 times without coming to a new checkpoint; the last time its worker was ended by signal 4"
+                    "it was started 8 times without completing a new checkpoint; the last attempt ended because its "
+                        + "worker was ended by signal 4"
                 )
         )
     }

@@ -28,7 +28,7 @@ package final class MockCluster {
         unsafe rd_kafka_conf_set_log_cb(settings) { _, _, _, _ in }
         guard let client = unsafe rd_kafka_new(RD_KAFKA_PRODUCER, settings, nil, 0),
             let cluster = unsafe rd_kafka_mock_cluster_new(client, Int32(brokerCount))
-        else { preconditionFailure("a mock cluster starts") }
+        else { preconditionFailure("cannot start the mock cluster") }
         unsafe self.client = client
         unsafe self.cluster = cluster
     }
@@ -44,7 +44,7 @@ package final class MockCluster {
 
     package func createTopic(_ name: String, partitions: Int = 1) {
         let code = unsafe rd_kafka_mock_topic_create(self.cluster, name, Int32(partitions), 1)
-        precondition(code == RD_KAFKA_RESP_ERR_NO_ERROR, "the mock cluster makes a topic")
+        precondition(code == RD_KAFKA_RESP_ERR_NO_ERROR, "the mock cluster cannot create the topic")
     }
 
     /// Makes the next requests of a kind fail with these errors.

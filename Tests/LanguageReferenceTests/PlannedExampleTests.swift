@@ -52,15 +52,15 @@ struct PlannedExampleTests {
 /// A resolver that traps, because planning must not resolve any source or sink.
 private struct NoConnectors: ConnectorResolver {
     func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> any Source {
-        preconditionFailure("planning makes no source")
+        preconditionFailure("planning must not create a source")
     }
 
     func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> any Sink {
-        preconditionFailure("planning makes no sink")
+        preconditionFailure("planning must not create a sink")
     }
 
     func makeStreamSink(_ call: ConnectorSettings) throws(ConnectorError) -> any StreamSink {
-        preconditionFailure("planning makes no sink")
+        preconditionFailure("planning must not create a sink")
     }
 }
 

@@ -56,7 +56,7 @@ import Testing
             case .linearizable: #expect(expected, "seed \(seed)")
             case .notLinearizable(let part):
                 #expect(!expected, "seed \(seed)")
-                #expect(!Self.hasOrder(part, from: 0), "seed \(seed): the part that is shown has an order")
+                #expect(!Self.hasOrder(part, from: 0), "seed \(seed): the reported counterexample is linearizable")
             case .unknown: Issue.record("seed \(seed): unknown")
             }
         }
@@ -111,7 +111,7 @@ import Testing
         )
 
         guard case .notLinearizable(let part) = LinearizabilityChecker().check(history) else {
-            Issue.record("a stale read wasn't found")
+            Issue.record("a stale read was not found")
             return
         }
         #expect(part.count == 3)

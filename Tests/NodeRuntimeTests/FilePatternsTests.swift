@@ -18,7 +18,7 @@ import Testing
             arguments: patterns.map { .string($0) },
             options: options
         )
-        guard let input = FilePatterns(call) else { preconditionFailure("it is a call for files") }
+        guard let input = FilePatterns(call) else { preconditionFailure("the call must describe files") }
         return input
     }
 

@@ -28,7 +28,7 @@ package struct MapComparison {
             guard let difference = found.difference else { continue }
             var shrinker = MapShrinker { Self.result(of: $0, changing)?.difference != nil }
             let smallest = shrinker.shrink(map)
-            let left = Self.result(of: smallest, changing)?.difference ?? "nothing any more"
+            let left = Self.result(of: smallest, changing)?.difference ?? "no longer differs"
             self.mismatches.append(Self.report(smallest, left, before: difference))
         }
     }

@@ -21,8 +21,8 @@ package struct ProgramComparison {
             guard reference.difference(from: outcome) != nil else { continue }
             var shrinker = ProgramShrinker { Self.difference($0, subject) != nil }
             let smallest = shrinker.shrink(program)
-            let found = Self.difference(program, subject) ?? "nothing any more"
-            let left = Self.difference(smallest, subject) ?? "nothing any more"
+            let found = Self.difference(program, subject) ?? "no longer differs"
+            let left = Self.difference(smallest, subject) ?? "no longer differs"
             self.mismatches.append(Self.report(smallest, left, before: found))
         }
     }

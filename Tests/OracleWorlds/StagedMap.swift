@@ -45,7 +45,7 @@ struct StagedMap {
             case .undecodable(let reason, _), .unreadable(_, let reason), .corrupt(let reason): return .broken(reason)
             case .connector(let error): return .broken(error.message)
             case .spill(let error): return .broken(error.message)
-            case .disordered: return .broken("a record is out of order of time")
+            case .disordered: return .broken("a record is out of time order")
             case .cancelled: return .broken("cancelled")
             }
         }

@@ -114,7 +114,7 @@ import Testing
 
         #expect(missing?.reason == .notFound)
         #expect(
-            missing?.description == "can't open '/no/such/file': No such file or directory (ENOENT); check the path"
+            missing?.description == "cannot open '/no/such/file': No such file or directory (ENOENT); check the path"
         )
         #expect(taken?.reason == .alreadyExists)
     }
@@ -127,7 +127,7 @@ import Testing
         #expect(error?.reason == .noSpace)
         #expect(
             error?.description
-                == "can't write 5 bytes to '/dev/full': No space left on device (ENOSPC); free some space there or "
+                == "cannot write 5 bytes to '/dev/full': No space left on device (ENOSPC); free some space there or "
                 + "choose another disk"
         )
     }

@@ -19,7 +19,7 @@ private func mappedMemory(_ byteCount: Int) -> UnsafeMutableRawPointer? {
             let before = ProcessUsage.current()
 
             guard let memory = unsafe mappedMemory(byteCount) else {
-                Issue.record("there is no memory")
+                Issue.record("cannot map memory")
                 return
             }
             for offset in stride(from: 0, to: byteCount, by: 4_096) {

@@ -34,7 +34,7 @@ import Testing
 
         let error = #expect(throws: EnvironmentError.self) { try WholeFile.read(self.path, byteLimit: 1) }
 
-        #expect(error?.detail == "it has 2 bytes, of at most 1")
+        #expect(error?.detail == "the file has 2 bytes, but the limit is 1")
         #expect(try WholeFile.read(self.path + "-missing", byteLimit: 1) == nil)
     }
 }

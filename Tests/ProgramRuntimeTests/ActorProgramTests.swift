@@ -88,9 +88,9 @@ import Testing
         )
 
         #expect(run.lines == ["2", "failed", "20"])
-        #expect(run.notes.count { $0.contains("didn't take increment") } == 1)
-        #expect(run.notes.count { $0.contains("didn't take no-such-message") } == 1)
-        #expect(run.notes.count { $0.contains("didn't take divide") } == 1)
+        #expect(run.notes.count { $0.contains("did not handle increment") } == 1)
+        #expect(run.notes.count { $0.contains("did not handle no-such-message") } == 1)
+        #expect(run.notes.count { $0.contains("did not handle divide") } == 1)
     }
 
     @Test func `a program without actors may call the rebalancing and migration builtins`() throws {
@@ -181,7 +181,7 @@ import Testing
             """
         )
 
-        #expect(run.lines.first?.contains("no answer will come") == true)
+        #expect(run.lines.first?.contains("no reply will arrive") == true)
     }
 
     @Test func `actors are discovered as soon as they are spawned`() throws {

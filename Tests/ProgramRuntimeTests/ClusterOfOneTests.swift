@@ -101,5 +101,5 @@ private struct UnreachableCluster: ClusterJoining {
     func join(
         _ wish: JoinParameters,
         log: @escaping @Sendable (String) -> Void
-    ) throws(ClusterError) -> any ClusterMembership { throw .node("no seed answers") }
+    ) throws(ClusterError) -> any ClusterMembership { throw .node("no seed is responding") }
 }
