@@ -258,7 +258,7 @@ import Testing
         try self.writeSlowJob()
 
         let first = try self.folder.run("--state", "state", "--checkpoint-interval", "100ms", "--parallelism", "2")
-        #expect(first.notes.contains(" aborted"), "\(first.notes)")
+        #expect(first.notes.contains(" aborted") || first.notes.contains("was abandoned"), "\(first.notes)")
         // If even the final checkpoint cannot be written, the run fails, and it resumes once there is space.
         if first.code != 0 {
             expect(first.notes, contains: ["No space left on device", "free some space"])

@@ -63,7 +63,7 @@ final class ThreadWorker: LaunchedWorker {
         self.thread = Mutex(
             try PinnedThreads(count: 1, name: "worker", isPinned: false) { _ in
                 let end = try? session.run { _ in .job(prepared) }
-                onEnd(.other("left: \(end ?? "it couldn't listen")"))
+                onEnd(.other("left: \(end ?? "it could not listen")"))
             }
         )
     }

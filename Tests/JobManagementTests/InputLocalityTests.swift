@@ -19,7 +19,7 @@ import Testing
                 (
                     node,
                     NodeReply.locality(
-                        reasons.map { $0 == "" ? .seen : $0.hasPrefix("can't") ? .unreadable($0) : .unseen($0) }
+                        reasons.map { $0 == "" ? .seen : $0.hasPrefix("cannot") ? .unreadable($0) : .unseen($0) }
                     )
                 )
             }
