@@ -75,7 +75,7 @@ import Testing
         (ConnectorProblem.Place.call, "(distributed-files \"a\" \"b\" :recursive 7)"), (.argument(1), "\"b\""),
         (.optionName("recursive"), ":recursive"), (.optionValue("recursive"), "7"),
     ])
-    func `a connector problem is reported as an error at its location`(place: ConnectorProblem.Place, marked: String) throws {
+    func `a connector problem is an error at its location`(place: ConnectorProblem.Place, marked: String) throws {
         let text = "(println (distributed-files \"a\" \"b\" :recursive 7))"
 
         let checked = Frontend.check(.make(text), connectors: Checker([ConnectorProblem(place, code: "odd", "is odd")]))

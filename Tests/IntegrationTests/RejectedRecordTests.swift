@@ -155,7 +155,10 @@ import Testing
         let deadLetters = try self.folder.lines(of: "rejected")
         #expect(job.spilledBytes > 0)
         #expect(deadLetters.count == 1)
-        expect(deadLetters.first ?? "", contains: [#""key":"1""#, #""values":20000"#, #""error":"uncaught throw: 1xxx"#])
+        expect(
+            deadLetters.first ?? "",
+            contains: [#""key":"1""#, #""values":20000"#, #""error":"uncaught throw: 1xxx"#]
+        )
         #expect(try self.folder.lines() == ["0\t20000", "2\t20000"])
     }
 

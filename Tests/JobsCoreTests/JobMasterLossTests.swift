@@ -34,7 +34,9 @@ struct JobMasterLossTests {
     @Test func `the loss of a worker with several subtasks causes one restart`() {
         var coordinator = BatchCoordinator.makeRunning(stages: [(3, true)], weights: [1, 1], restartLimit: 1)
 
-        let effects = coordinator.step(.workerLost(WorkerID(place: 0, incarnation: 1), [.make(0, 0), .make(0, 2)], Self.lost))
+        let effects = coordinator.step(
+            .workerLost(WorkerID(place: 0, incarnation: 1), [.make(0, 0), .make(0, 2)], Self.lost)
+        )
 
         #expect(
             effects == [
