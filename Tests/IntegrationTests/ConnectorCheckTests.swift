@@ -1,6 +1,6 @@
 import Testing
 
-/// What `weir check` says about sources and sinks, before anything runs.
+/// The diagnostics of `weir check` for sources and sinks.
 @Suite struct ConnectorCheckTests {
     private let folder: TemporaryFolder
 
@@ -8,7 +8,7 @@ import Testing
         self.folder = try TemporaryFolder()
     }
 
-    @Test func `all wrong settings of a program are told at once, each at its place`() throws {
+    @Test func `all invalid settings of a program are reported together, each at its location`() throws {
         try self.folder.write(
             """
             (define-mapreduce words
@@ -41,28 +41,29 @@ import Testing
                 "job.fl:3:11: error[argument-count]: distributed-path takes one argument",
                 "job.fl:3:55: error[option-value]: :compression of distributed-path must be one of 'none, 'zstd",
                 "job.fl:3:71: error[option-type]: :overwrite of distributed-path must be true or false, not 1",
-                "job.fl:3:73: error[unknown-option]: distributed-path can't have :directories: it is for streams",
+                "job.fl:3:73: error[unknown-option]: distributed-path does not accept :directories: it applies only to "
+                    + "streams",
                 "job.fl:4:44: error[option-value]: distributed-path needs the path of a directory",
                 "job.fl:5:29: error[unknown-name]",
-                "job.fl:7:23: error[option-value]: kafka-topic can't have \"click stream\"",
+                "job.fl:7:23: error[option-value]: kafka-topic cannot use \"click stream\"",
                 "job.fl:7:44: error[option-value]: :from of kafka-topic must be one of 'earliest, 'latest, 'committed",
-                "job.fl:7:67: error[option-value]: :properties of kafka-topic can't be used: \"linger.sm\"",
+                "job.fl:7:67: error[option-value]: :properties of kafka-topic is invalid: \"linger.sm\"",
                 "did you mean \"linger.ms\"?",
-                "job.fl:8:19: error[unknown-option]: stdout can't have :sorted",
-                "job.fl:8:45: error[unknown-option]: csv can't have :header",
+                "job.fl:8:19: error[unknown-option]: stdout does not accept :sorted",
+                "job.fl:8:45: error[unknown-option]: csv does not accept :header",
                 "job.fl:12:34: error[option-value]: :kind of generate must be one of 'events, 'words, not \"noise\"",
                 "job.fl:12:50: error[option-value]: :records of generate must be an integer from 0",
                 "job.fl:12:83: error[option-type]: :pattern of kafka-topic must be true or false",
-                "job.fl:13:31: error[unknown-option]: kafka-topic can't have :key",
-                "job.fl:14:34: error[option-type]: kafka-topic is for streams: a job that ends can't read it",
-                "define-stream-processor; here right are (distributed-files …), (generate …)",
+                "job.fl:13:31: error[unknown-option]: kafka-topic does not accept :key",
+                "job.fl:14:34: error[option-type]: kafka-topic is only for streams: a batch job cannot read it",
+                "define-stream-processor; here the valid connectors are (distributed-files …), (generate …)",
                 "  (define-mapreduce endless :input (kafka-topic \"t\") :output (stdout) :map (lambda (r) (emit r 1)))\n"
                     + "                                   ^^^^^^^^^^^^^^^^^\n",
             ]
         )
     }
 
-    @Test func `editors get the same as JSON`() throws {
+    @Test func `the same diagnostics are available as JSON`() throws {
         try self.folder.writeJob(map: "(emit line 1)", sink: ":sortd true")
 
         let outcome = try self.check("--json")
@@ -71,7 +72,7 @@ import Testing
         expect(outcome.results, contains: ["\"unknown-option\"", "has no option :sortd", "did you mean :sorted?"])
     }
 
-    @Test func `a run refuses what the check does, and touches nothing`() throws {
+    @Test func `a run rejects the same settings as the check and writes nothing`() throws {
         try self.folder.write("a\n", to: "in/text")
         try self.folder.writeJob(map: "(emit line 1)", sink: ":sortd true")
 
@@ -82,7 +83,7 @@ import Testing
         #expect(self.folder.isWithoutOutput)
     }
 
-    @Test func `what only a run can know is left to it`() throws {
+    @Test func `settings that are known only at run time are checked at run time`() throws {
         try self.folder.write("a\n", to: "in/text")
         try self.folder.write(
             """

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// Streams that go on with what comes, and runs that read a pipe.
+/// Streams that follow growing files, and runs that read a pipe.
 @Suite struct FollowedFilesRunTests {
     private let folder: TemporaryFolder
 
@@ -38,11 +38,11 @@ import Testing
 
     private func isWritten(_ count: Int) -> Bool { (try? self.folder.lines().count) == count }
 
-    @Test func `a log that grows and is rotated counts once, whenever the stream is killed`() throws {
+    @Test func `each line of a growing, rotated log is processed once, whenever the stream is killed`() throws {
         let options = ["run", "job.fl", "--state", "state", "--checkpoint-interval", "50ms"]
         try self.folder.write(Self.lines(1...1_000), to: "in/app.json")
         let first = try WeirProcess(options, in: self.folder)
-        try first.wait(until: "what was there is written") { self.isWritten(1_000) }
+        try first.wait(until: "the existing lines are written") { self.isWritten(1_000) }
         first.send(SIGKILL)
         _ = try first.wait()
 
@@ -50,10 +50,10 @@ import Testing
         try self.move("in/app.json", "in/app.json.1")
         try self.folder.write(Self.lines(1_501...2_000), to: "in/app.json")
         let second = try WeirProcess(options + ["--resume"], in: self.folder)
-        try second.wait(until: "what was written meanwhile is read") { self.isWritten(2_000) }
+        try second.wait(until: "the lines appended in the meantime are read") { self.isWritten(2_000) }
         try self.folder.write(Self.lines(2_001...2_001), to: "in/.new")
         try self.move("in/.new", "in/new.json")
-        try second.wait(until: "a file that comes is read") { self.isWritten(2_001) }
+        try second.wait(until: "the new file is read") { self.isWritten(2_001) }
         second.send(SIGKILL)
         _ = try second.wait()
         let last = try WeirProcess(options + ["--resume", "--until-idle", "100ms"], in: self.folder).wait()
@@ -69,7 +69,7 @@ import Testing
           (filter (lambda (event) true)))
         """,
     ])
-    func `what is piped in is read to its end`(program: String) throws {
+    func `piped input is read to its end`(program: String) throws {
         try self.folder.write(program, to: "pipe.fl")
         try self.folder.write(Self.lines(1...20_000) + Self.line(20_001), to: "input")
         let input = try #require(FileHandle(forReadingAtPath: self.folder.file("input")))
@@ -81,7 +81,7 @@ import Testing
         #expect(lines == (1...20_001).map(Self.line).sorted())
     }
 
-    @Test func `nobody writes into a directory that is called like another place`() throws {
+    @Test func `an output path that looks like a URL, a Windows path or a variable is refused`() throws {
         try self.folder.write("a\n", to: "input")
         try self.folder.write(
             """

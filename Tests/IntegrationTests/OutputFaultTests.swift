@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// Places that can't be written to.
+/// Output locations that cannot be written to.
 @Suite struct OutputFaultTests {
     private let folder: TemporaryFolder
 
@@ -10,14 +10,14 @@ import Testing
         try self.folder.write("a b a\n", to: "in/text")
     }
 
-    @Test func `a directory that isn't empty is refused and left alone`() throws {
+    @Test func `a directory that is not empty is refused and left alone`() throws {
         try self.folder.write("mine", to: "out/notes")
         try self.folder.writeWordCount()
 
         let outcome = try self.folder.run()
 
         #expect(outcome.code == 1)
-        expect(outcome.notes, contains: ["can't write to 'out'", "isn't empty ('notes')", ":overwrite true"])
+        expect(outcome.notes, contains: ["cannot write to 'out'", "is not empty ('notes')", ":overwrite true"])
         #expect(self.folder.names(in: "out") == ["notes"])
     }
 
@@ -41,7 +41,7 @@ import Testing
         #expect(outcome.code == 1)
         expect(
             outcome.notes,
-            contains: ["can't overwrite 'out'", "the job reads 'out/text'", "choose another directory"]
+            contains: ["cannot overwrite 'out'", "the job reads 'out/text'", "choose another output directory"]
         )
         #expect(self.folder.names(in: "out") == ["text"])
     }
@@ -77,11 +77,11 @@ import Testing
         let outcome = try self.folder.run()
 
         #expect(outcome.code == 1)
-        expect(outcome.notes, contains: ["can't overwrite '", "the job reads '", "choose another directory"])
+        expect(outcome.notes, contains: ["cannot overwrite '", "the job reads '", "choose another output directory"])
         #expect(self.folder.names(in: "in") == names)
     }
 
-    @Test func `two jobs of a program that write into one directory at once are told so`() throws {
+    @Test func `two jobs of a program that write to one directory concurrently get a clear error`() throws {
         let job = """
             (define-mapreduce NAME
               :input (distributed-files "in/*")
@@ -95,9 +95,9 @@ import Testing
 
         #expect(outcome.code == 1)
         #expect(!outcome.notes.contains("EEXIST"))
-        // The second may come so late that the first has ended.
-        if !outcome.notes.contains("isn't empty") {
-            expect(outcome.notes, contains: ["can't write to 'out'", "writing there"])
+        // The second job may start after the first has ended.
+        if !outcome.notes.contains("is not empty") {
+            expect(outcome.notes, contains: ["cannot write to 'out'", "writing there"])
         }
         #expect(try self.folder.lines() == ["a b a\t1"])
     }
@@ -111,11 +111,11 @@ import Testing
         let outcome = try self.folder.run()
 
         #expect(outcome.code == 1)
-        expect(outcome.notes, contains: ["can't write to 'out'", "this job's other sink", "its own directory"])
+        expect(outcome.notes, contains: ["cannot write to 'out'", "another sink of this job", "its own directory"])
         #expect(self.folder.isWithoutOutput)
     }
 
-    @Test func `a job that fails leaves the output that it was to overwrite`() throws {
+    @Test func `a failed job keeps the output that it would have overwritten`() throws {
         try self.folder.writeWordCount()
         try self.folder.summary()
         try self.folder.writeJob(map: "(emit line (quot 1 0))", options: "")
@@ -128,7 +128,7 @@ import Testing
     }
 
     @Test(.enabled(if: SmallDisk.isPossible, "only root may mount"))
-    func `a disk that is full in the middle is named, and nothing is left`() throws {
+    func `a disk that fills up during a job is reported, and no output is left`() throws {
         let disk = try SmallDisk(path: self.folder.file("disk"), bytes: 1 << 20)
         try self.folder.writeLines(30_000)
         try self.folder.writeJob(map: "(emit line 1)", reduce: nil)
@@ -143,14 +143,14 @@ import Testing
         expect(
             outcome.notes,
             contains: [
-                "can't write", "bytes to 'out/.weir-tmp-", "No space left on device (ENOSPC)", "free some space",
+                "cannot write", "bytes to 'out/.weir-tmp-", "No space left on device (ENOSPC)", "free some space",
             ]
         )
         #expect(self.folder.names(in: "disk") == [])
         withExtendedLifetime(disk) {}
     }
 
-    @Test func `a file size limit is named, and nothing is left`() throws {
+    @Test func `a file size limit is reported, and no output is left`() throws {
         try self.folder.writeLines(30_000)
         try self.folder.writeJob(map: "(emit line 1)", reduce: nil)
 
@@ -163,7 +163,7 @@ import Testing
     }
 
     @Test(.enabled(if: SmallDisk.isPossible, "only root may mount"))
-    func `a disk without room for what doesn't fit in memory is named`() throws {
+    func `a full spill disk is reported`() throws {
         let disk = try SmallDisk(path: self.folder.file("disk"), bytes: 64 << 10)
         try self.folder.writeLines(150_000)
         try self.folder.writeJob(map: "(emit line 1)")
@@ -174,14 +174,14 @@ import Testing
         expect(
             outcome.notes,
             contains: [
-                "can't spill", "'\(self.folder.file("disk"))'", "No space left on device (ENOSPC)", "free some space",
+                "cannot spill", "'\(self.folder.file("disk"))'", "No space left on device (ENOSPC)", "free some space",
             ]
         )
         #expect(self.folder.isWithoutOutput)
         withExtendedLifetime(disk) {}
     }
 
-    @Test func `a full disk behind standard output is named`() throws {
+    @Test func `a full disk on standard output is reported`() throws {
         try self.writePrintingJob()
 
         let outcome = try self.folder.run(prefix: ["/bin/sh", "-c", #""$0" "$@" > /dev/full"#])
@@ -189,7 +189,9 @@ import Testing
         #expect(outcome.code == 1)
         expect(
             outcome.notes,
-            contains: ["to standard output", "No space left on device (ENOSPC)", "free some space on the disk"]
+            contains: [
+                "to standard output", "No space left on device (ENOSPC)", "free some space on the destination disk",
+            ]
         )
     }
 
@@ -205,7 +207,7 @@ import Testing
         )
     }
 
-    @Test func `a reader that goes away ends the run without a word, as other programs do`() throws {
+    @Test func `a closed pipe ends the run silently, as it does for other programs`() throws {
         try self.folder.writeLines(30_000)
         try self.writePrintingJob()
 
@@ -218,7 +220,7 @@ import Testing
 }
 
 extension TemporaryFolder {
-    /// Different lines of about 70 bytes.
+    /// Writes `count` distinct lines of about 70 bytes.
     func writeLines(_ count: Int) throws {
         let padding = String(repeating: "x", count: 60)
         try self.write((0..<count).map { "\($0)\(padding)\n" }.joined(), to: "in/text")

@@ -1,6 +1,6 @@
 import Testing
 
-/// Options of `weir run` that only streams heed.
+/// Options of `weir run` that apply only to streams.
 @Suite struct StreamOptionTests {
     private let folder: TemporaryFolder
 
@@ -16,39 +16,40 @@ import Testing
         ["--from", "state/job/checkpoint-1"],
         ["--until-idle", "1s"], ["--drain"], ["--allow-drop"], ["--allow-duplicates"], ["--dev-broker"],
     ])
-    func `a program without a stream refuses them`(options: [String]) throws {
+    func `a program without a stream refuses stream options`(options: [String]) throws {
         let outcome = try WeirProcess(["run", "job.fl"] + options, in: self.folder).wait()
 
         #expect(outcome.code == 2)
         expect(
             outcome.notes,
             contains: [
-                "can't use \(options[0]): only streams heed it, and job.fl defines none", "define-streaming-job",
+                "cannot use \(options[0]): only streams support it, and job.fl defines no stream",
+                "define-streaming-job",
             ]
         )
         #expect(self.folder.isWithoutOutput)
         #expect(self.folder.names(in: "state") == nil)
     }
 
-    @Test func `all that were given are named, also in the summary for programs`() throws {
+    @Test func `all refused options are listed, also in the JSON summary`() throws {
         let outcome = try self.folder.run("--state", "state", "--resume", "--json", "--watch")
 
         #expect(outcome.code == 2)
         #expect(try outcome.report().state == "refused")
         let failure = try outcome.report().failure ?? ""
-        expect(failure, contains: ["can't use --state, --resume, --watch: only streams heed them"])
+        expect(failure, contains: ["cannot use --state, --resume, --watch: only streams support them"])
     }
 
-    @Test func `a development broker isn't started for a program that has no use for it`() throws {
+    @Test func `a development broker is not started for a program without a stream`() throws {
         let outcome = try self.folder.run("--dev-broker", "--fill", "topic=none.jsonl")
 
         #expect(outcome.code == 2)
-        expect(outcome.notes, contains: ["can't use --dev-broker, --fill: only streams heed them"])
+        expect(outcome.notes, contains: ["cannot use --dev-broker, --fill: only streams support them"])
         #expect(!outcome.notes.contains("development broker, in memory"))
         #expect(!outcome.notes.contains("none.jsonl"))
     }
 
-    @Test func `a program that has a stream beside a job that ends takes them`() throws {
+    @Test func `a program with both a stream and a batch job accepts stream options`() throws {
         let job = String(decoding: try self.folder.read("job.fl"), as: UTF8.self)
         try self.folder.write(
             """

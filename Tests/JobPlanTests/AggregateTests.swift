@@ -22,10 +22,13 @@ struct AggregateTests {
     }
 
     @Test(arguments: [
-        ("(count-distinct vs)", "no partial states are kept of count-distinct"),
-        ("[(count vs) (sum (map (fn (v) (* v v)) vs))]", "no partial states are kept of sum of a part of each value"),
+        ("(count-distinct vs)", "partial aggregation is not supported for count-distinct"),
+        (
+            "[(count vs) (sum (map (fn (v) (* v v)) vs))]",
+            "partial aggregation is not supported for sum of a part of each value"
+        ),
     ])
-    func `aggregates without partial states are computed behind the shuffle, and the plan says so`(
+    func `aggregates without partial states are computed after the shuffle, and the plan reports it`(
         result: String,
         reason: String
     ) throws {
@@ -36,7 +39,7 @@ struct AggregateTests {
         #expect(plan.optimised.combine == nil)
         #expect(plan.graph.memory.combineTableBytes == 0)
         #expect(!rewrite.isApplied && rewrite.range != nil)
-        #expect(rewrite.reason == "no combiner: values are shipped whole because " + reason)
+        #expect(rewrite.reason == "no combiner: all values are shuffled because " + reason)
     }
 
     @Test(arguments: [
@@ -45,7 +48,7 @@ struct AggregateTests {
         ("(mean (map price vs))", "mean of (lambda (v) (get v :price))"),
         ("(max (for (v vs) (get v :n)))", "max of (lambda (v) (get v :n))"),
     ])
-    func `an aggregate may look at a part of each value`(call: String, text: String) throws {
+    func `an aggregate may use a part of each value`(call: String, text: String) throws {
         let plan = try JobText.plan(
             "\(Self.map) :reduce (lambda (k vs) (emit k \(call)))",
             before: "(define (price v) (get v :price))"
@@ -76,7 +79,7 @@ struct AggregateTests {
         "(emit k (sum (map (lambda (v) (+ v (count k))) vs)))",
         "(emit k (sum (map (lambda (v) (do (emit v 1) v)) vs)))",
     ])
-    func `values that are read in other ways are shipped whole`(body: String) throws {
+    func `values that are read in other ways are all shuffled`(body: String) throws {
         let plan = try JobText.plan("\(Self.map) :reduce (lambda (k vs) \(body))")
 
         let rewrite = try #require(plan.optimised.rewrite(.combiner))
@@ -85,24 +88,25 @@ struct AggregateTests {
         #expect(!rewrite.isApplied)
         #expect(rewrite.range != nil)
         #expect(
-            rewrite.reason == "no combiner: values are shipped whole because vs is read other than through "
-                + "sum, count, min, max, mean and count-distinct"
+            rewrite.reason
+                == "no combiner: all values are shuffled because vs is read other than through sum, count, min, max, mean "
+                + "and count-distinct"
         )
     }
 
-    @Test func `an aggregate that could fail is computed ahead only where it is always evaluated`() throws {
+    @Test func `an aggregate that could fail is precomputed only if it is always evaluated`() throws {
         let sometimes = try JobText.plan(
             "\(Self.map) :reduce (lambda (k vs) (when (> (count vs) 9) (emit k (mean vs))))"
         )
         let always = try JobText.plan("\(Self.map) :reduce (lambda (k vs) (when (> (sum vs) 9) (emit k (sum vs))))")
         let harmless = try JobText.plan("\(Self.map) :reduce (lambda (k vs) (when k (emit k (count vs))))")
 
-        #expect(sometimes.reason(.aggregates) == "(mean …) could fail and isn't evaluated for every key")
+        #expect(sometimes.reason(.aggregates) == "(mean …) could fail and is not evaluated for every key")
         #expect(always.aggregateTexts == ["sum"])
         #expect(harmless.aggregateTexts == ["count"])
     }
 
-    @Test func `a caught failure keeps its aggregate where it is`() throws {
+    @Test func `an aggregate inside try is not precomputed`() throws {
         let plan = try JobText.plan(
             "\(Self.map) :reduce (lambda (k vs) (emit k (try (sum vs) (catch e 0))))"
         )
@@ -110,14 +114,14 @@ struct AggregateTests {
         #expect(plan.optimised.aggregateReduce == nil)
     }
 
-    @Test func `the reduce over whole values stays at hand`() throws {
+    @Test func `the original reduce over all values remains available`() throws {
         let plan = try JobText.plan("\(Self.map) :reduce (lambda (k vs) (emit k (sum vs)))")
 
         let whole = try #require(plan.optimised.aggregateReduce?.whole)
         #expect(ExpressionPrinter().text(whole.lambda) == "(lambda (k vs) (emit k (sum vs)))")
     }
 
-    @Test func `a reduce without values says so`() throws {
+    @Test func `the plan reports a reduce that never reads its values`() throws {
         let plan = try JobText.plan("\(Self.map) :reduce (lambda (k vs) (emit k 1))")
 
         #expect(plan.reason(.aggregates) == "reduce never reads its values")
@@ -130,12 +134,12 @@ struct AggregateTests {
         #expect(plan.optimised.isShippingPartialStates)
         #expect(
             plan.reason(.combiner)
-                == "the combiner sum is the aggregate of reduce itself: "
-                + "partial states of the aggregates are built before the shuffle"
+                == "the combiner sum is the same as the aggregate in reduce: partial states of the aggregates are "
+                + "built before the shuffle"
         )
     }
 
-    @Test func `another combiner runs first and reduce aggregates what it gives`() throws {
+    @Test func `a different combiner runs first, and the reduce aggregates its results`() throws {
         let plan = try JobText.plan("\(Self.map) :combiner max :reduce (lambda (k vs) (emit k (sum vs)))")
 
         #expect(plan.optimised.combine?.name == "max")
@@ -143,8 +147,8 @@ struct AggregateTests {
         #expect(!plan.optimised.isShippingPartialStates)
         #expect(
             plan.reason(.combiner)
-                == "the combiner max runs in the combine tables before the shuffle, and again where a reduce table is "
-                + "spilled; reduce gets its results"
+                == "the combiner max runs in the combine tables before the shuffle, and again when a reduce table is "
+                + "spilled; reduce receives its results"
         )
     }
 
@@ -164,8 +168,8 @@ struct AggregateTests {
         #expect(closure.lambda.parameters.count == 1)
         #expect(
             plan.reason(.combiner)
-                == "the combiner lambda runs over the values that the combine tables collect before the shuffle, "
-                + "key by key, and again where a reduce table is spilled; reduce gets its results"
+                == "the combiner lambda runs on the values of each key that the combine tables collect before the "
+                + "shuffle, and again when a reduce table is spilled; reduce receives its results"
         )
         #expect(plan.optimised.rewrite(.combiner)?.isApplied == true)
         #expect(plan.optimised.aggregateReduce == nil)

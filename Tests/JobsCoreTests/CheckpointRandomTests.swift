@@ -5,14 +5,14 @@ import Testing
 
 @Suite struct CheckpointRandomTests {
     @Test(arguments: 0..<UInt64(400))
-    func `checkpoints are whole, few and go on, whatever breaks`(seed: UInt64) {
+    func `checkpoints are complete, bounded in number and keep being taken under any faults`(seed: UInt64) {
         var world = CheckpointWorld(seed: seed)
 
         world.run()
     }
 
-    /// So that the invariants aren't about worlds in which nothing happens.
-    @Test func `the worlds complete, lose and fail checkpoints`() {
+    /// Ensures that the invariants do not hold vacuously.
+    @Test func `the simulations complete, time out and fail checkpoints`() {
         var completed = 0
         var timedOut = 0
         var failed = 0
@@ -33,7 +33,9 @@ import Testing
     }
 }
 
-/// Subtasks that answer late or never, and a store that fails now and then; it keeps its own books of every checkpoint.
+/// A simulation of subtasks that reply late or never, and of a store that fails occasionally.
+///
+/// It tracks every checkpoint independently of the coordinator.
 private struct CheckpointWorld {
     private enum Phase {
         case pending(acknowledged: Set<Int>)
@@ -52,7 +54,7 @@ private struct CheckpointWorld {
     private var lastNumber: Int64
     private var pending: (number: Int64, phase: Phase)?
     private var kept: [Int64]
-    /// Parts on their way, in no order.
+    /// The parts in flight, in no particular order.
     private var parts: [(number: Int64, subtask: Int)] = []
     private var lastOne: Int64?
     private var hasStopped = false
@@ -85,7 +87,7 @@ private struct CheckpointWorld {
         self.seed = seed
     }
 
-    /// Lets things break for a while, then nothing, and demands another checkpoint.
+    /// Injects faults for a while, then stops them and requires another checkpoint to complete.
     mutating func run() {
         for _ in 0..<600 { self.act() }
         self.isFaulty = false
@@ -95,13 +97,16 @@ private struct CheckpointWorld {
         let deadline = self.now + timeout
         self.apply(.requested(now: self.now))
         while self.completedCount == before, self.now < deadline { self.act() }
-        self.check(self.completedCount > before, "a checkpoint is taken once nothing breaks any more")
-        self.check(self.kept.count <= self.configuration.retainedCount, "no more are kept than are wanted")
+        self.check(self.completedCount > before, "a checkpoint completes once the faults stop")
+        self.check(
+            self.kept.count <= self.configuration.retainedCount,
+            "no more than the configured number are retained"
+        )
         self.check(self.coordinator.newest == self.kept.last, "the newest is known")
         self.apply(.stopRequested(now: self.now))
         let end = self.now + timeout
         while !self.hasStopped, self.now < end { self.act() }
-        self.check(self.hasStopped, "a stop comes once nothing breaks any more")
+        self.check(self.hasStopped, "a stop completes once the faults stop")
     }
 
     private mutating func act() {
@@ -121,7 +126,7 @@ private struct CheckpointWorld {
     private mutating func deliverPart() {
         guard !self.parts.isEmpty else { return }
         let part = self.parts.remove(at: self.random.next(in: 0..<self.parts.count))
-        // Some get lost, some come twice.
+        // Some parts are lost and some are duplicated.
         if self.isFaulty, self.random.chance(percent: 8) { return }
         if self.isFaulty, self.random.chance(percent: 10) { self.parts.append(part) }
         if let pending = self.pending, pending.number == part.number, case .pending(var acknowledged) = pending.phase {
@@ -140,7 +145,7 @@ private struct CheckpointWorld {
         self.apply(.stored(pending.number, now: self.now))
     }
 
-    /// What is said of a checkpoint that is long over, or hasn't come so far.
+    /// Applies an input for a checkpoint that has already ended or has not reached that phase.
     private mutating func applyStale() {
         if let pending = self.pending, case .pending = pending.phase, self.random.chance(percent: 50) {
             return self.apply(.stored(pending.number, now: self.now))
@@ -156,47 +161,53 @@ private struct CheckpointWorld {
 
     private mutating func apply(_ input: CheckpointCoordinator.Input) {
         for effect in self.coordinator.step(input) { self.take(effect) }
-        self.check(self.coordinator.pendingNumber == self.pending?.number, "one is pending at most, and known")
+        self.check(
+            self.coordinator.pendingNumber == self.pending?.number,
+            "at most one checkpoint is pending, and the coordinator knows which"
+        )
     }
 
     private mutating func take(_ effect: CheckpointCoordinator.Effect) {
         switch effect {
         case .stop:
-            self.check(!self.hasStopped, "a stop comes once")
-            self.check(self.kept.last == self.lastOne, "a stop comes behind the last checkpoint")
+            self.check(!self.hasStopped, "the stream stops once")
+            self.check(self.kept.last == self.lastOne, "a stop follows the final checkpoint")
             self.hasStopped = true
-        case .failStop: self.check(false, "a stop fails only while something breaks")
+        case .failStop: self.check(false, "a stop fails only while faults occur")
         case .trigger(let number), .triggerLast(let number):
             if case .triggerLast = effect { self.lastOne = number }
-            self.check(!self.hasStopped, "nothing begins behind a stop")
-            self.check(self.pending == nil, "one is taken at a time")
+            self.check(!self.hasStopped, "no checkpoint starts after a stop")
+            self.check(self.pending == nil, "only one checkpoint is in progress at a time")
             self.check(number == self.lastNumber + 1, "a number is used once")
             self.lastNumber = number
             self.pending = (number, .pending(acknowledged: []))
             for subtask in 0..<self.subtaskCount { self.parts.append((number, subtask)) }
         case .unalign(let number):
             let isPending = if case .pending = self.pending?.phase { true } else { false }
-            self.check(isPending && self.pending?.number == number, "only one that waits for parts overtakes")
-            self.check(self.unaligned != number, "it is said once")
-            self.check(self.lastOne != number, "the last one before a stop waits")
+            self.check(
+                isPending && self.pending?.number == number,
+                "only a checkpoint that waits for parts becomes unaligned"
+            )
+            self.check(self.unaligned != number, "a checkpoint becomes unaligned once")
+            self.check(self.lastOne != number, "the final checkpoint stays aligned")
             self.unaligned = number
             self.unalignedCount += 1
         case .store(let number):
             guard let pending = self.pending, case .pending(let acknowledged) = pending.phase else {
-                return self.check(false, "it is written once")
+                return self.check(false, "a checkpoint is stored once")
             }
-            self.check(pending.number == number && acknowledged.count == self.subtaskCount, "all parts have come")
+            self.check(pending.number == number && acknowledged.count == self.subtaskCount, "all parts have arrived")
             self.pending?.phase = .storing
         case .complete(let number):
             guard let pending = self.pending, case .stored = pending.phase else {
-                return self.check(false, "only what is stored is complete")
+                return self.check(false, "only a stored checkpoint completes")
             }
-            self.check(pending.number == number, "the pending one is complete")
+            self.check(pending.number == number, "only the pending checkpoint completes")
             self.pending = nil
             self.kept.append(number)
             self.completedCount += 1
         case .abandon(let number, let reason):
-            self.check(self.pending?.number == number, "only the pending one is given up")
+            self.check(self.pending?.number == number, "only the pending checkpoint is abandoned")
             self.pending = nil
             if reason == .timeout { self.timeoutCount += 1 } else { self.failureCount += 1 }
         case .remove(let number):

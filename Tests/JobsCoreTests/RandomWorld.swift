@@ -3,9 +3,9 @@ import Testing
 
 @testable import JobsCore
 
-/// Workers and sinks that do whatever they are told, late, in any order, and break from time to time.
+/// A simulation of workers and sinks that execute commands late and in any order, and fail occasionally.
 ///
-/// It keeps its own books, and compares what the job master does with them after every step.
+/// It tracks the state independently and checks the coordinator against it after every step.
 struct RandomWorld {
     private struct Worker {
         let readsSplits: Bool
@@ -48,7 +48,7 @@ struct RandomWorld {
         self.seed = seed
     }
 
-    /// Lets faults happen for a while, then none, and demands that the job ends.
+    /// Injects faults for a while, then stops them and requires the job to end.
     mutating func run() {
         self.apply(.splitsEnumerated(self.splits))
         for _ in 0..<self.random.next(in: 1..<400) where !self.coordinator.state.isTerminal { self.act() }
@@ -58,14 +58,14 @@ struct RandomWorld {
             self.act()
             stepCount += 1
         }
-        self.check(self.coordinator.state.isTerminal, "the job ends once nothing breaks any more")
+        self.check(self.coordinator.state.isTerminal, "the job ends once the faults stop")
         self.check(self.live.isEmpty, "nothing runs when the job has ended")
         self.check(
             (self.coordinator.state == .finished) == (self.commitCount == 1 && !self.hasCommitFailed),
             "finished means committed"
         )
         if self.coordinator.state != .finished, self.hasPrepared {
-            self.check(self.abortCount == 1, "what isn't finished is aborted")
+            self.check(self.abortCount == 1, "an unfinished job aborts its sinks")
         }
     }
 
@@ -79,7 +79,7 @@ struct RandomWorld {
         self.apply(self.report(of: attempt))
     }
 
-    /// Every other subtask ran in one process, and that has ended.
+    /// Simulates the loss of a process that ran every second subtask.
     private mutating func loseWorker() {
         let parity = self.random.next(in: 0..<2)
         let lost = self.started.filter { self.live[$0] != nil && $0.subtask.index % 2 == parity }
@@ -128,7 +128,7 @@ struct RandomWorld {
             self.end(attempt)
             return .subtaskFailed(attempt, JobFailure(cause, message: "broken"))
         }
-        // Reports and orders cross on their way.
+        // Reports and commands can cross in transit.
         let hasHeard = worker.isStopping && self.random.chance(percent: 50)
         if hasHeard {
             self.end(attempt)
@@ -140,7 +140,7 @@ struct RandomWorld {
             return .splitFinished(split, by: attempt)
         }
         if worker.readsSplits, !worker.hasSplitsEnd { return .splitsRequested(attempt) }
-        // Who was told to stop but doesn't know yet may just be done.
+        // A subtask may finish before its cancellation reaches it.
         self.end(attempt)
         return .subtaskFinished(attempt)
     }
@@ -155,7 +155,7 @@ extension RandomWorld {
     private mutating func apply(_ input: BatchCoordinator.Input) {
         for effect in self.coordinator.step(input) { self.perform(effect) }
         let progress = self.coordinator.progress
-        self.check(progress.finishedWeightBytes <= progress.weightBytes, "progress stays below the whole")
+        self.check(progress.finishedWeightBytes <= progress.weightBytes, "progress does not exceed the total")
     }
 
     private mutating func perform(_ effect: BatchCoordinator.Effect) {
@@ -171,20 +171,20 @@ extension RandomWorld {
         case .assign(let group, let attempt):
             self.assign(group, to: attempt)
         case .noMoreSplits(let attempt):
-            self.check(self.live[attempt]?.isStopping == false, "only those who may read are answered")
+            self.check(self.live[attempt]?.isStopping == false, "only subtasks that may read get a reply")
             self.live[attempt]?.hasSplitsEnd = true
         case .store, .removeOutputs:
-            self.check(false, "nothing is stored where records are sent as they are made")
+            self.check(false, "nothing is stored in a pipelined shuffle")
         case .cancel(let attempt):
-            self.check(self.live[attempt]?.isStopping == false, "who runs is told to stop once")
+            self.check(self.live[attempt]?.isStopping == false, "a running attempt is cancelled once")
             self.live[attempt]?.isStopping = true
         case .commitSinks(let attempts):
             self.commit(attempts)
         case .abortSinks:
             self.abortCount += 1
-            self.check(self.live.isEmpty, "nobody writes while sinks are aborted")
+            self.check(self.live.isEmpty, "no subtask writes while sinks are aborted")
             self.check(self.abortCount == 1, "sinks are aborted once")
-            self.check(self.commitCount == 0 || self.hasCommitFailed, "what was committed isn't aborted")
+            self.check(self.commitCount == 0 || self.hasCommitFailed, "committed sinks are not aborted")
             self.errands.append(.abort)
         }
     }
@@ -193,7 +193,7 @@ extension RandomWorld {
         let isAlone = self.live.keys.allSatisfy { $0.subtask != attempt.subtask }
         self.check(isAlone, "a subtask has one attempt at a time")
         self.check(!self.started.contains(attempt), "an attempt starts once")
-        // What earlier attempts read went into output that is lost.
+        // The output of earlier attempts is lost, so their reads are discarded.
         for split in self.splits.map(\.id) { self.readers[split]?.removeAll { $0.subtask == attempt.subtask } }
         self.started.append(attempt)
         self.live[attempt] = Worker(readsSplits: attempt.subtask.stage.rawValue == 0)
@@ -201,11 +201,14 @@ extension RandomWorld {
 
     private mutating func assign(_ group: [SplitID], to attempt: SubtaskAttempt) {
         self.check(!group.isEmpty, "a group holds splits")
-        self.check(self.live[attempt]?.isStopping == false, "nothing is assigned to what has ended or is ending")
+        self.check(
+            self.live[attempt]?.isStopping == false,
+            "no split is assigned to an attempt that has ended or is ending"
+        )
         for split in group {
             let isHeld = self.live.values.contains { $0.open.contains(split) }
             self.check(!isHeld, "a split has one reader at a time")
-            self.check(self.readers[split, default: []].isEmpty, "a split that was read isn't read again")
+            self.check(self.readers[split, default: []].isEmpty, "a split that was read is not read again")
         }
         self.live[attempt]?.open += group
     }
@@ -213,10 +216,10 @@ extension RandomWorld {
     private mutating func commit(_ attempts: [SubtaskAttempt]) {
         self.commitCount += 1
         self.check(self.commitCount == 1 && self.abortCount == 0, "sinks are committed once, and not after an abort")
-        self.check(self.live.isEmpty, "nobody writes while sinks are committed")
+        self.check(self.live.isEmpty, "no subtask writes while sinks are committed")
         let isReadOnce = self.splits.allSatisfy { self.readers[$0.id, default: []].count == 1 }
         self.check(isReadOnce, "every split is read exactly once")
-        self.check(attempts.allSatisfy { self.ended.contains($0) }, "what is committed has finished")
+        self.check(attempts.allSatisfy { self.ended.contains($0) }, "only finished attempts are committed")
         self.errands.append(.commit)
     }
 

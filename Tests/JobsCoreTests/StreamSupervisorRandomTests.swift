@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct StreamSupervisorRandomTests {
     @Test(arguments: 0..<UInt64(500))
-    func `what the log says is on disks, whatever is lost, and the program goes on from it`(seed: UInt64) {
+    func `under any losses, logged checkpoints exist on disk and the program resumes from them`(seed: UInt64) {
         var world = SupervisedWorld(seed: seed)
 
         world.run()
@@ -13,8 +13,8 @@ import Testing
         #expect(world.problem == nil, "seed \(seed): \(world.problem ?? "")")
     }
 
-    /// So that the invariants aren't about worlds in which nothing happens.
-    @Test func `the worlds lose nodes, workers and copies, and come to checkpoints`() {
+    /// Ensures that the invariants do not hold vacuously.
+    @Test func `the simulations lose nodes, workers and copies, and complete checkpoints`() {
         var committed = 0
         var incarnations = 0
 
@@ -29,7 +29,9 @@ import Testing
     }
 }
 
-/// Nodes with disks, a log, and a worker that writes checkpoints; nodes go away and come back with their disks.
+/// A simulation of nodes with disks, a log, and a worker that writes checkpoints.
+///
+/// Nodes go down and come back with their disks.
 private struct SupervisedWorld {
     private let seed: UInt64
     private var random: SplitMix64
@@ -61,7 +63,7 @@ private struct SupervisedWorld {
         for step in 0..<1_000 where self.problem == nil {
             self.now += 50
             self.inputs.append(.tick(now: self.now))
-            // At the end everything is well, and it must run.
+            // The faults stop near the end, and the program must then be running.
             if step < 900 { self.disturb() } else if step == 900 { self.heal() }
             self.work()
             self.deliver()
@@ -105,7 +107,10 @@ private struct SupervisedWorld {
         let number = worker.number + 1
         self.disks[worker.node, default: []].insert(number)
         self.inputs.append(
-            .published(StreamCheckpoint(job: self.seed, stream: "s", number: number, digest: 0), incarnation: worker.incarnation)
+            .published(
+                StreamCheckpoint(job: self.seed, stream: "s", number: number, digest: 0),
+                incarnation: worker.incarnation
+            )
         )
     }
 
@@ -122,29 +127,31 @@ private struct SupervisedWorld {
             self.incarnationCount += 1
             let newest = self.log.last?.number ?? 0
             if self.disks[node, default: []].max() ?? 0 != newest {
-                self.problem = "life \(incarnation) begins on node \(node) with \(self.disks[node] ?? []), not with \(newest)"
+                self.problem =
+                    "incarnation \(incarnation) starts on node \(node) with \(self.disks[node] ?? []), not with "
+                    + "\(newest)"
             }
             self.worker = (incarnation, node, newest, false)
             if !self.up.contains(node) { self.loseWorker(isNodeLost: true) }
         case .log(let checkpoint):
             for holder in checkpoint.holders where !self.disks[holder, default: []].contains(checkpoint.number) {
-                self.problem = "node \(holder) doesn't have checkpoint \(checkpoint.number)"
+                self.problem = "node \(holder) does not have checkpoint \(checkpoint.number)"
             }
             if let last = self.log.last, last.number >= checkpoint.number {
-                self.problem = "\(checkpoint.number) came twice"
+                self.problem = "\(checkpoint.number) was logged twice"
             }
             self.log.append(checkpoint)
             self.inputs.append(.logged(checkpoint, isCommitted: true))
         case .reply(let checkpoint, _):
-            if self.log.last != checkpoint { self.problem = "\(checkpoint.number) isn't the newest" }
+            if self.log.last != checkpoint { self.problem = "\(checkpoint.number) is not the newest" }
             self.worker?.waits = false
         case .endWorker: self.loseWorker(isNodeLost: false)
         case .note, .restart: break
-        case .stop, .end, .giveUp, .abandon: self.problem = "\(effect) though nobody asked"
+        case .stop, .end, .giveUp, .abandon: self.problem = "unexpected effect \(effect)"
         }
     }
 
-    /// Reads from holders that are up, as a node does.
+    /// Copies checkpoints from holders that are up, as a node does.
     private mutating func copy(_ order: StreamSupervisor.CopyCommand) {
         let wanted = Set(order.checkpoints.map(\.number)), spared = Set(order.spared.map(\.number))
         guard self.up.contains(order.node), self.random.chance(percent: 90) else {
@@ -156,7 +163,7 @@ private struct SupervisedWorld {
             let isThere = sources.contains { node in
                 self.up.contains(node) && self.disks[node, default: []].contains(checkpoint.number)
             }
-            guard isThere else { return self.inputs.append(.copied(order.number, problem: "nobody has it")) }
+            guard isThere else { return self.inputs.append(.copied(order.number, problem: "no node has it")) }
             disk.insert(checkpoint.number)
         }
         self.disks[order.node] = disk

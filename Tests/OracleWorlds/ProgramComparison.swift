@@ -1,8 +1,8 @@
 package import ReferenceInterpreter
 
-/// Runs generated programs on the reference interpreter and on something else, and reports what differs.
+/// A comparison of generated programs on the reference interpreter and on another implementation.
 package struct ProgramComparison {
-    /// What the other side said; nil if it can't run the program.
+    /// The implementation under test, which returns nil if it cannot run the program.
     package typealias Subject = (GeneratedProgram) -> ProgramOutcome?
 
     private static let reportedLimit = 10
@@ -21,14 +21,15 @@ package struct ProgramComparison {
             guard reference.difference(from: outcome) != nil else { continue }
             var shrinker = ProgramShrinker { Self.difference($0, subject) != nil }
             let smallest = shrinker.shrink(program)
-            let found = Self.difference(program, subject) ?? "nothing any more"
-            let left = Self.difference(smallest, subject) ?? "nothing any more"
+            let found = Self.difference(program, subject) ?? "no longer differs"
+            let left = Self.difference(smallest, subject) ?? "no longer differs"
             self.mismatches.append(Self.report(smallest, left, before: found))
         }
     }
 
     private static func difference(_ program: GeneratedProgram, _ subject: Subject) -> String? {
-        // Shrinking must not drift to what each side may answer differently: hashes, and calls from outside.
+        // Shrinking must not drift to programs on which the two sides may legitimately differ: hashes, and calls from
+        // outside.
         let hashCount = program.text.split(separator: "(hash ").count - 1
         let comparedCount = program.text.split(separator: "(= (hash ").count - 1
         guard hashCount == comparedCount * 2 else { return nil }
