@@ -1,8 +1,8 @@
 // A mock cluster that other processes can reach, a producer at a pace, and a consumer that tells how late copies come.
 //
 // It prints `ready BROKERS`; then it sends the microsecond of each message to the topic "in" and reads the topic "out", to
-// which somebody copies it. Messages of the first seconds don't count. At the end it prints `COUNT P50 P99 MAX`, the
-// latter in microseconds, and waits for the end of its standard input. With `direct` it reads what it sends itself: what is left without anybody between.
+// which another process copies it. Messages of the first seconds are ignored. At the end it prints `COUNT P50 P99 MAX`, the
+// latter in microseconds, and waits for the end of its standard input. With `direct` it reads what it sends itself: the latency without a copier.
 //
 // The topics have one partition: with four the mock cluster itself is late by up to a second at this pace.
 //
@@ -108,7 +108,7 @@ int main(int count, char **arguments) {
     };
     std::printf("%zu %lld %lld %lld\n", delays.size(), at(0.5), at(0.99), at(1));
     std::fflush(stdout);
-    // Whoever copies ends before the cluster does: the end of the standard input says so.
+    // The copier must exit before the cluster does, which the end of standard input signals.
     while (std::getchar() != EOF) {}
     rd_kafka_consumer_close(consumer);
     rd_kafka_destroy(consumer);

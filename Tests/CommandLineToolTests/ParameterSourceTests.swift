@@ -44,11 +44,11 @@ import Testing
     }
 
     @Test func `an argument with an equals sign is used unchanged`() throws {
-        let arguments = ["run", "-D", "user=@somebody", "-Dmail=a@b", "--", "-D", "x@y"]
+        let arguments = ["run", "-D", "user=@alice", "-Dmail=a@b", "--", "-D", "x@y"]
 
         let resolved = try ParameterSources.resolved(arguments, variables: [:])
 
-        #expect(resolved == ["run", "-D", "user=@somebody", "-D", "mail=a@b", "--", "-D", "x@y"])
+        #expect(resolved == ["run", "-D", "user=@alice", "-D", "mail=a@b", "--", "-D", "x@y"])
     }
 
     @Test func `a missing or malformed file is reported by its path, without its contents`() throws {

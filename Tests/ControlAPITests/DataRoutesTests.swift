@@ -78,7 +78,11 @@ import Testing
 
         #expect(unnamed == 400)
         #expect(statuses == [202, 202, 400])
-        #expect(actor.contains(#""mailboxSize":2,"letters":2,"scheduledMessages":0,"delayedLetters":0,"oldest":["add","pen",2],"#))
+        #expect(
+            actor.contains(
+                #""mailboxSize":2,"letters":2,"scheduledMessages":0,"delayedLetters":0,"oldest":["add","pen",2],"#
+            )
+        )
         #expect(
             types == """
                 {"types":[{"program":"shop.fl","type":"cart","actors":0,"queuedMessages":2,"letters":2,"deadLetters":0}],\
@@ -101,7 +105,9 @@ import Testing
         }
 
         #expect(statuses == [200, 200, 400])
-        #expect(actors == #"{"program":"shop.fl","actors":[],"longest":[{"key":"ann","mailboxSize":1,"letters":1}]}"# + "\n")
+        #expect(
+            actors == #"{"program":"shop.fl","actors":[],"longest":[{"key":"ann","mailboxSize":1,"letters":1}]}"# + "\n"
+        )
     }
 
     @Test func `the reply address is not shown as part of the message`() async throws {

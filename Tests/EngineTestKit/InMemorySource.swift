@@ -186,6 +186,6 @@ package final class Hook: Sendable {
 extension ConnectorError {
     /// Returns an error for an injected fault.
     package static func injected(_ message: String, domain: Domain = .external) -> ConnectorError {
-        ConnectorError(domain, retry: .never, "\(message): the test wants it so; change the test")
+        ConnectorError(domain, retry: .never, "\(message): injected failure; change the test")
     }
 }

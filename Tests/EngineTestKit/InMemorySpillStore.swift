@@ -44,7 +44,7 @@ package final class InMemorySpillStore: SpillStore {
 
 extension SpillError {
     /// The error for an injected fault.
-    package static let injected = SpillError(.noSpace, "cannot spill: the test wants it so; change the test")
+    package static let injected = SpillError(.noSpace, "cannot spill: injected failure; change the test")
 }
 
 /// A token that a writer passes to its run, and that counts as live until both are released.

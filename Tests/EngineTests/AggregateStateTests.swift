@@ -20,8 +20,8 @@ import Testing
         for _ in 0..<8 {
             let shuffled = values.map { ($0, random.next()) }.sorted { $0.1 < $1.1 }.map(\.0)
             let cut = random.next(in: 0..<(values.count + 1))
-            var state = try Self.travelled(Self.aggregated(shuffled[..<cut]))
-            state.merge(try Self.travelled(Self.aggregated(shuffled[cut...])))
+            var state = try Self.roundTripped(Self.aggregated(shuffled[..<cut]))
+            state.merge(try Self.roundTripped(Self.aggregated(shuffled[cut...])))
 
             #expect(Self.extremes(of: state) == expected, "replay with seed \(seed)")
         }
@@ -107,7 +107,7 @@ extension AggregateStateTests {
         return state
     }
 
-    static func travelled(_ state: AggregateState) throws -> AggregateState {
+    static func roundTripped(_ state: AggregateState) throws -> AggregateState {
         try self.decoded(self.encoded(state)[...])
     }
 

@@ -170,7 +170,7 @@ final class KeyedRun {
     private var position: Int64 = 0
 
     /// The pieces stored by completed checkpoints, by subtask.
-    private var shelf: [[PieceID: [[UInt8]]]]
+    private var storedPieces: [[PieceID: [[UInt8]]]]
     private var checkpointNumber: Int64 = 0
 
     /// The output by key, in emission order.
@@ -187,7 +187,7 @@ final class KeyedRun {
     ) throws {
         let spill = world.spill
         let stream = try shape.compiled(parallelism: parallelism, tableBytes: spill.map { Int64($0.bytesLimit) })
-        self.shelf = Array(repeating: [:], count: parallelism)
+        self.storedPieces = Array(repeating: [:], count: parallelism)
         self.reader = Reader(stream.makeMapStage())
         _ = self.reader.stage.addSplit(named: "split", latest: WatermarkTracker.none)
         for subtask in 0..<parallelism {
@@ -218,7 +218,7 @@ final class KeyedRun {
             for chunk in pieces.flatMap(\.chunks) { try self.keepers[subtask].stage.restore(chunk) }
             for piece in pieces {
                 try self.keepers[subtask].stage.noteStored(piece.id, name: piece.name, keyCount: piece.keyCount)
-                self.shelf[subtask][piece.id] = piece.chunks
+                self.storedPieces[subtask][piece.id] = piece.chunks
             }
         }
     }
@@ -308,8 +308,8 @@ final class KeyedRun {
             for piece in try self.keepers[subtask].stage.freeze(self.checkpointNumber).pieces {
                 var chunks: [[UInt8]] = []
                 try piece.content?.encode { chunks.append($0) }
-                if piece.content == nil { chunks = try #require(self.shelf[subtask][piece.id]) }
-                if isStored { self.shelf[subtask][piece.id] = chunks }
+                if piece.content == nil { chunks = try #require(self.storedPieces[subtask][piece.id]) }
+                if isStored { self.storedPieces[subtask][piece.id] = chunks }
                 pieces.append(
                     KeyedCheckpoint.Piece(
                         name: piece.name,

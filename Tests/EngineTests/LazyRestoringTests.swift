@@ -13,7 +13,7 @@ struct RecordedChunks: LazilyRestoredState {
     init(_ snapshot: StreamRun.Snapshot, subtask: Int, failsAtSlices: Bool = false) {
         self.rest =
             snapshot.pieces[subtask].flatMap { piece in
-                (snapshot.shelf[subtask][piece.id] ?? []).map { (piece, $0) }
+                (snapshot.storedPieces[subtask][piece.id] ?? []).map { (piece, $0) }
             }[...]
         self.failsAtSlices = failsAtSlices
     }

@@ -46,7 +46,7 @@ private struct LayeredRun: ~Copyable {
     private let layout: WindowLayout
     private var stage: WindowStage
     private var visits: [Visit] = []
-    private var shelf: [PieceID: [[UInt8]]] = [:]
+    private var storedPieces: [PieceID: [[UInt8]]] = [:]
     private var checkpoint: Int64 = 0
     private var firedEnd: Int64 = 0
     private var arena = Arena(limitBytes: 64 << 20)
@@ -145,7 +145,7 @@ private struct LayeredRun: ~Copyable {
             guard let content = piece.content else { continue }
             var chunks: [[UInt8]] = []
             try content.encode { chunks.append($0) }
-            self.shelf[piece.id] = chunks
+            self.storedPieces[piece.id] = chunks
         }
         self.stage.settle(self.checkpoint, isStored: true)
         guard random.chance(percent: 30) else { return }
@@ -154,9 +154,9 @@ private struct LayeredRun: ~Copyable {
         let last = try self.stage.freeze(self.checkpoint).pieces
         var next = self.stream.makeWindowStage(subtask: 0, form: .lines)
         for piece in last {
-            var chunks = self.shelf[piece.id] ?? []
+            var chunks = self.storedPieces[piece.id] ?? []
             try piece.content?.encode { chunks.append($0) }
-            self.shelf[piece.id] = chunks
+            self.storedPieces[piece.id] = chunks
             for chunk in chunks { try next.restore(chunk, of: piece.name) }
         }
         for piece in last { try next.noteStored(piece.id, name: piece.name, keyCount: piece.keyCount) }

@@ -139,7 +139,7 @@ extension StreamShape {
         shape.bound = Int64(random.next(in: 0..<30))
         shape.allowedLateness = random.chance(percent: 50) ? Int64(random.next(in: 0..<60)) : 0
         shape.isGeneral = random.chance(percent: 20)
-        shape.tellsPane = !shape.isGeneral && random.chance(percent: 70)
+        shape.emitsPane = !shape.isGeneral && random.chance(percent: 70)
         if random.chance(percent: 50) { shape.trigger.earlyMilliseconds = 1_000 }
         if random.chance(percent: 40) { shape.trigger.earlyCount = Int64(random.next(in: 1..<5)) }
         shape.trigger.firesOnEachLateRecord = random.chance(percent: 50)

@@ -63,7 +63,7 @@ struct StreamShape {
     var isGeneral = false
 
     /// Whether the reduce emits the pane number first.
-    var tellsPane = false
+    var emitsPane = false
     var trigger = TriggerSpecification()
 
     /// The number of bytes that a subtask's windows use before they spill to disk, or nil for as many as fit in memory.
@@ -96,7 +96,7 @@ struct StreamShape {
             ? .general(try #require(closures["stream-values"]))
             : .aggregates(
                 [.make(.count, column: nil), .make(.sum), .make(.collect)],
-                result: try #require(closures[self.tellsPane ? "stream-panes" : "stream-aggregates"])
+                result: try #require(closures[self.emitsPane ? "stream-panes" : "stream-aggregates"])
             )
         let range = SourceRange(start: 0, end: 0)
         var settings = StreamDefinition.Settings()
@@ -175,7 +175,7 @@ final class StreamRun {
         }
 
         /// The pieces that all checkpoints have stored so far, by subtask.
-        fileprivate(set) var shelf: [[PieceID: [[UInt8]]]] = []
+        fileprivate(set) var storedPieces: [[PieceID: [[UInt8]]]] = []
 
         /// The number of keys that this checkpoint wrote.
         var writtenKeyCount: Int { self.pieces.joined().reduce(0) { $0 + ($1.content == nil ? 0 : $1.keyCount) } }
@@ -207,7 +207,7 @@ final class StreamRun {
     private var results: [FiredResult] = []
     private(set) var lateLines: [String] = []
     private var position: Int64 = 0
-    private var shelf: [[PieceID: [[UInt8]]]] = []
+    private var storedPieces: [[PieceID: [[UInt8]]]] = []
     private var checkpoint: Int64 = 0
 
     /// The way in which a run resumes from a snapshot.
@@ -258,7 +258,7 @@ final class StreamRun {
         from snapshot: Snapshot,
         _ restoring: Restoring
     ) throws {
-        if restoring != .restarted { (self.shelf, self.checkpoint) = (snapshot.shelf, snapshot.number) }
+        if restoring != .restarted { (self.storedPieces, self.checkpoint) = (snapshot.storedPieces, snapshot.number) }
         if restoring == .lazily || restoring == .lazilyOnce {
             let (pieces, chunks) = (snapshot.pieces[subtask], RecordedChunks(snapshot, subtask: subtask))
             if try stage.restore(pieces, lazilyFrom: chunks, isShared: restoring == .lazily) { return }
@@ -426,20 +426,20 @@ final class StreamRun {
     /// Stores or discards a frozen checkpoint, and notifies the subtasks.
     func settle(_ frozen: Snapshot, isStored: Bool) throws -> Snapshot {
         var snapshot = frozen
-        if self.shelf.isEmpty { self.shelf = self.keepers.map { _ in [:] } }
+        if self.storedPieces.isEmpty { self.storedPieces = self.keepers.map { _ in [:] } }
         for (subtask, pieces) in snapshot.pieces.enumerated() {
             var chunks: [(piece: String, chunk: [UInt8])] = []
             for piece in pieces {
                 var written: [[UInt8]] = []
                 try piece.content?.encode { written.append($0) }
-                if piece.content == nil { written = self.shelf[subtask][piece.id] ?? [] }
+                if piece.content == nil { written = self.storedPieces[subtask][piece.id] ?? [] }
                 #expect(!written.isEmpty, "piece \(piece.name) is stored")
-                if isStored { self.shelf[subtask][piece.id] = written }
+                if isStored { self.storedPieces[subtask][piece.id] = written }
                 chunks += written.map { (piece.name, $0) }
             }
             snapshot.states.append(chunks)
         }
-        snapshot.shelf = self.shelf
+        snapshot.storedPieces = self.storedPieces
         for keeper in self.keepers { keeper.stage.settle(self.checkpoint, isStored: isStored) }
         return snapshot
     }

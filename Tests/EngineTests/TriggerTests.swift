@@ -147,7 +147,7 @@ extension StreamShape {
         early: Int64? = nil,
         earlyCount: Int64? = nil
     ) -> StreamShape {
-        var shape = StreamShape(window: window, bound: bound, tellsPane: true)
+        var shape = StreamShape(window: window, bound: bound, emitsPane: true)
         shape.trigger.earlyMilliseconds = early
         shape.trigger.earlyCount = earlyCount
         return shape
@@ -156,7 +156,7 @@ extension StreamShape {
     fileprivate static func randomTrigger(_ random: inout SplitMix64) -> StreamShape {
         var shape = StreamShape.random(&random)
         shape.isGeneral = false
-        shape.tellsPane = true
+        shape.emitsPane = true
         if random.chance(percent: 60) { shape.trigger.earlyMilliseconds = 1_000 }
         if random.chance(percent: 50) { shape.trigger.earlyCount = Int64(random.next(in: 1..<5)) }
         shape.trigger.firesOnEachLateRecord = random.chance(percent: 50)

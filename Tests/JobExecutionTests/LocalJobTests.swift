@@ -134,7 +134,7 @@ import Testing
         let run = try LocalRun(.makeWordCount(), source: source)
 
         #expect(run.summary.state == .failed)
-        #expect(run.summary.failure.contains("the test wants it so"))
+        #expect(run.summary.failure.contains("injected failure"))
         #expect(run.sink.commitCount == 0)
         run.expectNothingIsLeft()
     }
@@ -160,7 +160,7 @@ import Testing
         let run = try LocalRun(.makeWordCount(), source: InMemorySource([Self.text]), sink: sink)
 
         #expect(run.summary.state == .failed)
-        #expect(run.summary.failure.contains("the test wants it so"))
+        #expect(run.summary.failure.contains("injected failure"))
         #expect(run.sink.commitCount == 0)
         run.expectNothingIsLeft()
     }

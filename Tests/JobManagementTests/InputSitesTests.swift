@@ -11,7 +11,7 @@ import Testing
         let sites = InputSites(known: [[Self.nodes[0], Self.nodes[1]], [Self.nodes[2]]])
 
         #expect(!sites.isComplete(among: [Self.nodes[0]]))
-        #expect(sites.want == "waits for node 3: some of its input is stored only there")
+        #expect(sites.want == "is waiting for node 3: some of its input is stored only there")
         #expect(sites.isComplete(among: [Self.nodes[1], ReplicaID(node: 3, incarnation: 1)]))
         #expect(sites.want == nil)
     }

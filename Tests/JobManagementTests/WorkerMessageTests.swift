@@ -8,7 +8,7 @@ import Testing
 @Suite struct WorkerMessageTests {
     @Test(
         arguments: [
-            (ProcessEnd.unneeded, "was ended, as nobody needed it any more"),
+            (ProcessEnd.unneeded, "was ended, as nobody needed it any more"),  // tidy:allow a released protocol string
             (.stoppedWithNode, "was ended with its node"),
             (.other("was ended by signal 9 (Killed)"), "was ended by signal 9 (Killed)"),
         ]

@@ -29,7 +29,7 @@ struct RandomWorld {
     private var isFaulty = true
     private var hasCommitFailed = false
     private var hasPrepared = false
-    private var errands: [DeferredEffect] = []
+    private var deferredEffects: [DeferredEffect] = []
     private var live: [SubtaskAttempt: Worker] = [:]
     private var started: [SubtaskAttempt] = []
     private var ended: [SubtaskAttempt] = []
@@ -73,8 +73,8 @@ struct RandomWorld {
         if self.isFaulty, self.random.chance(percent: 1) { return self.apply(.cancelRequested) }
         if self.isFaulty, self.random.chance(percent: 5), let input = self.staleReport() { return self.apply(input) }
         if self.isFaulty, self.random.chance(percent: 2) { return self.loseWorker() }
-        let isErrandNext = self.live.isEmpty || self.random.chance(percent: 30)
-        if isErrandNext, !self.errands.isEmpty { return self.runErrand() }
+        let isEffectNext = self.live.isEmpty || self.random.chance(percent: 30)
+        if isEffectNext, !self.deferredEffects.isEmpty { return self.runDeferredEffect() }
         guard let attempt = self.anyWorker() else { return }
         self.apply(self.report(of: attempt))
     }
@@ -87,10 +87,10 @@ struct RandomWorld {
         self.apply(.workerLost(WorkerID(place: 0, incarnation: 1), lost, .transient))
     }
 
-    private mutating func runErrand() {
-        let errand = self.errands.removeFirst()
+    private mutating func runDeferredEffect() {
+        let deferredEffect = self.deferredEffects.removeFirst()
         let breaks = self.isFaulty && self.random.chance(percent: 5)
-        switch errand {
+        switch deferredEffect {
         case .prepare:
             self.hasPrepared = true
             self.apply(breaks ? .preparationFailed(.transient) : .sinksPrepared)
@@ -165,7 +165,7 @@ extension RandomWorld {
         case .failed:
             return
         case .prepareSinks:
-            self.errands.append(.prepare)
+            self.deferredEffects.append(.prepare)
         case .start(let attempt):
             self.start(attempt)
         case .assign(let group, let attempt):
@@ -185,7 +185,7 @@ extension RandomWorld {
             self.check(self.live.isEmpty, "no subtask writes while sinks are aborted")
             self.check(self.abortCount == 1, "sinks are aborted once")
             self.check(self.commitCount == 0 || self.hasCommitFailed, "committed sinks are not aborted")
-            self.errands.append(.abort)
+            self.deferredEffects.append(.abort)
         }
     }
 
@@ -220,7 +220,7 @@ extension RandomWorld {
         let isReadOnce = self.splits.allSatisfy { self.readers[$0.id, default: []].count == 1 }
         self.check(isReadOnce, "every split is read exactly once")
         self.check(attempts.allSatisfy { self.ended.contains($0) }, "only finished attempts are committed")
-        self.errands.append(.commit)
+        self.deferredEffects.append(.commit)
     }
 
     private func check(_ condition: Bool, _ rule: String) {

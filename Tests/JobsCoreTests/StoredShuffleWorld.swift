@@ -8,7 +8,7 @@ import Testing
 /// ``BatchCoordinator`` and ``WorkerFleet`` run the job together. The simulation tracks all reads independently, and
 /// checks that every subtask that finishes after the shuffle has received every split once.
 struct StoredShuffleWorld {
-    private enum Order {
+    private enum WorkerCommand {
         case open(RegionNumber, [SubtaskAttempt], served: [ShuffleOutput.ID])
         case begin(RegionNumber)
         case assign([SplitID], SubtaskAttempt)
@@ -37,7 +37,7 @@ struct StoredShuffleWorld {
 
     private struct Worker {
         var isReady = false
-        var commands: [Order] = []
+        var commands: [WorkerCommand] = []
         var opened: [RegionNumber: [SubtaskAttempt]] = [:]
         var subtasks: [SubtaskAttempt: Subtask] = [:]
     }
@@ -71,7 +71,7 @@ struct StoredShuffleWorld {
     private var runs: [SubtaskAttempt: RegionNumber] = [:]
     private var brokenRuns: Set<RegionNumber> = []
     private var readers: [SplitID: Set<SubtaskID>] = [:]
-    private var errands: [BatchCoordinator.Input] = []
+    private var pendingInputs: [BatchCoordinator.Input] = []
     private var isCommitted = false
 
     init(seed: UInt64) {
@@ -122,7 +122,9 @@ struct StoredShuffleWorld {
             return self.apply(.timePassed(self.now))
         }
         if self.isFaulty, self.random.chance(percent: 2) { return self.breakSomething() }
-        if !self.errands.isEmpty, self.random.chance(percent: 30) { return self.apply(self.errands.removeFirst()) }
+        if !self.pendingInputs.isEmpty, self.random.chance(percent: 30) {
+            return self.apply(self.pendingInputs.removeFirst())
+        }
         let known = self.workers.keys.sorted()
         guard !known.isEmpty else { return }
         let worker = known[self.random.next(in: 0..<known.count)]
@@ -172,7 +174,7 @@ struct StoredShuffleWorld {
         self.apply(.ready(worker))
     }
 
-    private mutating func carryOut(_ order: Order, _ worker: WorkerID) {
+    private mutating func carryOut(_ order: WorkerCommand, _ worker: WorkerID) {
         switch order {
         case .open(let run, let attempts, let served):
             self.workers[worker]?.opened[run] = attempts
@@ -299,7 +301,7 @@ struct StoredShuffleWorld {
                     "no subtask is storing output while outputs are removed"
                 )
                 self.disks = [:]
-            case .prepareSinks: self.errands.append(.sinksPrepared)
+            case .prepareSinks: self.pendingInputs.append(.sinksPrepared)
             case .commitSinks(let attempts): self.commit(attempts)
             case .abortSinks: self.check(false, "a job that may restart is never aborted")
             }
@@ -327,7 +329,7 @@ struct StoredShuffleWorld {
         }
     }
 
-    private mutating func send(_ order: Order, to attempt: SubtaskAttempt) {
+    private mutating func send(_ order: WorkerCommand, to attempt: SubtaskAttempt) {
         guard let worker = self.fleet.worker(at: self.fleet.place(of: attempt)) else { return }
         self.workers[worker]?.commands.append(order)
     }
@@ -339,7 +341,7 @@ struct StoredShuffleWorld {
             worker.subtasks.keys.contains { $0.subtask.stage.rawValue > 0 }
         }
         self.check(!isWriting, "no subtask writes while sinks are committed")
-        self.errands.append(.sinksCommitted)
+        self.pendingInputs.append(.sinksCommitted)
     }
 
     private func check(_ condition: Bool, _ rule: String) {

@@ -9,12 +9,12 @@ import Testing
         #expect(StreamDiagnosis(.healthy(Self.now), now: Self.now + 900).verdicts == [.noProblems])
     }
 
-    @Test(arguments: StreamStatus.ailments)
-    func `each symptom has its verdict`(_ ailment: StreamStatus.Ailment) {
+    @Test(arguments: StreamStatus.symptoms)
+    func `each symptom has its verdict`(_ symptom: StreamStatus.Symptom) {
         var status = StreamStatus.healthy(Self.now)
-        ailment.change(&status)
+        symptom.change(&status)
 
-        #expect(StreamDiagnosis(status, now: Self.now + 100).verdicts == ailment.verdicts)
+        #expect(StreamDiagnosis(status, now: Self.now + 100).verdicts == symptom.verdicts)
     }
 
     @Test func `stale metrics produce only the verdict that the stream is not running`() {
@@ -125,7 +125,7 @@ import Testing
 }
 
 extension StreamStatus {
-    struct Ailment: Sendable {
+    struct Symptom: Sendable {
         let verdicts: [StreamDiagnosis.Verdict]
         let change: @Sendable (inout StreamStatus) -> Void
 
@@ -157,22 +157,22 @@ extension StreamStatus {
         return status
     }
 
-    fileprivate static let ailments: [Ailment] = [
-        Ailment(.stopping) { $0.state = "stopping" },
-        Ailment(.sourceUnavailable(reason: "no route")) { $0.warning = "no route" },
-        Ailment(.checkpointsFailing(reason: "disk full")) { $0.checkpointProblem = "disk full" },
-        Ailment(.checkpointOverdue(age: 40_000)) { $0.checkpointAge = 40_000 },
-        Ailment(.checkpointOverdue(age: nil)) {
+    fileprivate static let symptoms: [Symptom] = [
+        Symptom(.stopping) { $0.state = "stopping" },
+        Symptom(.sourceUnavailable(reason: "no route")) { $0.warning = "no route" },
+        Symptom(.checkpointsFailing(reason: "disk full")) { $0.checkpointProblem = "disk full" },
+        Symptom(.checkpointOverdue(age: 40_000)) { $0.checkpointAge = 40_000 },
+        Symptom(.checkpointOverdue(age: nil)) {
             $0.checkpoint = nil
             $0.checkpointAge = 40_000
         },
-        Ailment(.slowSink(percent: 60)) {
+        Symptom(.slowSink(percent: 60)) {
             $0.windowPressure = 60
             $0.sourcePressure = 95
         },
-        Ailment(.slowDelivery(milliseconds: 20_000)) { $0.delivering = 20_000 },
-        Ailment(.slowWindows(percent: 45)) { $0.sourcePressure = 45 },
-        Ailment(.slowSubtask(operator: "window", subtask: 1, count: 4, percent: 80)) {
+        Symptom(.slowDelivery(milliseconds: 20_000)) { $0.delivering = 20_000 },
+        Symptom(.slowWindows(percent: 45)) { $0.sourcePressure = 45 },
+        Symptom(.slowSubtask(operator: "window", subtask: 1, count: 4, percent: 80)) {
             $0.sourcePressure = 45
             $0.operators = ["read", "window"].map { name in
                 var known = OperatorStatus(
@@ -187,19 +187,19 @@ extension StreamStatus {
                 return known
             }
         },
-        Ailment(.driftLimit(held: 3, split: "clicks/3")) { $0.heldCount = 3 },
-        Ailment(.splitHoldsTime("clicks/3", milliseconds: 30_000)) { $0.watermarkStill = 30_000 },
-        Ailment(.idleSplits(2, of: 4)) { $0.idleCount = 2 },
-        Ailment(.noData(milliseconds: 15_000)) {
+        Symptom(.driftLimit(held: 3, split: "clicks/3")) { $0.heldCount = 3 },
+        Symptom(.splitHoldsTime("clicks/3", milliseconds: 30_000)) { $0.watermarkStill = 30_000 },
+        Symptom(.idleSplits(2, of: 4)) { $0.idleCount = 2 },
+        Symptom(.noData(milliseconds: 15_000)) {
             $0.silence = 15_000
             $0.inputPerSecond = 0
             $0.lagRecords = 0
         },
-        Ailment(.readingStalled(milliseconds: 15_000, lag: 40)) {
+        Symptom(.readingStalled(milliseconds: 15_000, lag: 40)) {
             $0.silence = 15_000
             $0.inputPerSecond = 0
             $0.lagRecords = 40
         },
-        Ailment(.lag(records: 60_000, seconds: 60)) { $0.lagRecords = 60_000 },
+        Symptom(.lag(records: 60_000, seconds: 60)) { $0.lagRecords = 60_000 },
     ]
 }

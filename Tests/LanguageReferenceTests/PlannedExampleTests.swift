@@ -43,7 +43,7 @@ struct PlannedExampleTests {
             program,
             connectors: NoConnectors(),
             options: RunOptions(),
-            observer: DeafObserver()
+            observer: NullObserver()
         )
         return try local.plans().get()
     }
@@ -64,7 +64,7 @@ private struct NoConnectors: ConnectorResolver {
     }
 }
 
-private final class DeafObserver: RunObserver {
+private final class NullObserver: RunObserver {
     func jobStarted(_ name: String, snapshot: @escaping @Sendable () -> JobSnapshot) {}
     func jobEnded(_ summary: JobSummary) {}
     func printLine(_ line: [UInt8]) {}

@@ -230,7 +230,7 @@ import Testing
                 """
         )
 
-        let parts = ["endless loop", "no receive clause matches the message", "split it into smaller parts", "16"]
+        let parts = ["infinite loop", "no receive clause matches the message", "split it into smaller parts", "16"]
         #expect(run.lines.count == 4 && zip(run.lines, parts).allSatisfy { $0.contains($1) }, "\(run.lines)")
     }
 

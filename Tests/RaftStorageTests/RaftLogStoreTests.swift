@@ -130,7 +130,7 @@ import Testing
             let end = try #require(state.damagedEnd, "seed \(seed)")
             #expect(end >= world.durable.last, "seed \(seed): \(end) is less than \(world.durable.last)")
         }
-        try Self.goOn(&world, from: state, seed)
+        try Self.checkRepair(&world, from: state, seed)
     }
 
     @Test(arguments: 0..<UInt64(50))
@@ -156,11 +156,11 @@ import Testing
                 "seed \(seed): \(state.entries.map(\.position)) of \(world.durable.entries.map(\.position))"
             )
         }
-        if state.damagedEnd != nil { try Self.goOn(&world, from: state, seed) }
+        if state.damagedEnd != nil { try Self.checkRepair(&world, from: state, seed) }
     }
 
     /// Records the missing range as a replica would, and checks that later writes are not reported as damage.
-    private static func goOn(_ world: inout StoreWorld, from state: RecoveredState, _ seed: UInt64) throws {
+    private static func checkRepair(_ world: inout StoreWorld, from state: RecoveredState, _ seed: UInt64) throws {
         let last = max(world.durable.last.index, state.snapshot?.position.index ?? .zero)
         var hardState = state.hardState
         hardState.term = hardState.term.next()
@@ -232,7 +232,7 @@ import Testing
         #expect(state.entries.isEmpty && state.snapshot == nil && state.damagedEnd == nil, "seed \(seed)")
         #expect(state.hardState.term == world.hardState.term && state.hardState.votedFor == world.hardState.votedFor)
         #expect(state.hardState.repairFloor == world.durable.last, "seed \(seed)")
-        try Self.goOn(&world, from: state, seed)
+        try Self.checkRepair(&world, from: state, seed)
     }
 
     @Test func `a disk error fails both writing and opening the store`() throws {

@@ -114,7 +114,7 @@ final class CrashingDisk: Disk {
                 case .failure(let operation): state.operationCount == operation
                 }
             guard !isRefused else {
-                throw EnvironmentError(attempt, reason: .other(code: 5), detail: "the test wants it so")
+                throw EnvironmentError(attempt, reason: .other(code: 5), detail: "injected failure")
             }
             return try body(&state)
         }

@@ -43,7 +43,7 @@ final class FaultyDisk: Disk {
     }
 
     private static func refusal(_ attempt: String, _ reason: EnvironmentError.Reason) -> EnvironmentError {
-        EnvironmentError(attempt, reason: reason, detail: "the test wants it so")
+        EnvironmentError(attempt, reason: reason, detail: "injected failure")
     }
 
     func createDirectory(_ path: String) throws(EnvironmentError) { try self.disk.createDirectory(path) }

@@ -64,7 +64,7 @@ import Testing
             }
 
             #expect(found?.reason == reason)
-            #expect(found?.message.contains("the test wants it so") == true)
+            #expect(found?.message.contains("injected failure") == true)
             #expect(try LocalDisk().list(scratch.path) == [])
         }
     }

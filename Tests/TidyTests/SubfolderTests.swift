@@ -5,37 +5,42 @@ import Testing
     /// A target and its subfolders, lowest layer first.
     ///
     /// A subfolder may use only itself and those before it.
-    struct Floor: Sendable, CustomTestStringConvertible {
+    struct LayeredTarget: Sendable, CustomTestStringConvertible {
         let folder: String
-        let buffers: [String]
+        let subfolders: [String]
 
         var testDescription: String { self.folder }
     }
 
-    static let floors = [
-        Floor(folder: "Sources/Engine", buffers: ["Runtime", "Records", "Batch", "Streams", "Data", "Actors"]),
-        Floor(
+    static let targets = [
+        LayeredTarget(
+            folder: "Sources/Engine",
+            subfolders: ["Runtime", "Records", "Batch", "Streams", "Data", "Actors"]
+        ),
+        LayeredTarget(
             folder: "Sources/Services/Jobs/WorkerService",
-            buffers: ["Exchange", "Batch", "Streams", "Processes"]
+            subfolders: ["Exchange", "Batch", "Streams", "Processes"]
         ),
     ]
 
-    @Test(arguments: Self.floors)
-    func `a target has exactly the listed subfolders`(floor: Floor) {
-        #expect(SourceFile.names(in: floor.folder).sorted() == floor.buffers.sorted())
+    @Test(arguments: Self.targets)
+    func `a target has exactly the listed subfolders`(target: LayeredTarget) {
+        #expect(SourceFile.names(in: target.folder).sorted() == target.subfolders.sorted())
     }
 
-    @Test(arguments: Self.floors)
-    func `a subfolder does not use a higher layer`(floor: Floor) throws {
-        let files = try floor.buffers.map { try SourceFile.swift(in: ["\(floor.folder)/\($0)"]) }
-        let homes = files.enumerated().reduce(into: [Substring: Int]()) { homes, space in
-            for file in space.element { for name in Self.declaredTypes(in: file) { homes[name] = space.offset } }
+    @Test(arguments: Self.targets)
+    func `a subfolder does not use a higher layer`(target: LayeredTarget) throws {
+        let files = try target.subfolders.map { try SourceFile.swift(in: ["\(target.folder)/\($0)"]) }
+        let homes = files.enumerated().reduce(into: [Substring: Int]()) { homes, layer in
+            for file in layer.element { for name in Self.declaredTypes(in: file) { homes[name] = layer.offset } }
         }
 
-        for (space, files) in files.enumerated() {
+        for (layer, files) in files.enumerated() {
             for line in files.flatMap(\.lines) {
-                for name in Self.typeNames(in: line.code) where homes[name].map({ $0 > space }) ?? false {
-                    Issue.record("\(line) uses \(name), which is in a higher layer: \(floor.buffers[homes[name] ?? 0])")
+                for name in Self.typeNames(in: line.code) where homes[name].map({ $0 > layer }) ?? false {
+                    Issue.record(
+                        "\(line) uses \(name), which is in a higher layer: \(target.subfolders[homes[name] ?? 0])"
+                    )
                 }
             }
         }

@@ -35,6 +35,8 @@ import Testing
             guard spellings.contains(where: text.has) else { return false }
             return text.lines.contains { line in
                 guard spellings.contains(where: line.has), !line.has("tidy:allow ") else { return false }
+                // This is a pattern of Swift, and not English.
+                guard !line.has("case nil where") else { return false }
                 let words = line.lowercased().split { !$0.isLetter }
                 return " \(words.joined(separator: " ")) ".has(" \(phrase) ")
             }

@@ -124,7 +124,7 @@ import WireFormat
             Issue.record("no failure is reported")
             return
         }
-        #expect(failure.message.contains("the test wants it so"))
+        #expect(failure.message.contains("injected failure"))
         #expect(world.source.calls.opened == world.source.calls.closed)
         #expect(world.hasSentNothing)
     }

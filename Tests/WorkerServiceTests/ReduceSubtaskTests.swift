@@ -61,7 +61,7 @@ import WireFormat
             Issue.record("no failure is reported")
             return
         }
-        #expect(failure.message.contains("the test wants it so"))
+        #expect(failure.message.contains("injected failure"))
         #expect(world.sink.openWriterCount == 0)
         #expect(world.report.outputs.isEmpty)
     }
