@@ -17,6 +17,11 @@ class GroupFolders(harness.WithDirectory):
 
 
 class PrivateFiles(harness.WithCluster):
+    @classmethod
+    def start_nodes(cls):
+        # A node guards only its own directory.
+        return nodes.start_cluster(harness.WEIR, cls.directory / "cluster", 1)
+
     def test_a_job_cannot_read_the_files_of_its_node(self):
         home = self.directory / "cluster" / "node-1"
         self.weir("eval", "-e", "(put! (distributed-map \"secrets\" :consistency 'eventual) 1 2)")

@@ -83,7 +83,7 @@ final class MemoryCluster: ClusterAccess {
                 address: "a:\(id)",
                 http: "",
                 status: "up",
-                replies: true,
+                answers: true,
                 votes: true,
                 leads: id == up.last,
                 works: true
