@@ -3,7 +3,9 @@ internal import CoreTypes
 package import FluentSyntax
 package import JobPlan
 
-/// A job graph with compiled lambdas, which creates the stages that subtasks run.
+/// A job graph together with its compiled lambdas.
+///
+/// It creates the stages that subtasks run.
 ///
 /// Isolation: immutable; any thread may create stages.
 package final class CompiledJob: Sendable {
@@ -27,9 +29,9 @@ package final class CompiledJob: Sendable {
     /// A longer line is an error.
     package static let lineBytesLimit = 16 << 20
 
-    /// Whether the map runs as kernels.
+    /// Whether the map function runs as vectorised kernels.
     ///
-    /// If not, it runs entirely on the machine.
+    /// If not, it runs entirely on the register machine.
     package var hasKernels: Bool { self.kernel != nil }
 
     /// Whether the map always produces the same output from the same records.
@@ -40,12 +42,12 @@ package final class CompiledJob: Sendable {
     /// The lookup tables that the job's functions use, ordered by table number.
     package var tables: [ConnectorCall] { self.program.tables }
 
-    /// The size in bytes of the batches that cross the exchange.
+    /// The size in bytes of the batches that are sent through the shuffle.
     package static var batchBytes: Int { MapOutput.batchBytes }
 
-    /// Compiles the lambdas of a graph.
+    /// Compiles the lambdas of the given graph.
     ///
-    /// `source` is the program that contains them, so that dead letters can report where a lambda failed.
+    /// `source` is the program's source file, which dead letters use to report where a lambda failed.
     package init(_ graph: JobGraph, limits: MachineLimits, source: SourceFile? = nil) throws(CompilationError) {
         let parts = GraphParts(graph)
         self.source = source
@@ -142,7 +144,7 @@ package final class CompiledJob: Sendable {
         }
     }
 
-    /// The framing with which the source must deliver data.
+    /// The framing that the source must use to deliver data.
     package var framing: Framing {
         switch self.decode.format {
         case .text, .json: .lines(lengthLimit: Self.lineBytesLimit)
@@ -151,18 +153,18 @@ package final class CompiledJob: Sendable {
         }
     }
 
-    /// The framing with which the source must list splits.
+    /// The framing that the source must use to list splits.
     ///
-    /// CSV files are split like lines, and ``TableParts`` finds the record boundaries.
+    /// CSV files are split like line-oriented files, and ``TableParts`` finds the record boundaries.
     package var listingFraming: Framing {
         guard case .csv = self.decode.format else { return self.framing }
         return .lines(lengthLimit: Self.lineBytesLimit)
     }
 
-    /// The finder of record boundaries in parts of CSV files, or nil if the job reads no CSV.
+    /// The scanner that finds record boundaries in splits of CSV files, or nil if the job does not read CSV.
     package var tableParts: TableParts? { TableParts(self.decode) }
 
-    /// Wraps a source as the job's input format requires.
+    /// Returns the given source, wrapped in an adapter if the job's input format requires one.
     package func recordSource(_ source: any Source) -> any Source {
         guard case .json = self.decode.format else { return source }
         return JSONDocumentSource(source, use: self.recordUse)
@@ -248,9 +250,9 @@ package final class CompiledJob: Sendable {
         return .aggregate(columns, tableBytes: Int(self.graph.memory.combineTableBytes), routing)
     }
 
-    /// The minimum memory for distinct values.
+    /// The minimum memory budget for distinct values.
     ///
-    /// A smaller amount is not worth spilling to a file.
+    /// Spilling less than this to a file is not worthwhile.
     private static let distinctBytesMinimum = 4 << 20
 
     private func groupCombiner() -> GroupCombiner? {
@@ -258,7 +260,7 @@ package final class CompiledJob: Sendable {
         return GroupCombiner(step)
     }
 
-    /// Creates the stage after the shuffle.
+    /// Creates the reduce stage, which follows the shuffle.
     ///
     /// It writes to `deadLetters` if the error policy requires it.
     package func makeReduceStage(
@@ -313,7 +315,7 @@ package final class CompiledJob: Sendable {
     }
 }
 
-/// The steps of a graph, sorted by kind.
+/// The steps of a job graph, grouped by kind.
 private struct GraphParts {
     let decode: DecodeStep
     let map: MapFunction
@@ -345,9 +347,9 @@ private struct GraphParts {
         self.isSorted = output.isSorted
     }
 
-    /// Whether records are decoded field by field.
+    /// Whether only the fields that the map uses are decoded.
     ///
-    /// This requires the value of every absent field to be simple.
+    /// This requires each field's default for a missing value to be a simple value.
     var projects: Bool {
         guard let fields = self.map.fields else { return false }
         var arena = Arena(limitBytes: 16 << 20)
@@ -365,7 +367,7 @@ private struct GraphParts {
 extension Closure {
     /// A copy of the closure that returns nil.
     ///
-    /// A job's function is called only for what it emits, so its loop need not build a list.
+    /// A job uses only the pairs that its function emits, so a loop in the function need not build a result list.
     var discardingResult: Closure {
         let range = self.lambda.body.range
         let nothing = Expression(.constant(.nil), range: range)
@@ -384,7 +386,9 @@ extension Closure {
 }
 
 extension AggregateReduce {
-    /// The single aggregate, if the reduce does nothing except emit it under its key.
+    /// The reduce function's only aggregate, if the function just emits that aggregate under its key.
+    ///
+    /// Otherwise nil.
     fileprivate var passedThrough: AggregateCall? {
         let parameters = self.closure.lambda.parameters
         guard self.aggregates.count == 1,
@@ -395,7 +399,9 @@ extension AggregateReduce {
         return self.aggregates[0]
     }
 
-    /// An equivalent reduce over a sequence of values, for aggregates whose states are not shipped.
+    /// An equivalent reduce function that takes a sequence of values.
+    ///
+    /// It is used when the shuffle sends values instead of partial aggregates.
     fileprivate var overValues: Closure {
         let lambda = self.closure.lambda
         // A program's own variables never have negative IDs.

@@ -6,7 +6,7 @@ package enum DataPlace: Hashable, Sendable {
     case entry(map: String, key: [UInt8])
     case queue(String)
 
-    /// The queue of items that were delivered too many times.
+    /// The dead-letter queue for items that exceeded their delivery attempts.
     case failures(queue: String)
     case lock(String)
 
@@ -47,7 +47,7 @@ package struct DataItem: Hashable, Sendable {
     }
 }
 
-/// A view of the transactional store from which functions read.
+/// A read-only view of the transactional store.
 ///
 /// Reads may be slightly stale, so they are validated at commit.
 package protocol DataSource: Sendable {
@@ -56,11 +56,12 @@ package protocol DataSource: Sendable {
 
     func row(at place: DataPlace) throws(EvaluationError.Code) -> DataRow?
 
-    /// Returns the first item after `number` that is not leased.
+    /// Returns the first unleased item whose sequence number is greater than `number`.
     func firstItem(of queue: DataPlace, after number: UInt64) throws(EvaluationError.Code) -> DataItem?
 
-    /// Returns false if the item that was delivered with this attempt has definitely been leased or finished by another
-    /// consumer.
+    /// Returns whether the lease from the given delivery attempt may still be held.
+    ///
+    /// False means that another consumer has definitely leased or completed the item.
     func mayHold(
         _ number: UInt64,
         attempt: UInt16,

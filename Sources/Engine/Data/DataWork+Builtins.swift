@@ -116,7 +116,7 @@ extension DataWork {
 
     /// Removes and returns the first item.
     ///
-    /// Items that were already in the queue come before those that this work added.
+    /// Items that were already in the queue come before those that this transaction added.
     private mutating func takeFirst(of place: DataPlace) throws(EvaluationError.Code) -> [UInt8]? {
         let queue = self.changes.queues[place] ?? QueueChanges()
         if !queue.isEmpty {
@@ -148,7 +148,9 @@ package struct LeasedItem {
     package let number: UInt64
     package let attempt: UInt16
 
-    /// The error for finishing an item whose lease was lost, in cases where the work must not take effect twice.
+    /// The error for completing an item after its lease was lost.
+    ///
+    /// It prevents the item from being processed twice.
     package static let lost = EvaluationError.Code.host(
         message: "done!: the lease on this item expired and the item was given to another consumer; use a longer lease"
     )
@@ -184,7 +186,7 @@ package struct LeasedItem {
 }
 
 extension Value {
-    /// Returns a named option from the options that follow the arguments of a call.
+    /// Returns the value of the named option, if this value is a map of call options.
     package func option(_ name: String) -> Value? { self.has(.map) ? self.member(name) : nil }
 
     /// Interprets the value as a duration: a number of milliseconds, or a string such as `"5 min"`.

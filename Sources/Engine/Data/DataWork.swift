@@ -1,8 +1,8 @@
 internal import FluentSyntax
 
-/// The uncommitted reads and writes that functions have made on the transactional store.
+/// The uncommitted reads and writes of a transaction on the store.
 ///
-/// Later functions see the writes of earlier ones.
+/// A transaction can span several function calls, and later calls see the writes of earlier ones.
 ///
 /// ## Order of calls
 /// Call ``begin()``, then ``perform(_:_:on:at:in:)`` for each operation of a function, then ``keep()`` or ``undo()``.
@@ -13,7 +13,9 @@ package struct DataWork: Sendable {
         /// The version of a row, or 0 if the row did not exist.
         case row(DataPlace, version: UInt64)
 
-        /// The first item after a number, or 0 if there was none.
+        /// A queue read.
+        ///
+        /// `number` is the sequence number of the first item that followed `after`, or 0 if there was none.
         case item(DataPlace, after: UInt64, number: UInt64)
     }
 
@@ -28,10 +30,10 @@ package struct DataWork: Sendable {
         case remove(DataPlace)
         case append(DataPlace, [UInt8])
 
-        /// Removes an item that has been delivered `attempt` times from its queue.
+        /// Dequeues an item that has been delivered `attempt` times.
         case take(DataPlace, number: UInt64, attempt: UInt16)
 
-        /// Removes an item that this program has leased from its queue.
+        /// Completes an item that this program has leased, removing it from its queue.
         case finish(DataPlace, number: UInt64, attempt: UInt16)
     }
 
@@ -39,7 +41,7 @@ package struct DataWork: Sendable {
     struct QueueChanges {
         var taken: [Change] = []
 
-        /// The number of the last item taken from the front of the queue, or 0.
+        /// The sequence number of the last dequeued item, or 0 if none has been dequeued.
         var last: UInt64 = 0
         var isEmpty = false
         var added: [[UInt8]] = []
@@ -55,28 +57,29 @@ package struct DataWork: Sendable {
         var byteCount = 0
     }
 
-    /// The retry history of work that has conflicted.
+    /// The retry state of a transaction that has had a conflict.
     package struct Retry: Sendable {
-        /// An identifier that is the same for all attempts of the work.
+        /// An identifier that is shared by all attempts of the transaction.
         package let owner: UInt64
         package let attempt: Int
         package let elapsedMilliseconds: Int64
     }
 
-    /// The retry history, or nil for a first attempt.
+    /// The retry state, or nil for a first attempt.
     package internal(set) var retry: Retry?
 
     let source: any DataSource
     private var known: [DataPlace: DataRow?] = [:]
     var changes = Changes()
 
-    /// A stack of savepoints, with the changes as they were at the start of each unfinished function.
+    /// A stack of savepoints, each holding a snapshot of the changes at the start of a function call that is still
+    /// running.
     private var earlier: [Changes] = []
     package private(set) var reads: Set<Read> = []
 
-    /// The totals at the start of the outermost running function.
+    /// The read and write counts when the outermost running function started.
     ///
-    /// The limits apply to each such function separately.
+    /// The size limits apply to each outermost function separately.
     private var base = (readCount: 0, changeCount: 0, byteCount: 0)
 
     package init(reading source: any DataSource) { self.source = source }
@@ -86,7 +89,7 @@ package struct DataWork: Sendable {
     /// The writes to eventually consistent data, which the caller applies after the commit.
     package var eventualWrites: [EventualWrite] { self.changes.eventual }
 
-    /// Whether the function that is running has opened a transaction of its own.
+    /// Whether the running function has started a nested transaction.
     var isInNestedTransaction: Bool { self.earlier.count > 1 }
 
     /// Whether the transaction has enough capacity left to include another function.
@@ -115,8 +118,9 @@ package struct DataWork: Sendable {
         }
     }
 
-    /// Returns whether the element of ``operations`` at this index finishes an item, and so fails only if the lease was
-    /// lost.
+    /// Returns whether the operation at the given index of ``operations`` completes a leased item.
+    ///
+    /// Such an operation fails only if the lease was lost.
     package func finishes(at place: Int) -> Bool {
         let operations = self.operations
         guard operations.indices.contains(place), case .finish = operations[place] else { return false }
@@ -125,7 +129,7 @@ package struct DataWork: Sendable {
 
     // MARK: Rows
 
-    /// Returns the value at a location, including the uncommitted writes of this work.
+    /// Returns the value at the given location, taking this transaction's uncommitted writes into account.
     mutating func value(at place: DataPlace) throws(EvaluationError.Code) -> [UInt8]? {
         switch self.changes.rows[place] {
         case .set(_, let value, _), .replace(_, let value): return value
@@ -166,7 +170,7 @@ package struct DataWork: Sendable {
         try self.count(byteCount)
     }
 
-    /// Accounts for one more change, and throws if that exceeds a limit.
+    /// Counts a write of the given size towards the transaction's limits, and throws if a limit is exceeded.
     mutating func count(_ byteCount: Int) throws(EvaluationError.Code) {
         self.changes.count += 1
         self.changes.byteCount += byteCount

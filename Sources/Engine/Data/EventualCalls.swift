@@ -6,8 +6,9 @@ package import FluentSyntax
 /// A counter is a collection with one key, and a set is a collection whose keys are its members. Reading or
 /// incrementing an existing key does not allocate.
 package struct EventualCalls: ~Copyable {
-    /// The writes of a durable actor that wait for its commit and that its reads must see, or nil if writes apply
-    /// immediately.
+    /// The writes that a durable actor has deferred until its commit, or nil if writes apply immediately.
+    ///
+    /// The actor's own reads see these writes.
     var deferred: [EventualWrite]?
 
     /// Whether a call that would block or write must throw `cancelled`, because the clause may be run again.
@@ -74,9 +75,9 @@ package struct EventualCalls: ~Copyable {
         }
     }
 
-    /// Implements the common case of `get`.
+    /// Implements the fast path of `get`.
     ///
-    /// Returns nil if the general path must be taken.
+    /// Returns nil if the caller must use the general path.
     @inline(__always)
     mutating func plainValue(of key: Value, _ handle: EventualHandle, in arena: inout Arena) -> Value? {
         self.buffer.removeAll(capacityLimit: 2 * DataLimits.keyBytes)
@@ -96,7 +97,7 @@ package struct EventualCalls: ~Copyable {
         unsafe self.key.append(contentsOf: self.buffer.bytes.buffer)
     }
 
-    /// Throws the same error for an invalid key as a strong map does.
+    /// Encodes a key on the slow path, so that an invalid key causes the same error as in a strongly consistent map.
     @inline(never)
     private mutating func setKeySlowly(_ value: Value, for builtin: Builtin) throws(EvaluationError.Code) {
         do { self.key = try value.encodedKey(for: builtin, at: SourceRange(start: 0, end: 0)) } catch {

@@ -2,6 +2,8 @@ package import FluentSyntax
 
 /// The name and kind of an eventually consistent map, counter or set.
 package struct EventualCollection: Hashable, Sendable {
+    /// The kind of collection.
+    ///
     /// The raw values are stored on disk.
     package enum Kind: UInt8, Sendable {
         case map
@@ -23,7 +25,7 @@ package struct EventualCollection: Hashable, Sendable {
     }
 }
 
-/// The value of a key of an eventually consistent collection.
+/// The value stored under a key in an eventually consistent collection.
 package enum EventualValue: Hashable, Sendable {
     /// A value as encoded by ``ValueCodec``.
     case bytes([UInt8])
@@ -55,7 +57,7 @@ package enum EventualChange: Hashable, Sendable {
     case increment(Int128)
     case remove
 
-    /// Rejects a put on a counter, and an increment of a plain value.
+    /// Throws if this change is a put on a counter or an increment of a non-counter value.
     package func check(against value: EventualValue?) throws(EvaluationError.Code) {
         switch (self, value) {
         case (.put, .count?):
@@ -82,14 +84,14 @@ package enum EventualChange: Hashable, Sendable {
     }
 }
 
-/// A write of a durable actor, which is applied after its step has committed.
+/// A durable actor's write to eventually consistent data, which is applied after the actor's transaction has committed.
 package struct EventualWrite: Hashable, Sendable {
     package let collection: Int
     package let key: [UInt8]
     package let change: EventualChange
 }
 
-/// A key in its canonical encoding, with its value or nil if it has none.
+/// A canonically encoded key and its value, which is nil if the key has none.
 package struct EventualRow: Hashable, Sendable {
     package let key: [UInt8]
     package let value: EventualValue?
@@ -97,12 +99,12 @@ package struct EventualRow: Hashable, Sendable {
     package init(key: [UInt8], value: EventualValue?) { (self.key, self.value) = (key, value) }
 }
 
-/// The changes of a collection after some position.
+/// The changes made to a collection since a given position in its change feed.
 package struct EventualChanges: Hashable, Sendable {
-    /// The changed rows, or nil if the node no longer has all of them.
+    /// The changed rows, or nil if the node has already discarded some of the changes.
     package let rows: [EventualRow]?
 
-    /// The position to continue from.
+    /// The position from which to request further changes.
     package let position: UInt64
 
     package init(rows: [EventualRow]?, position: UInt64) { (self.rows, self.position) = (rows, position) }
@@ -128,12 +130,12 @@ package protocol EventualStore: AnyObject, Sendable {
 
     func write(_ change: EventualChange, to key: [UInt8], in collection: Int) throws(EvaluationError.Code)
 
-    /// Increments a key without an allocation, if it was incremented recently.
+    /// Increments a key without allocating, if the key was incremented recently and is still buffered.
     ///
-    /// - Returns: False in all other cases, which need ``write(_:to:in:)``.
+    /// - Returns: False in all other cases, which require ``write(_:to:in:)``.
     func addIfBuffered(_ amount: Int64, to key: Bytes, in collection: Int) -> Bool
 
-    /// Throws the error that a write would throw because the disk or the node is full.
+    /// Throws if the given write would be rejected because the node is out of memory or disk space.
     func checkWritable(_ change: EventualChange) throws(EvaluationError.Code)
 
     /// Applies writes that have already been checked, in order and without blocking.
@@ -142,9 +144,9 @@ package protocol EventualStore: AnyObject, Sendable {
     /// Returns the entries whose encoded keys start with `prefix`, in no particular order.
     func scan(_ collection: Int, prefix: [UInt8]) throws(EvaluationError.Code) -> [EventualRow]
 
-    /// Returns the changes after a position.
+    /// Returns the changes made after the given position.
     ///
-    /// A nil position starts watching and returns the current position.
+    /// If the position is nil, starts tracking changes and returns the current position.
     func changes(of collection: Int, after position: UInt64?) throws(EvaluationError.Code) -> EventualChanges
 
     /// Blocks until all earlier writes are on the node's disk.
@@ -157,7 +159,7 @@ extension EventualStore {
     package func copyValue(of key: Bytes, in collection: Int, to buffer: inout ByteBuffer) -> Bool { false }
 }
 
-/// A collection that a store has opened.
+/// A handle to an open collection in an eventually consistent store.
 package struct EventualHandle: Sendable {
     let store: any EventualStore
     let collection: Int

@@ -1,7 +1,9 @@
 package import FluentSyntax
 
 extension JobDataAccess {
-    /// Gives the functions of a job the eventually consistent data that `store` returns on first use.
+    /// Creates an accessor through which a job's functions use eventually consistent data.
+    ///
+    /// `store` is called when a collection is first used.
     package init(eventual store: @escaping @Sendable () -> Result<any EventualStore, EvaluationError.Code>) {
         self.init { JobEventualCalls($0, store) }
     }

@@ -22,7 +22,9 @@ extension Value {
         return try Self.checked(buffer, DataLimits.valueBytes, for: builtin, noun, at: range)
     }
 
-    /// Encodes a message or state that stays within its program, and so may contain named functions.
+    /// Encodes an actor message or state.
+    ///
+    /// Because it never leaves its program, it may contain named functions.
     ///
     /// Throws if the value contains something that cannot be stored, or is too large.
     func encodedForActors(by builtin: Builtin, _ noun: String, at range: SourceRange) throws(EvaluationError) -> [UInt8]
@@ -75,7 +77,9 @@ extension Value {
 extension ValueCodec {
     package static let encodingOfTrue = [Mark.true]
 
-    /// Returns the encoding of a string, which is the same as a value and as a key.
+    /// Returns the encoding of the given string.
+    ///
+    /// Strings have the same encoding whether they are used as values or as keys.
     package static func encoding(ofText text: String) -> [UInt8] { [Mark.string] + Array(text.utf8) }
 }
 

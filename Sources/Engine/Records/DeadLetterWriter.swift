@@ -1,16 +1,16 @@
 internal import ConnectorKit
 internal import FluentSyntax
 
-/// A writer that sends the keys whose reduce failed to a part of the dead-letter sink.
+/// A writer that records keys in the dead-letter sink when the reduce function fails for them.
 ///
-/// The part is opened for the first such key.
+/// Its output part is opened when the first key is written.
 final class DeadLetterWriter {
     private let sink: any Sink
     private let partition: Int
     private let attempt: Int
     private let job: String
 
-    /// The program that defines the job's functions, used to report where one failed.
+    /// The source file that defines the job's functions, used to report the location of a failure.
     private let source: SourceFile?
     private var writer: (any SinkWriter)?
     private(set) var parts: [SinkPart] = []

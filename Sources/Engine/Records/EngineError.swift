@@ -3,9 +3,9 @@ package import FluentSyntax
 
 /// The reason why a stage cannot continue.
 package enum EngineError: Error, Sendable {
-    /// A lambda failed on a record or key, and the job's policy is to stop.
+    /// A lambda failed on a record or key, and the job's error policy is `fail`.
     case evaluation(EvaluationError, RecordPlace)
-    /// A record is not in the job's format, and the policy is to stop.
+    /// A record is not in the job's input format, and the error policy is `fail`.
     case undecodable(reason: String, RecordPlace)
     /// The rest of a file cannot be read at all.
     ///
@@ -13,19 +13,19 @@ package enum EngineError: Error, Sendable {
     case unreadable(resource: String, reason: String)
     case connector(ConnectorError)
     case spill(SpillError)
-    /// An exchange or a run contains invalid bytes, which indicates a bug or faulty memory.
+    /// A shuffled batch or a spilled run contains invalid bytes, which indicates a bug or faulty memory.
     case corrupt(String)
     /// A stream that was assumed to be ordered by time has an out-of-order record.
     ///
-    /// It must restart without that assumption.
+    /// The stream must restart without that assumption.
     case disordered(TimedPlace)
-    /// A lambda noticed that its job was cancelled.
+    /// A lambda was interrupted because its job was cancelled.
     case cancelled
 }
 
 /// The location of a record, in enough detail for a user to find it.
 package struct RecordPlace: Hashable, Sendable {
-    /// The name of the file, or a description of a key's group.
+    /// The file name or, for an error in a reduce function, a description of the key.
     package let resource: String
 
     /// The offset of the record's first byte.
@@ -50,7 +50,7 @@ package struct TimedPlace: Hashable, Sendable {
     }
 }
 
-/// A record that was skipped under the policy `skip` or `dead-message`.
+/// A record that was skipped under the `skip` or `dead-letter` error policy.
 package struct RejectedRecord: Sendable {
     package let place: RecordPlace
     package let bytes: [UInt8]

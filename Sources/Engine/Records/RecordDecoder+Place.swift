@@ -1,9 +1,9 @@
 internal import ConnectorKit
 internal import JobPlan
 
-/// The fields derived from a split's path.
+/// The fields derived from a split's file path.
 ///
-/// A record receives each of them unless it has its own field of that name.
+/// Each is added to every record that does not already have a field of that name.
 struct PlaceFields: ~Copyable {
     private var memory = Arena(limitBytes: 1 << 20)
 
@@ -16,7 +16,9 @@ struct PlaceFields: ~Copyable {
     /// The error, if a value does not have the type that the program declares for its field.
     private(set) var failure: CSVError?
 
-    /// Switches to the fields of another location, which invalidates the values returned earlier.
+    /// Loads the fields for the given split location.
+    ///
+    /// This invalidates any values returned earlier.
     mutating func set(_ place: SplitPlace?, format: RecordFormat) {
         self.memory.reset()
         self.pairs.removeAll()
@@ -49,7 +51,7 @@ struct PlaceFields: ~Copyable {
         return index.map { self.pairs[$0 + 1] }
     }
 
-    /// Returns the record with the fields that it lacks added, or nil if the arena is full.
+    /// Returns the given record with any missing path-derived fields added, or nil if the arena is full.
     func added(to record: Value, in arena: inout Arena) -> Value? {
         guard record.has(.map) else { return record }
         let known = record.pairs

@@ -37,16 +37,18 @@ struct RecordDecoder: ~Copyable {
     /// Whether only selected fields are decoded from JSON lines.
     private let extractsFields: Bool
 
-    /// The line at the current position, if ``nextKnown(in:)`` has scanned it and left it to ``next(in:)``.
+    /// The current line, if ``nextKnown(in:)`` has scanned it but left its decoding to ``next(in:)``.
     private var seenLine: JSONLine?
 
     /// The error that makes the whole resource unreadable.
     private var csvFailure: CSVError?
 
-    /// The oversized line of which the block holds only the start, until that line is rejected.
+    /// The pending error for an oversized line, if the block contains only the start of such a line.
     private var oversized: (excerptCount: Int, error: OversizedLineError)?
 
-    /// Whether a line may hold several JSON values, which is unsafe if reading could resume in mid-line.
+    /// Whether a line may hold several JSON values.
+    ///
+    /// This is unsafe if reading can resume mid-line.
     private let cutsValues: Bool
 
     /// The bytes of the record as they appear in the file, without the line terminator.
@@ -78,8 +80,7 @@ struct RecordDecoder: ~Copyable {
         self.fillAbsentValues()
     }
 
-    /// Computes the value of each field for records that lack it: the value from the split's path, or else the reader's
-    /// default.
+    /// Computes each field's fallback value, from the split's path or else the program's default.
     private mutating func fillAbsentValues() {
         self.absentMemory.reset()
         for (index, field) in self.projected.enumerated() {
@@ -99,7 +100,7 @@ struct RecordDecoder: ~Copyable {
         self.csv.context = context
     }
 
-    /// Sets the location of the records that follow.
+    /// Sets the split location for subsequent records.
     mutating func setPlace(_ place: SplitPlace?) {
         self.csv.context.schema = place?.schema?.object as? TableSchema
         guard self.hasPlaceFields || place?.fieldNames.isEmpty == false else { return }
@@ -211,7 +212,7 @@ struct RecordDecoder: ~Copyable {
         return true
     }
 
-    /// Rejects an oversized line, and otherwise returns false.
+    /// Ends a block, throwing if it held an oversized line and otherwise returning false.
     ///
     /// For blocks of ordinary lines, the check runs only once per block.
     @inline(never)
@@ -475,7 +476,7 @@ struct RecordDecoder: ~Copyable {
     }
 }
 
-/// An error that makes the rest of a resource unreadable, regardless of the policy for bad records.
+/// An error that makes the rest of a resource unreadable, regardless of the job's error policy.
 struct FatalDecodingError: Error {
     let reason: String
 }

@@ -1,7 +1,7 @@
 internal import FluentSyntax
 internal import JobPlan
 
-/// The policy for records that fail.
+/// The policy for handling records that cause an error.
 enum RecordPolicy: Hashable {
     case fail
     case skip

@@ -1,6 +1,7 @@
-/// The first skipped records by file and offset, regardless of which subtask encountered them first.
+/// A sample of the skipped records that come first in file and offset order, regardless of which subtask encountered
+/// them.
 ///
-/// Groups whose reduce failed come after all records, ordered by the text of their keys.
+/// Keys for which the reduce function failed come after all records, ordered by their text.
 package struct RejectedExamples: Sendable {
     /// The maximum number of examples.
     package static let countLimit = 5
@@ -31,9 +32,9 @@ extension RejectedRecord {
 extension RecordPlace {
     private static let groupPrefix = "the values of key "
 
-    /// Creates the location of a key's values.
+    /// Creates a location that identifies the group with the given key.
     ///
-    /// The caller truncates a key that is too long to show.
+    /// The caller must truncate a key that is too long to display.
     init(ofKey key: String) {
         self.init(resource: Self.groupPrefix + key, offset: 0)
     }

@@ -12,7 +12,7 @@ package final class DataWarnings: Hashable, Sendable {
         var comparedFields: [String] = []
     }
 
-    /// A warning that records can trigger repeatedly, and that is therefore deduplicated without the lock.
+    /// A warning that can be triggered by many records, and is therefore deduplicated without taking the lock.
     enum Frequent: UInt8 {
         case textExtreme = 1
         case formula = 2
@@ -21,12 +21,12 @@ package final class DataWarnings: Hashable, Sendable {
         case swallowedLines = 16
     }
 
-    /// The maximum number of subjects.
+    /// The maximum number of distinct warning subjects.
     ///
     /// Warnings about further subjects are dropped.
     private static let subjectLimit = 32
 
-    /// The separator between the parts of a warning in a note from a worker process.
+    /// The field separator in a warning that is forwarded from a worker process.
     private static let noteSeparator: Character = "\u{1F}"
 
     private let state = Mutex(State())  // tidy:allow subtasks share it, and lock it only to warn
@@ -34,19 +34,21 @@ package final class DataWarnings: Hashable, Sendable {
 
     package init() {}
 
-    /// Sets the receiver for the text of each warning.
+    /// Sets the callback that receives the text of each warning.
     ///
-    /// Earlier warnings are not repeated.
+    /// Earlier warnings are not replayed.
     package func deliver(to receiver: @escaping @Sendable (String) -> Void) {
         self.state.withLock { $0.receiver = { _, text in receiver(text) } }
     }
 
-    /// Sends each warning as a note that ``accept(note:)`` recognises in another process.
+    /// Forwards each warning through `send`, encoded so that ``accept(note:)`` can decode it in another process.
     package func forward(to send: @escaping @Sendable (String) -> Void) {
         self.state.withLock { $0.receiver = { send("\(Self.noteSeparator)\($0)\(Self.noteSeparator)\($1)") } }
     }
 
-    /// Reports the warning in a note from a worker process, or returns false if the note contains none.
+    /// Reports a warning that was forwarded from a worker process.
+    ///
+    /// Returns false if `note` is not an encoded warning.
     package func accept(note: String) -> Bool {
         let parts = note.split(separator: Self.noteSeparator, maxSplits: 2, omittingEmptySubsequences: false)
         guard parts.count == 3 else { return false }
@@ -54,7 +56,7 @@ package final class DataWarnings: Hashable, Sendable {
         return true
     }
 
-    /// Reports a warning, unless there has been one about the same subject.
+    /// Reports a warning, unless one about the same subject has already been reported.
     func report(_ text: String, about subject: String) {
         let receiver = self.state.withLock { state in
             state.subjects.count < Self.subjectLimit && state.subjects.insert(subject).inserted ? state.receiver : nil
@@ -68,7 +70,7 @@ package final class DataWarnings: Hashable, Sendable {
         self.report(text(), about: "\(warning)")
     }
 
-    /// Sets the names of the fields whose values may reach `min` or `max`.
+    /// Sets the names of the fields whose values may be passed to `min` or `max`.
     func setComparedFields(_ names: [String]) { self.state.withLock { $0.comparedFields = names } }
 
     /// Warns if the result of `min` or `max` is a string that looks like a number.

@@ -5,23 +5,25 @@ internal import FluentSyntax
 /// A task is a clause without an actor. It runs on a shard of the transient actors, may wait, and can be preempted
 /// (`docs/decisions/0096-handlers-are-tasks-in-the-shards-of-actors.md`).
 package struct CompiledTasks: Sendable {
-    /// The type under which tasks receive the replies of actors; no program can define this name.
+    /// The actor type name that tasks use to receive replies from actors.
+    ///
+    /// No program can define a type with this name.
     package static let typeName = "(task)"
 
     package private(set) var services: [ServiceDefinition] = []
     package private(set) var healthChecks: [HealthCheckDefinition] = []
     package private(set) var consumers: [ConsumerDefinition] = []
 
-    /// The functions that tasks start with.
+    /// The entry functions of the tasks.
     ///
-    /// An index stays valid if the program defines more, because definitions are only appended.
+    /// Their indices stay valid when the program adds definitions, because definitions are only appended.
     private(set) var entries: [FunctionIndex] = []
 
     private static let defaultTimeoutMilliseconds: Int64 = 30_000
 
     /// Adds a service, health check or consumer.
     ///
-    /// `closure` has captured the options of the definition.
+    /// The options of the definition are the first captured value of `closure`.
     mutating func add(
         _ builtin: Builtin,
         called name: String,

@@ -1,13 +1,13 @@
 internal import FluentSyntax
 
-/// The position of an event stream in the changes of an eventually consistent map.
+/// An event stream's read position in the change feed of an eventually consistent map.
 package struct EventualCursor: Hashable, Sendable {
     private let handle: EventualHandle
     private var position: UInt64
 
-    /// Creates a cursor after the newest change.
+    /// Creates a cursor positioned after the map's most recent change.
     ///
-    /// This may block while the entries of other nodes are copied.
+    /// This may block while entries are copied from other nodes.
     init(_ handle: EventualHandle) throws(EvaluationError.Code) {
         self.handle = handle
         self.position = try handle.store.changes(of: handle.collection, after: nil).position

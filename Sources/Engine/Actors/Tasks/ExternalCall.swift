@@ -1,12 +1,12 @@
 package import CoreTypes
 package import FluentSyntax
 
-/// A request that the machine cannot evaluate itself.
+/// A request that the register machine cannot evaluate itself, such as a remote call.
 ///
-/// The caller waits for its ``CallOutcome``.
+/// The caller waits for the ``CallOutcome``.
 package struct ExternalCall: Sendable {
     package enum Request: Sendable {
-        /// A call of a service's operation.
+        /// A remote call to an operation of a service.
         ///
         /// `arguments` is an encoded list.
         case remote(service: String, operation: String, arguments: [UInt8])
@@ -16,13 +16,15 @@ package struct ExternalCall: Sendable {
 
         /// A linearizable read of one entry of a map.
         case entry(DataPlace, timeoutMilliseconds: Int64)
-        /// The keys of a map that start with an encoded prefix, optionally with their values.
+        /// A read of the map keys that start with the given encoded prefix, optionally with their values.
         case rows(DataReference, prefix: [UInt8], hasValues: Bool)
-        /// The next changes to the given strongly consistent maps, or only the current version if there are no maps.
+        /// A wait for the next changes to the given strongly consistent maps.
         ///
-        /// The call also ends, without changes, when one of the cursors is outdated.
+        /// If no maps are given, it returns only the current version.
+        ///
+        /// The call also completes, without changes, when any cursor in `eventual` becomes outdated.
         case changes(maps: [String], after: UInt64, eventual: [EventualCursor])
-        /// Bytes for an event stream, preceded by the head of its response if that has not been sent.
+        /// A write to a server-sent event stream, preceded by the response head if that has not been sent yet.
         case event(head: OutgoingResponse?, [UInt8])
         /// A builtin that another component evaluates; `arguments` is an encoded list.
         case builtin(Builtin, arguments: [UInt8])
@@ -34,12 +36,12 @@ package struct ExternalCall: Sendable {
     package let deadline: Int64
     package var trace: TraceContext?
 
-    /// The number of nested remote calls that led to the caller.
+    /// The nesting depth of the remote calls that led to this call.
     package var depth = 0
 
     package var isOfTopLevel = false
 
-    /// The origin of the calling task, or nil if the caller is not a task.
+    /// The recipient of the calling task's result, or nil if the caller is not a task.
     package var origin: (any TaskOrigin)?
 
     package init(_ request: Request, deadline: Int64) { (self.request, self.deadline) = (request, deadline) }
@@ -111,7 +113,9 @@ package struct BreakerPermit: Hashable, Sendable {
     package init(number: Int64, deadline: Int64) { (self.number, self.deadline) = (number, deadline) }
 }
 
-/// The state that all threads of a program share on one node, and their access to other services.
+/// The environment that a program's threads share on one node.
+///
+/// It holds circuit breakers and rate limits, and provides access to other services.
 package protocol ServiceEnvironment: AnyObject, Sendable {
     /// Starts a call; `completion` is called once, on any thread, and possibly before this function returns.
     func start(_ call: ExternalCall, _ completion: @escaping @Sendable (CallOutcome) -> Void)
@@ -129,7 +133,8 @@ package protocol ServiceEnvironment: AnyObject, Sendable {
     /// Returns the state of a breaker: `closed`, `open` or `half-open`.
     func state(of breaker: BreakerSettings) -> String
 
-    /// Admits one request for a key and returns nil, or returns the milliseconds until the next request can be
-    /// admitted.
+    /// Applies the rate limit for the given key to one request.
+    ///
+    /// Returns nil if the request is admitted, or otherwise the delay in milliseconds until a request can be admitted.
     func delay(forKey key: [UInt8], limit: Int64, perMilliseconds: Int64) -> Int64?
 }

@@ -89,9 +89,9 @@ extension IncomingRequest {
             ? try Self.fields(self.body, keepsAll: true, in: &arena) : try arena.string(self.body)
     }
 
-    /// Decodes `a=1&b=2`, leaving a stray `%` unchanged.
+    /// Decodes URL-encoded fields such as `a=1&b=2`, leaving a stray `%` unchanged.
     ///
-    /// Several fields with the same name become a list if `keepsAll` is set. Otherwise the last one wins.
+    /// If a name is repeated, its values become a list if `keepsAll` is set. Otherwise the last value is used.
     private static func fields(
         _ text: [UInt8],
         keepsAll: Bool,

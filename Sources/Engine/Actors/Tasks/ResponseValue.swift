@@ -16,7 +16,9 @@ struct ResponseValue {
     static let bodyBytesLimit = 64 << 20
     private static var marker: Value { Value(.symbol, lasting: "weir:response") }
 
-    /// The headers that the server writes itself, and ignores if a program sets them.
+    /// The headers that the server writes itself.
+    ///
+    /// Any values that a program sets for them are ignored.
     private static let framingHeaders: Set = ["content-length", "transfer-encoding", "connection", "date"]
 
     init(_ value: Value) {
@@ -34,7 +36,9 @@ struct ResponseValue {
         (self.kind, self.status, self.body, self.headers) = (kind, status, body, headers)
     }
 
-    /// Returns the map that a program sees, and throws if the status or a header is invalid.
+    /// Returns the response as a FluentAI map.
+    ///
+    /// Throws if the status or a header is invalid.
     func value(in arena: inout Arena) throws(EvaluationError.Code) -> Value {
         _ = try (self.statusCode(isRead: false), self.headerFields())
         let headers = self.headers.has(.nil) ? Value(.map, of: try arena.elements(0)) : self.headers
@@ -45,7 +49,7 @@ struct ResponseValue {
         return map
     }
 
-    /// Adds headers, which replace those of the same name.
+    /// Adds the given headers, replacing existing headers with the same names.
     mutating func add(headers added: Value, in arena: inout Arena) throws(EvaluationError.Code) {
         let names = Set(try Self(status: .nil, body: .nil, headers: added).headerFields().map { $0.name.lowercased() })
         let old = self.headers
@@ -58,9 +62,9 @@ struct ResponseValue {
         self.headers = Value(.map, of: try arena.list(pairs).elements)
     }
 
-    /// Returns the status code.
+    /// Returns the HTTP status code.
     ///
-    /// `isRead` is true for `GET` and `HEAD`, for which a nil body means that nothing was found.
+    /// `isRead` is true for `GET` and `HEAD` requests, for which a nil body means 404 Not Found.
     func statusCode(isRead: Bool) throws(EvaluationError.Code) -> Int {
         if self.status.has(.nil) { return self.body.has(.nil) ? (isRead ? 404 : 204) : 200 }
         guard self.status.has(.integer), (200...599).contains(self.status.integer) else {

@@ -1,6 +1,8 @@
 package import FluentSyntax
 
-/// An evaluator of calls to services and circuit breakers for one thread of control: the top level, a clause or a task.
+/// An evaluator for service calls and circuit breaker operations.
+///
+/// Each thread of control (the top level, a receive clause or a task) has its own.
 package struct ServiceCaller {
     package enum Step {
         case value(Value)
@@ -10,7 +12,8 @@ package struct ServiceCaller {
     /// The permits of the enclosing `with-circuit-breaker` forms, outermost first.
     private var permits: [(permit: BreakerPermit, breaker: BreakerSettings)] = []
 
-    /// The error of the last call under a permit, which the breaker reports as the reason for a failure.
+    /// The error from the last call made inside a circuit breaker, which the breaker reports as the reason for the
+    /// failure.
     private var lastFailure: String?
 
     package init() {}
@@ -76,7 +79,9 @@ package struct ServiceCaller {
         throw .call(CallFailure(.timeout, "\(breaker.name): the call took longer than \(limit)"))
     }
 
-    /// Records a failure for each permit that is still held, after an error that no cleanup can catch.
+    /// Releases all outstanding circuit breaker permits as failed.
+    ///
+    /// This is needed after an uncatchable error, which skips the program's cleanup code.
     package mutating func abandon(on environment: (any ServiceEnvironment)?, because reason: @autoclosure () -> String)
     {
         while let (permit, breaker) = self.permits.popLast() {
@@ -96,7 +101,8 @@ package struct ServiceCaller {
         )
     }
 
-    /// Reads `(remote-call service 'operation argument…)` and `(remote-call "service/operation" argument…)`.
+    /// Parses the arguments of `(remote-call service 'operation argument…)` or `(remote-call "service/operation"
+    /// argument…)`.
     private static func remoteCall(
         _ arguments: [Value],
         at range: SourceRange,

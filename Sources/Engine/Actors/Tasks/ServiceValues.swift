@@ -1,6 +1,6 @@
 package import FluentSyntax
 
-/// The builtins that build or read routes, requests, responses and breakers, and that depend only on their arguments.
+/// The pure builtins that construct or inspect routes, requests, responses and circuit breakers.
 package enum ServiceValues {
     /// Evaluates a builtin for which ``Builtin/isServiceValue`` is true.
     package static func perform(
@@ -78,7 +78,7 @@ package enum ServiceValues {
         return part
     }
 
-    /// Returns the value that represents a service, which `discover-service` also returns.
+    /// Returns the handle that represents the named service in a program, as returned by `discover-service`.
     package static func handle(of service: String, in arena: inout Arena) throws(EvaluationError.Code) -> Value {
         try arena.map(["service": try arena.string(service)])
     }

@@ -1,6 +1,7 @@
 internal import FluentSyntax
 
-/// A generator of the entry functions of tasks, which wrap the functions of a definition.
+/// A code generator for task entry functions, which wrap the user's functions from a service, health check or consumer
+/// definition.
 struct TaskCode {
     /// The source range of the definition, at which errors in generated code are reported.
     let range: SourceRange
@@ -42,9 +43,9 @@ struct TaskCode {
         return self.lambda([Self.first, Self.second], body)
     }
 
-    /// Generates the handler of `POST /operations/NAME`.
+    /// Generates the handler for `POST /operations/NAME`.
     ///
-    /// The body is the only argument, or a list of several arguments.
+    /// The request body is the operation's only argument, or the argument list if the operation takes several.
     func handler(calling operation: Constant) -> Expression {
         let request = Variable(id: -5, name: "request")
         let function = self.make(.constant(operation))

@@ -2,11 +2,11 @@ internal import FluentSyntax
 
 /// The state of the task that a machine is running.
 struct TaskContext {
-    /// One call of `watch-map`.
+    /// A subscription created by `watch-map`.
     struct Watch {
         let map: String
 
-        /// The number under which the machine holds the callback.
+        /// The index under which the machine has registered the callback.
         let function: Int
         let range: SourceRange
 
@@ -27,20 +27,20 @@ struct TaskContext {
         /// The version up to which all changes have been fetched.
         var seen = UInt64.max
 
-        /// The callbacks that are due, in reverse order.
+        /// The pending callback invocations, in reverse order.
         var pending: [(watch: Int, change: CallOutcome.Change)] = []
 
-        /// Whether the task is waiting between two callbacks instead of at an instruction.
+        /// Whether the task is idle between callbacks, as opposed to suspended at an instruction.
         var isIdle = false
 
-        /// The call that waits for the next changes.
+        /// The request that polls the watched maps for further changes.
         var poll: ExternalCall.Request {
             let maps = self.watches.filter { $0.cursor == nil }.map(\.map)
             return .changes(maps: maps, after: self.seen, eventual: self.watches.compactMap(\.cursor))
         }
 
-        /// Queues the callbacks for changes to strongly consistent maps up to a version, and for changes to eventually
-        /// consistent maps.
+        /// Queues callbacks for the given changes to strongly consistent maps, which are complete up to `version`, and
+        /// for any new changes to eventually consistent maps.
         mutating func schedule(_ changes: [CallOutcome.Change], through version: UInt64) throws(EvaluationError.Code) {
             self.seen = version
             for change in changes {

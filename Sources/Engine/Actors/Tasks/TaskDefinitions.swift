@@ -1,6 +1,6 @@
 package import FluentSyntax
 
-/// An evaluated `define-service`, without its code.
+/// The settings of an evaluated `define-service` form, excluding its code.
 package struct ServiceDefinition: Sendable {
     package struct Listener: Hashable, Sendable {
         package let host: String
@@ -12,7 +12,7 @@ package struct ServiceDefinition: Sendable {
 
     package struct Route: Sendable {
         package enum Target: Hashable, Sendable {
-            /// The index of a handler in ``ServiceDefinition/requestEntry``.
+            /// The index of the handler, which is passed to the entry function ``ServiceDefinition/requestEntry``.
             case handler(Int)
             case directory(String)
         }
@@ -56,12 +56,12 @@ package struct ServiceDefinition: Sendable {
 
     /// The index of the entry function for HTTP requests.
     ///
-    /// The entry for operations is the next one.
+    /// The entry function for operations has the next index.
     package let requestEntry: Int
     package var operationEntry: Int { self.requestEntry + 1 }
 }
 
-/// An evaluated `define-health-check`, without its code.
+/// The settings of an evaluated `define-health-check` form, excluding its code.
 package struct HealthCheckDefinition: Sendable {
     package let name: String
     package let intervalMilliseconds: Int64
@@ -69,7 +69,7 @@ package struct HealthCheckDefinition: Sendable {
     package let entry: Int
 }
 
-/// An evaluated `consume`, without its code.
+/// The settings of an evaluated `consume` form, excluding its code.
 package struct ConsumerDefinition: Sendable {
     package let queue: DataReference
     package let concurrency: Int
@@ -77,7 +77,7 @@ package struct ConsumerDefinition: Sendable {
     package let entry: Int
 }
 
-/// The validated options of a definition or a middleware.
+/// The validated options of a service-related definition or of a middleware function.
 struct ServiceOptions {
     private let map: Constant
 
@@ -89,7 +89,9 @@ struct ServiceOptions {
         self.map = map
     }
 
-    /// Copies scalars and lists of scalars, which is all that breakers and middleware accept.
+    /// Creates options from a runtime map.
+    ///
+    /// Only scalars and lists of scalars are copied, because circuit breakers and middleware accept nothing else.
     init(_ map: Value) throws(EvaluationError.Code) {
         func scalar(_ value: Value) -> Constant {
             switch value.tag {

@@ -1,18 +1,18 @@
 package import CoreTypes
 package import FluentSyntax
 
-/// A task that is about to start.
+/// A request to start a task.
 package struct TaskRequest: Sendable {
     package enum Input: Sendable {
         /// An HTTP request.
         ///
         /// The case is indirect because a request is copied through several queues.
         indirect case http(IncomingRequest)
-        /// The index of an operation, and the encoded argument of the entry.
+        /// A non-HTTP call, with the index of the operation and the encoded argument for the entry function.
         case call(index: Int, argument: [UInt8]?)
     }
 
-    /// An index into the entries of ``CompiledTasks``.
+    /// The index of the task's entry function in ``CompiledTasks``.
     let entry: Int
     let input: Input
 
@@ -38,7 +38,7 @@ package struct TaskRequest: Sendable {
         (self.trace, self.depth, self.origin) = (trace, depth, origin)
     }
 
-    /// The number of bytes that are decoded before the first step.
+    /// The size in bytes of the input that must be decoded before the task starts.
     package var byteCount: Int {
         switch self.input {
         case .http(let request): request.body.count
@@ -59,7 +59,7 @@ package protocol TaskOrigin: AnyObject, Sendable {
 package struct TaskResult: Sendable {
     package enum Outcome: Sendable {
         case response(OutgoingResponse)
-        /// The encoded value of a task that does not handle an HTTP request.
+        /// The encoded return value of a non-HTTP task.
         case value([UInt8])
         /// The request was malformed, and no code ran.
         case malformed(String)
@@ -69,7 +69,7 @@ package struct TaskResult: Sendable {
         case interrupted
         /// The program stopped before the task started.
         case notStarted
-        /// The function of an event stream has finished, after the head of the response was sent.
+        /// The event stream's function has finished, and the response head has already been sent.
         case streamEnded
     }
 
@@ -78,7 +78,7 @@ package struct TaskResult: Sendable {
     /// The headers that middleware has added, which apply to any response, including an error response.
     package var headers: [HTTPHeader] = []
 
-    /// Whether `log-requests` has seen the request.
+    /// Whether the `log-requests` middleware has marked the request for logging.
     package var isLogged = false
 
     package init(_ outcome: Outcome) { self.outcome = outcome }
@@ -90,17 +90,17 @@ package typealias HTTPHeader = (name: String, value: String)
 package struct IncomingRequest: Sendable {
     package enum Destination: Sendable {
         case handler(Int)
-        /// The server builds the response if the middleware lets the request pass.
+        /// The server builds the response itself, unless the middleware responds first.
         ///
-        /// `status` is its expected status.
+        /// `status` is the expected status code.
         case automatic(status: Int)
     }
 
     package let method: String
 
-    /// The path, which is not percent-decoded.
+    /// The raw request path.
     ///
-    /// Neither is ``query``.
+    /// Neither the path nor ``query`` is percent-decoded.
     package let path: Substring
     package let query: Substring
     package let headers: [HTTPHeader]

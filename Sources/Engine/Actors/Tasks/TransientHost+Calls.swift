@@ -20,7 +20,8 @@ extension TransientHost {
             let place = self.transaction.depth > 0 ? "in a transaction" : "in a simulation"
             throw EvaluationError(.host(message: "\(builtin.name) cannot be used \(place)"), at: range)
         }
-        // A clause that runs in a brief round may be restarted, so it must not have had an effect by then.
+        // A clause in a brief round (one on a thread that must not block) may be restarted, so it must not have any
+        // effects yet.
         guard !self.world.isBrief || self.task != nil else { throw EvaluationError(.cancelled, at: range) }
         guard builtin.handler == .services else {
             let list = try Self.locate(at: range) { () throws(EvaluationError.Code) in try arena.list(arguments) }

@@ -62,7 +62,7 @@ extension TransientHost {
         let scheme = "bearer ".utf8
         let presented =
             header.prefix(scheme.count).map { $0 | 0x20 }.elementsEqual(scheme) ? header.dropFirst(scheme.count) : []
-        // The time of the comparison does not depend on how many bytes match.
+        // Compare in constant time, regardless of how many bytes match.
         let isKnown = tokens.contains { token in
             token.count == presented.count && zip(token.text.array, presented).reduce(0) { $0 | ($1.0 ^ $1.1) } == 0
         }

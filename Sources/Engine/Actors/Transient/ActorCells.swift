@@ -12,16 +12,18 @@ struct ActorCells {
         var hash: UInt32 = 0
         var type: UInt16 = 0
 
-        /// Whether the actor's messages are returned to the shard's driver instead of being processed directly.
+        /// Whether direct delivery is paused for the actor.
+        ///
+        /// If so, its messages are returned to the shard's driver.
         var isHeld = false
 
         var isFree: Bool { self.state.isEmpty }
         var id: TransientID { TransientID(type: Int(self.type), key: self.key) }
     }
 
-    /// The slots.
+    /// The hash table's slots.
     ///
-    /// Their number is a power of two, and at least half of them are free.
+    /// The slot count is a power of two, and at least half of the slots are free.
     private(set) var slots = Array(repeating: Cell(), count: 16)
     private(set) var count = 0
 

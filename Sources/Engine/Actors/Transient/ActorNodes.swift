@@ -2,17 +2,17 @@ internal import FluentSyntax
 
 /// The nodes that run the actors of a program.
 package struct ActorNodes: Hashable, Sendable {
-    /// The numbers of the nodes that are up, in ascending order.
+    /// The IDs of the live nodes, in ascending order.
     package let up: [UInt32]
 
-    /// The node numbers, by the names that programs use.
+    /// The node IDs, keyed by the node names that programs use.
     let names: [String: UInt32]
 
     package init(up: [UInt32], names: [String: UInt32]) { (self.up, self.names) = (up, names) }
 
     /// Returns the key for a spawned transient actor, or nil if the named node is down or no node is up.
     ///
-    /// The key ends with the node number, so that any node can locate the actor without a lookup.
+    /// The key ends with the node ID, so that any node can locate the actor without a lookup.
     func key(_ identifier: String, on name: String?) -> String? {
         guard !self.up.isEmpty else { return nil }
         let drawn = Array(identifier.utf8).withBytes { self.up[Int(ValueCodec.hash($0) % UInt64(self.up.count))] }
@@ -20,7 +20,7 @@ package struct ActorNodes: Hashable, Sendable {
         return "\(identifier)@\(node)"
     }
 
-    /// Returns the node number at the end of a spawned actor's key.
+    /// Returns the node ID at the end of a spawned actor's key.
     @inline(__always)
     static func node(in key: Bytes) -> UInt32? {
         var (position, node, factor) = (key.count - 1, 0, 1)
@@ -39,7 +39,7 @@ package struct TransientPlacement: Hashable, Sendable {
     /// The nodes of the cluster, or nil for a standalone process.
     package let nodes: ActorNodes?
 
-    /// The owner of each partition of the keyed actors.
+    /// The node that owns each partition of the keyed actors.
     ///
     /// The array is empty if this node has lost contact with the cluster.
     private let owners: [UInt32]
@@ -51,7 +51,7 @@ package struct TransientPlacement: Hashable, Sendable {
         (self.itself, self.nodes, self.owners) = (itself, nodes, owners)
     }
 
-    /// The placement for a node that does not know which node owns which keys.
+    /// The placement that a node uses while key ownership is unknown.
     package static let unknown = TransientPlacement(itself: 0, nodes: ActorNodes(up: [], names: [:]), owners: [])
 
     package func hasKeys(like other: TransientPlacement) -> Bool { self.owners == other.owners }

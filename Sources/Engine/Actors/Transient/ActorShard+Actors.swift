@@ -1,6 +1,6 @@
 /// Operations for starting, stopping and inspecting the actors of a shard.
 extension ActorShard {
-    /// Whether there is enough memory to start actors and to grow states.
+    /// Whether the shard has enough memory to start new actors and to let actor states grow.
     package var hasCapacity: Bool { self.cells.byteCount &* self.setting.shardCount < ActorLimits.transientBytes }
 
     package static var fullReason: String {
@@ -24,9 +24,9 @@ extension ActorShard {
         if let slot = self.cells.slot(of: actor) { self.cells.remove(at: slot) }
     }
 
-    /// Holds or releases an actor.
+    /// Pauses or resumes direct delivery to the given actor.
     ///
-    /// ``run()`` halts at each message for a held actor.
+    /// While the actor is held, ``run()`` halts at each of its messages.
     package mutating func hold(_ actor: TransientID, _ isHeld: Bool) {
         if let slot = self.cells.slot(of: actor) { self.cells.hold(isHeld, at: slot) }
     }

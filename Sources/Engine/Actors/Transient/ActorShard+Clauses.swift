@@ -2,14 +2,15 @@ internal import FluentSyntax
 
 /// Operations that start, suspend and finish receive clauses.
 extension ActorShard {
-    /// The fixed number of steps that each message costs in a round, in addition to the steps of its clause.
+    /// The fixed overhead, in evaluation steps, that each message is charged against the round's budget in addition to
+    /// the steps of its clause.
     static var messageSteps: Int { 32 }
 
     static var sparesLimit: Int { 64 }
 
-    /// Delivers a message to an existing actor, even if it is held.
+    /// Delivers a message to an existing actor, even if direct delivery to it is paused.
     ///
-    /// Returns nil if the caller has nothing more to do.
+    /// Returns nil if the caller needs to take no further action.
     package mutating func give(_ content: [UInt8], to actor: TransientID, isTraced: Bool) -> ClauseOutcome? {
         guard let slot = self.cells.slot(of: actor) else { return nil }
         return actor.withName { name in
@@ -19,7 +20,7 @@ extension ActorShard {
 
     /// Resumes an actor's suspended clause.
     ///
-    /// Returns nil if the caller has nothing more to do.
+    /// Returns nil if the caller needs to take no further action.
     package mutating func resume(
         _ clause: WaitingClause,
         of actor: TransientID,
@@ -124,7 +125,7 @@ extension ActorShard {
 
     /// Decodes a value from `bytes`, which must be in the arena.
     ///
-    /// Nil means that the arena had no space for the bytes.
+    /// If `bytes` is nil, copying them to the arena failed, and an out-of-memory error is thrown.
     @inline(__always)
     private static func decode(_ bytes: Bytes?, in arena: inout Arena) throws(EvaluationError) -> Value {
         guard let bytes else { throw self.failure(.outOfMemory, arena) }

@@ -3,25 +3,27 @@ internal import FluentSyntax
 
 /// A shard of a program's transient actors, with one queue for all their messages.
 ///
-/// This is the hot path for each message. The shard delivers plain messages to existing actors, stores their states,
-/// and routes the messages that they send. In every other case it halts and leaves the decision to its driver.
+/// This is the per-message hot path. The shard delivers ordinary messages to existing actors, stores their states, and
+/// routes the messages that they send. In every other case it halts and leaves the decision to its driver.
 package struct ActorShard: ~Copyable {
     /// The reason why ``run()`` returned.
     package enum Halt {
         /// The queue is empty.
         case empty
 
-        /// The round has used up its steps, or a brief round has reached a message that needs more time.
+        /// The round has used up its step budget, or the next message needs more time than a non-blocking round allows.
         case busy
 
-        /// A signal, or a message for an actor that is held or does not exist, has been removed from the queue.
+        /// The shard has dequeued a message that the driver must handle: a signal, or a message for an actor that is
+        /// paused or does not exist.
         case message(TransientMessage)
 
-        /// A clause has done more than change its state and send messages.
+        /// A receive clause has an outcome that the driver must handle, because it did more than update its state and
+        /// send messages.
         case clause(TransientMessage, ClauseOutcome)
     }
 
-    /// The position of a shard among the node's shards, and the limits that apply to its clauses.
+    /// The configuration of a shard: its index among the node's shards, and the resource limits for receive clauses.
     package struct Setting: Sendable {
         package let program: String
         package let number: Int
@@ -56,7 +58,7 @@ package struct ActorShard: ~Copyable {
     private var forNodes: [(node: UInt32, rows: [UInt8])] = []
     private var hasBatches = false
 
-    /// The replies that plain clauses have sent to clients.
+    /// The replies to clients from receive clauses that completed on the fast path.
     var replies: [ClauseReply] = []
 
     /// The number of messages delivered to clauses.
@@ -64,7 +66,7 @@ package struct ActorShard: ~Copyable {
     var stepsLeft = 0
     private let isCancelled: @Sendable () -> Bool
 
-    /// The step budget of a round, which takes a fraction of a millisecond.
+    /// The number of evaluation steps in one scheduling round, chosen so that a round takes less than a millisecond.
     private static var roundSteps: Int { 1 << 16 }
 
     /// The capacity that an emptied queue retains.
@@ -113,7 +115,7 @@ package struct ActorShard: ~Copyable {
 
     package mutating func use(_ environment: (any ServiceEnvironment)?) { self.machine.host.environment = environment }
 
-    /// Swaps the shard's machine with that of `clause`, carrying over the state that belongs to the shard.
+    /// Swaps the shard's register machine with the one in `clause`, carrying over the state that belongs to the shard.
     mutating func exchangeMachine(with clause: WaitingClause) {
         clause.machine.workspace.isCancelled = self.machine.workspace.isCancelled
         clause.machine.host.world = self.machine.host.world
@@ -216,7 +218,7 @@ package struct ActorShard: ~Copyable {
         self.forNodes.removeAll(keepingCapacity: true)
     }
 
-    /// Removes the replies that plain clauses have sent to clients, and passes them to `body`.
+    /// Removes the pending replies to clients, and calls `body` with each one.
     package mutating func takeReplies(_ body: (ClauseReply) -> Void) {
         guard !self.replies.isEmpty else { return }
         for reply in self.replies { body(reply) }

@@ -7,19 +7,19 @@ package indirect enum ClauseOutcome {
     /// The clause has finished, and its new state is already stored.
     case ended(ClauseEffects)
 
-    /// The clause has failed, and its effects since the last wait are discarded.
+    /// The clause has failed, and its effects since it last resumed are discarded.
     ///
-    /// `value` is the value that `catch` would receive.
+    /// `value` is the error value that `catch` would receive.
     case failed(EvaluationError, value: [UInt8])
     case waits(ClauseEffects, for: ClauseWait, WaitingClause)
 }
 
-/// The pending effects that a clause has produced since it started or last waited.
+/// The pending effects that a receive clause has produced since it started or last resumed.
 package struct ClauseEffects {
-    /// All effects except plain messages to transient actors and replies to clients.
+    /// All effects other than those in `rows` and `replies`.
     package let step: ActorStep
 
-    /// The plain messages to transient actors, as a batch.
+    /// The ordinary messages to transient actors, encoded as a batch.
     package let rows: [UInt8]
     package let replies: [ClauseReply]
 }
@@ -30,18 +30,19 @@ package struct ClauseReply: Sendable {
     package let content: [UInt8]
 }
 
-/// The condition for which a suspended clause waits.
+/// The event that a suspended receive clause is waiting for.
 package enum ClauseWait {
     /// The reply to a request.
     ///
-    /// `receiver` is the actor that was asked, or nil if it is durable or belongs to another program.
+    /// `receiver` is the actor that received the request, or nil if that actor is durable or belongs to another
+    /// program.
     case reply(request: Int64, receiver: TransientID?)
 
     /// The commit of the clause's operations on the transactional store.
     case commit(DataWork)
     case external(ExternalCall)
 
-    /// A task in a brief round needs a thread that may block.
+    /// A thread that is allowed to block, which a task needs but its current round does not provide.
     case thread
 }
 
@@ -66,7 +67,7 @@ package final class WaitingClause {
     init(_ machine: consuming Machine<TransientHost>) { self.machine = machine }
 }
 
-/// The context shared by all clauses of a round.
+/// The context shared by all receive clauses that run in one scheduling round.
 package struct ClauseContext {
     /// The value that `(now)` returns.
     package var millisecondsSince1970: Int64 = 0
@@ -76,9 +77,9 @@ package struct ClauseContext {
 
     package var hasCapacityForTimers = true
 
-    /// Whether the thread has other duties.
+    /// Whether the round must be short, because its thread has other work to do.
     ///
-    /// If so, a clause that runs long or needs the transactional store is left to another thread.
+    /// If so, a clause that is long-running or needs the transactional store is deferred to another thread.
     package var isBrief = false
 
     package init() {}

@@ -84,8 +84,8 @@ package struct MessageRowWriter: ~Copyable {
 
     /// Encodes a message from a client that is not an actor.
     ///
-    /// If `asker`, the value of an ``ActorRequest``, is given, the message is a request. The result is the row, which
-    /// is valid until the next call, and the receiver's shard out of `shardCount`.
+    /// If `asker` (an ``ActorRequest`` as a value) is given, the message is sent as a request. Returns the row, which
+    /// is valid until the next call, and the index of the receiver's shard.
     package mutating func row(
         of message: Value,
         to target: Value,

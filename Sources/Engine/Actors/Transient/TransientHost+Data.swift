@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// The progress of a clause's current transaction on the store.
+/// The state of a receive clause's current store transaction.
 struct TransactionProgress {
     /// The nesting depth of open transactions.
     ///
@@ -62,9 +62,9 @@ extension TransientHost {
         return try !self.endTry(at: error.range) { $0.undo() }
     }
 
-    /// Ends an attempt.
+    /// Ends a transaction attempt.
     ///
-    /// Returns true if it is final, or false if it conflicted and a retry has started.
+    /// Returns true if the attempt is final, or false if it conflicted and a retry has started.
     private mutating func endTry(
         at range: SourceRange,
         _ close: (inout DataWork) -> Void
@@ -86,7 +86,7 @@ extension TransientHost {
     }
 
     private mutating func beginWork(at range: SourceRange) throws(EvaluationError) {
-        // A read could block on the very thread that runs a brief round.
+        // A read could block the current thread, which is not allowed in a brief round.
         guard !self.world.isBrief else { throw EvaluationError(.cancelled, at: range) }
         self.useBase()
         self.base.work = self.source.map { DataWork(reading: $0) }
@@ -100,12 +100,12 @@ extension TransientHost {
         )
     }
 
-    /// Suspends the clause until its work commits, unless the log has nothing to check.
+    /// Suspends the clause until its transaction commits, unless the transaction is empty.
     private mutating func commit(at range: SourceRange) throws(EvaluationError) {
         if let work = self.base.work.take(), !work.isEmpty { throw self.suspension(for: .commit(work), at: range) }
     }
 
-    /// Returns whether the commit succeeded, or nil if the clause has not waited for one.
+    /// Returns whether the commit succeeded, or nil if the clause was not waiting for a commit.
     private mutating func takeOutcome(at range: SourceRange) throws(EvaluationError) -> Bool? {
         guard let event = self.event.take() else { return nil }
         let tryCount = exchange(&self.transaction.tryCount, with: 0) + 1
@@ -170,7 +170,7 @@ extension TransientHost {
     {
         guard let collection = self.base.dataReference(value)?.eventual else { return nil }
         let handle = try ActorHost.open(collection, in: self.source, at: range)
-        // A handle that a clause has created means something else in the next clause.
+        // Do not cache a handle that the clause created, because its number is reused in the next clause.
         let count = self.base.actors.program.references.count
         guard value.bits < count else { return handle }
         if self.eventualHandles.isEmpty { self.eventualHandles = Array(repeating: nil, count: count) }

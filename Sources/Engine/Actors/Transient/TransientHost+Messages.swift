@@ -2,7 +2,7 @@ internal import FluentSyntax
 
 /// The implementation of `!`, `?` and `await` for transient actors.
 extension TransientHost {
-    /// The ``ActorRequest/client`` of the requests that `?` returns in a transient actor.
+    /// The ``ActorRequest/client`` value that identifies requests sent by a transient actor with `?`.
     private static var client: Int64 { -2 }
 
     @inline(__always)
@@ -28,7 +28,7 @@ extension TransientHost {
 
     /// Sends a message on the fast path.
     ///
-    /// Returns false if ``base`` must send it or report the error.
+    /// Returns false if the caller must fall back to ``base``, which sends the message or reports the error.
     mutating func send(
         _ message: Value,
         to target: Value,

@@ -1,7 +1,7 @@
 internal import CoreTypes
 internal import FluentSyntax
 
-/// The machine host of a transient actor.
+/// The host that implements builtins for the register machine of a transient actor.
 ///
 /// It performs the most common operations, `become` and sends to other transient actors, without allocating. It
 /// delegates everything else to the host for durable actors.
@@ -37,7 +37,7 @@ struct TransientHost: ~Copyable, MachineHost {
     /// The number of messages and replies sent.
     var sendCount = 0
 
-    /// Whether ``base`` has been used since the clause started or last waited.
+    /// Whether ``base`` has been used since the clause started or last resumed.
     private(set) var hasUsedBase = false
     private var stops = false
 
@@ -48,7 +48,7 @@ struct TransientHost: ~Copyable, MachineHost {
     var transaction = TransactionProgress()
     var eventual = EventualCalls()
 
-    /// The program's eventually consistent collections that have been opened, by their handles.
+    /// A cache of the program's open eventually consistent collections, indexed by handle number.
     var eventualHandles: [EventualHandle?] = []
 
     /// The environment for external calls, or nil in a simulation.
@@ -101,7 +101,7 @@ struct TransientHost: ~Copyable, MachineHost {
         )
     }
 
-    /// Gives a task the key of a spawned actor in the task's shard, so that replies are routed to it.
+    /// Assigns the task an actor key that hashes to the task's shard, so that replies can be routed to the task.
     mutating func addressTask() {
         guard self.key.count == 0, self.task != nil else { return }
         repeat {
@@ -112,7 +112,7 @@ struct TransientHost: ~Copyable, MachineHost {
         self.key = self.taskKey.bytes
     }
 
-    /// Whether the clause has only changed its state, sent plain messages and replied to clients.
+    /// Whether the clause's only effects are state changes, fast-path messages and replies to clients.
     @inline(__always)
     var isPlain: Bool { !self.hasUsedBase && !self.stops }
 
@@ -130,12 +130,15 @@ struct TransientHost: ~Copyable, MachineHost {
     }
 
     mutating func isSuspending(after code: EvaluationError.Code) -> Bool {
-        // A builtin refuses a brief round before it has any effect. A clause is then restarted, but a task resumes.
+        // In a brief round, a builtin that might block aborts before it has any effect. A clause is then restarted,
+        // whereas a task is resumed.
         if self.wait == nil, self.task != nil, self.world.isBrief, code == .cancelled { self.wait = .thread }
         return self.wait != nil
     }
 
-    /// Returns an error that stops the machine, so that it repeats the current instruction when ``event`` is set.
+    /// Returns an error that suspends the machine.
+    ///
+    /// The machine retries the current instruction once ``event`` is set.
     mutating func suspension(for wait: ClauseWait, at range: SourceRange) -> EvaluationError {
         self.wait = wait
         return EvaluationError(.cancelled, at: range)

@@ -1,8 +1,8 @@
 /// The identity of a transient actor within its program.
 package struct TransientID: Hashable, Sendable {
-    /// The index in ``CompiledActors/types``.
+    /// The index of the actor's type in ``CompiledActors/types``.
     ///
-    /// It is the same on all nodes, because definitions are only ever appended.
+    /// The index is the same on all nodes, because definitions are only ever appended.
     package let type: Int
 
     /// The key, encoded like ``ActorAddress/key``.
@@ -52,7 +52,7 @@ package struct TransientID: Hashable, Sendable {
 
 /// A ``TransientID`` that borrows its key.
 ///
-/// It is used for the lookup of each message's receiver.
+/// It is used to look up the receiver of each message.
 struct ActorName {
     let type: Int
     let key: Bytes
@@ -93,7 +93,7 @@ package struct TransientMessage: Hashable, Sendable {
 
     package var byteCount: Int { MessageRow.headerBytes + self.receiver.key.count + self.content.count }
 
-    /// The encoding that shards and nodes exchange.
+    /// The message in the wire format that shards and nodes exchange.
     ///
     /// A batch is a concatenation of such rows.
     package var row: [UInt8] {
@@ -111,7 +111,7 @@ package struct TransientMessage: Hashable, Sendable {
 
     /// Splits a batch from another node into one batch per shard.
     ///
-    /// Returns nil if it is not a valid batch for these types.
+    /// Returns nil if the batch is malformed or is not valid for the given actor types.
     package static func divide(_ batch: [UInt8], for types: [ActorType], shardCount: Int) -> [[UInt8]]? {
         batch.withBytes { bytes in
             var shards = Array(repeating: [UInt8](), count: shardCount)

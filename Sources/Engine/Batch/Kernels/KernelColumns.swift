@@ -8,15 +8,15 @@ struct TextReference {
     let base: UnsafePointer<UInt8>
     let starts: UnsafeMutablePointer<UInt32>
     let lengths: UnsafeMutablePointer<UInt32>
-    /// Whether the slices point into the block, or into a copy that is ASCII wherever the block is.
+    /// Whether the slices point into the input block, or into a copy of it with the same ASCII and non-ASCII positions.
     let isInBlock: Bool
 
     /// The length of every selected slice, if all are known to have the same length.
     var commonLength: Int? = nil
 
-    /// The strings as keys, if the slices point into keys.
+    /// The same strings in hash key form, if the slices point into keys.
     ///
-    /// A short key starts with its text.
+    /// A short key stores its text in its first bytes.
     var keys: UnsafeMutablePointer<KeyWords>? = nil
 
     @inline(__always)
@@ -26,7 +26,7 @@ struct TextReference {
 }
 
 extension TextReference {
-    /// Returns the words of a short key, or nil if the key is long.
+    /// Returns the given row's text as an inline key, or nil if the text is too long.
     ///
     /// It is safe to read 16 bytes from the start of each slice.
     @inline(__always)
@@ -70,7 +70,7 @@ struct Selection {
     }
 }
 
-/// The memory for the columns of one batch, which is reused for the next batch.
+/// A pool of column buffers that are reused from batch to batch.
 ///
 /// A column stays in use until the batch ends. The pool has as many columns as the plan has steps.
 @safe
@@ -114,7 +114,7 @@ struct ColumnPool: ~Copyable {
     }
 }
 
-/// A lower-case or upper-case copy of a block, created when the first slice of it is needed.
+/// A lower-case or upper-case copy of an input block, created lazily on first use.
 @safe
 struct CaseCopy: ~Copyable {
     private var memory: UnsafeMutablePointer<UInt8>
@@ -133,7 +133,9 @@ struct CaseCopy: ~Copyable {
         self.isMade = false
     }
 
-    /// Returns the copy of a block, followed by padding that is safe to read.
+    /// Returns the address of the case-converted copy of the block.
+    ///
+    /// The copy is followed by padding that is safe to read.
     mutating func base(
         of block: UnsafePointer<UInt8>,
         count: Int,

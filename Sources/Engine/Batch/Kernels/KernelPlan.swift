@@ -1,9 +1,9 @@
 internal import FluentSyntax
 internal import JobPlan
 
-/// Text computed for each row of a batch.
+/// A text expression that is evaluated for each row of a batch.
 indirect enum KernelText: Sendable {
-    /// The row's own text: a line, or a piece of a split line.
+    /// The row's own text: a line, or a token of a split line.
     case element
     case bound(Int)
     case constant([UInt8])
@@ -16,7 +16,7 @@ indirect enum KernelText: Sendable {
     case concatenation([KernelScalar])
 }
 
-/// A 64-bit integer for each row.
+/// An integer expression that is evaluated for each row of a batch.
 indirect enum KernelInteger: Sendable {
     case constant(Int64)
     case bound(Int)
@@ -81,7 +81,7 @@ struct KernelPlan: Sendable {
     /// Creates a plan, or returns nil if the map uses an operation that has no kernel.
     init?(_ map: MapFunction, decode: DecodeStep) {
         guard decode.format == .text, let rows = KernelRows(map, decode: decode) else { return nil }
-        // Pieces between runs of separators are never empty.
+        // Tokens between runs of separators are never empty.
         let hasContent = rows.shape.emptyPieces == .dropped
         var compiler = KernelCompiler(element: rows.element, elementCountMinimum: hasContent ? 1 : 0)
         guard let effects = compiler.effects(rows.body) else { return nil }
@@ -95,7 +95,9 @@ struct KernelPlan: Sendable {
     /// The number of `emit` forms in the plan.
     var emitCount: Int { self.effects.reduce(0) { $0 + $1.emitCount } }
 
-    /// The constant value, if the plan only emits each row unchanged as the key with that value.
+    /// The constant, if the plan just emits each row as a key with a constant value.
+    ///
+    /// Otherwise nil.
     var plainValue: Int64? {
         guard self.effects.count == 1, case .emit(.text(.element), .integer(.constant(let value))) = self.effects[0]
         else { return nil }
@@ -124,7 +126,7 @@ extension KernelEffect {
     }
 }
 
-/// A description of the rows of a block, which are either lines or pieces of lines.
+/// A description of the rows of a block, which are either lines or tokens within lines.
 private struct KernelRows {
     let shape: SplitShape
     let element: Variable
@@ -158,7 +160,7 @@ private struct KernelCompiler {
     private(set) var canBail = false
     private(set) var canBailInASCII = false
 
-    /// The minimum number of scalars that each string variable is known to have at the current expression.
+    /// The known minimum length of each string variable at the current expression, in Unicode scalars.
     private var countMinimums: [Variable: Int]
 
     private enum KernelBinding {

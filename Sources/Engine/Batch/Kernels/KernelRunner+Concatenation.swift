@@ -11,10 +11,10 @@ extension KernelRunner {
     /// Longer strings are packed one after another, so that a few long rows do not inflate all rows.
     private static let strideBytesLimit = 256
 
-    /// The number of rows that are completed together, chosen so that their memory stays in the L1 cache.
+    /// The number of rows that are processed together, chosen so that they stay in the L1 cache.
     private static let rowsPerGroup = 256
 
-    /// The number of bytes in one wide copy, however many of them are needed.
+    /// The number of bytes that one wide copy transfers, even if fewer are needed.
     private static let stepBytes = 16
 
     mutating func concatenate(_ scalars: [KernelScalar], _ selection: Selection) -> TextReference {
@@ -194,9 +194,9 @@ extension KernelRunner {
 
     // MARK: One part of one row
 
-    /// Copies bytes and returns their count.
+    /// Copies the given bytes and returns their count.
     ///
-    /// Short text takes one wide copy, which is safe because both buffers are padded.
+    /// Short text is copied with a single wide copy, which is safe because both buffers are padded.
     @inline(__always)
     private static func copy(_ bytes: Bytes, to target: UnsafeMutablePointer<UInt8>) -> Int {
         if bytes.count <= Self.stepBytes {
@@ -247,7 +247,9 @@ extension KernelRunner {
     }
 }
 
-/// The memory for the strings that are built for one batch, which is reused for the next batch.
+/// A pool of buffers for the strings that a batch builds.
+///
+/// The buffers are reused from batch to batch.
 @safe
 struct TextBuffers: ~Copyable {
     @unsafe
@@ -259,7 +261,7 @@ struct TextBuffers: ~Copyable {
     private var buffers: [Buffer] = unsafe []
     private var taken = 0
 
-    /// The padding after each buffer that is safe to read and write.
+    /// The number of padding bytes after each buffer, which are safe to read and write.
     private static let slackBytes = 64
 
     deinit {

@@ -2,7 +2,7 @@ internal import CKernels
 
 /// The kernel for `str` with short results, which assembles keys directly in machine words.
 ///
-/// A short key starts with its text, so the keys can also be read as strings.
+/// A short key stores its text in its first bytes, so the keys can also be read as strings.
 extension KernelRunner {
     /// Builds strings of at most `longest` bytes, which must not exceed the capacity of a short key.
     mutating func concatenateAsKeys(_ parts: [Part], _ selection: Selection, longest: Int) -> TextReference {
@@ -133,7 +133,7 @@ private struct KeyTarget {
     }
 }
 
-/// The text of a key in an integer of 8 or 16 bytes.
+/// An 8-byte or 16-byte integer that holds the text of a key.
 ///
 /// The sixteenth byte is never used for text.
 private protocol KeyText: FixedWidthInteger, UnsignedInteger {

@@ -32,17 +32,18 @@ struct KernelRunner: ~Copyable {
     var blockCount = 0
     var blockIsASCII = true
 
-    /// Whether a row of this block may bail.
+    /// Whether any row of this block may fall back to the register machine.
     ///
     /// If none can, there is no need to track which record each row belongs to.
     private var mayBail = false
 
-    /// One flag per row of the batch, which is 1 if the row bailed.
+    /// One flag per row of the batch, which is 1 if the row must fall back to the register machine.
     private let bailed: UnsafeMutablePointer<UInt8>
     private var hasBailed = false
     var emits: [KernelEmit] = []
 
-    /// The record in which the last batch ended, the number of pairs it has emitted, and whether it bailed.
+    /// The last record of the previous batch, the number of pairs it has emitted, and whether it fell back to the
+    /// register machine.
     private var openRow: UInt32 = .max
     private var openEmits = 0
     private var openHasBailed = false
@@ -106,8 +107,8 @@ struct KernelRunner: ~Copyable {
         return true
     }
 
-    /// Deselects the pieces of a record that bailed in an earlier batch, because the machine has already run that
-    /// record.
+    /// Deselects the remaining tokens of a record that fell back to the register machine in an earlier batch, because
+    /// the machine has already run the whole record.
     private mutating func deselectOpenRecord(_ selection: inout Selection) {
         unsafe self.bailed.update(repeating: 0, count: self.element.count)
         guard self.openHasBailed else { return }
@@ -163,7 +164,7 @@ struct KernelRunner: ~Copyable {
         }
     }
 
-    /// Remembers the record in which the batch ended, because its remaining pieces are in the next batch.
+    /// Remembers the last record of the batch, because its remaining tokens may be in the next batch.
     private mutating func noteOpenRecord(_ records: [(row: UInt32, emitted: Int)]) {
         guard self.element.count > 0 else { return }
         let last = unsafe self.rows[self.element.count - 1]

@@ -22,7 +22,7 @@ struct MapKernel: ~Copyable {
         }
     }
 
-    /// Returns whether the kernels interpret a block as the machine would.
+    /// Returns whether the kernels would produce the same result for the given block as the register machine.
     ///
     /// If not, the machine must run the whole block.
     func accepts(_ base: UnsafePointer<UInt8>, count: Int) -> Bool {
@@ -102,14 +102,14 @@ struct MapKernel: ~Copyable {
     }
 }
 
-/// A record that the kernels leave to the machine.
+/// A record that the kernels cannot process, and that the register machine must run instead.
 struct BailedRecord {
-    /// The byte range of its line in the block, including the line terminator.
+    /// The byte range of the record's line in the block, including the line terminator.
     let range: Range<Int>
 
     /// The number of pairs that the kernels have already emitted for the record.
     ///
-    /// The machine emits these again first.
+    /// These pairs are skipped when the register machine emits them again.
     let emittedCount: Int
 }
 
@@ -127,7 +127,7 @@ extension KernelEmit.Column {
 extension KernelRunner {
     var blockBytes: Bytes { unsafe Bytes(start: self.block, count: self.blockCount) }
 
-    /// Returns the selected slices of a string column, without gaps.
+    /// Returns the selected slices of a string column as a dense array.
     mutating func slices(_ text: TextReference, _ selection: Selection) -> TextSlices {
         if self.isWhole(selection) {
             return unsafe TextSlices(

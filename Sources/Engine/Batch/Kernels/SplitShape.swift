@@ -1,13 +1,13 @@
 internal import FluentSyntax
 
-/// A separator that can be found by examining one byte at a time.
+/// A rule for splitting text at separators that can be recognised one byte at a time.
 struct SplitShape: Hashable, Sendable {
     let separators: ByteClass
     let emptyPieces: TokenScanner.EmptyPieces
 
     /// Whether non-ASCII bytes are separators, as in `[^a-z]+`.
     ///
-    /// That is correct only for whole scalars, so the text must be valid UTF-8.
+    /// Splitting at these bytes is correct only for complete Unicode scalars, so the text must be valid UTF-8.
     let needsUTF8: Bool
 
     /// The shape for whole lines, in which the line terminator is the only separator.
@@ -19,7 +19,10 @@ struct SplitShape: Hashable, Sendable {
         self.needsUTF8 = false
     }
 
-    /// Creates a shape, or returns nil if the separator is a longer string, a more complex pattern or non-ASCII text.
+    /// Creates the splitting rule for the given separator.
+    ///
+    /// Returns nil if the separator is a multi-byte string, non-ASCII text or a pattern other than a single character
+    /// class.
     init?(_ separator: Constant) {
         switch separator {
         case .string(let bytes):
@@ -34,7 +37,7 @@ struct SplitShape: Hashable, Sendable {
             // Without repetition, a multi-byte scalar must be one separator, not one per byte.
             let hasWideMembers = (0x80...0xFF).contains { parsed.members.contains(UInt8($0)) }
             guard parsed.isRepeated || !hasWideMembers else { return nil }
-            // If empty pieces are kept, the carriage return of a line terminator must not produce one.
+            // If empty tokens are kept, the carriage return of a line terminator must not produce one.
             guard parsed.isRepeated || !parsed.members.contains(UInt8(ascii: "\r")) else { return nil }
             self.separators = parsed.members
             self.emptyPieces = parsed.isRepeated ? .dropped : .keptInside

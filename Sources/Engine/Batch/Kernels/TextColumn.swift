@@ -8,9 +8,9 @@ struct TextSlices {
     let lengths: UnsafeMutablePointer<UInt32>
     let count: Int
 
-    /// The same strings as keys, if they were built as keys.
+    /// The same strings in hash key form, if they were built that way.
     ///
-    /// In that case all of them are short.
+    /// In that case all of them are short enough to be stored inline.
     var keys: UnsafePointer<KeyWords>? = nil
 }
 

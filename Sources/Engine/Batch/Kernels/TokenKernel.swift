@@ -1,4 +1,4 @@
-/// The kernel for the simplest plan: a map that emits every piece of each line with a constant integer.
+/// The kernel for the simplest plan: a map that emits every token of each line with a constant integer.
 ///
 /// It processes whole blocks.
 @safe
@@ -7,10 +7,11 @@ struct TokenKernel: ~Copyable {
     private var tokens = TextColumn(capacity: Self.batchCount)
     private let delta: Int64
 
-    /// The number of slices that fit in the L1 cache together with the table slots that they touch.
+    /// The number of tokens per batch, chosen so that they fit in the L1 cache together with the table slots that they
+    /// access.
     private static let batchCount = 2_048
 
-    /// Creates a kernel that adds `delta` to the aggregation's only column for each piece.
+    /// Creates a kernel that adds `delta` to the aggregation's only column for each token.
     init(shape: SplitShape, delta: Int64) {
         self.scanner = TokenScanner(separators: shape.separators, emptyPieces: shape.emptyPieces)
         self.delta = delta

@@ -5,19 +5,20 @@ internal import CKernels
 /// Line terminators are separators too, so a block of many lines is split in one pass without finding its lines first.
 @safe
 struct TokenScanner: ~Copyable {
-    /// The treatment of empty pieces.
+    /// The policy for empty tokens.
     enum EmptyPieces: Hashable, Sendable {
-        /// Empty pieces are dropped.
+        /// Empty tokens are dropped.
         ///
-        /// This is for a regular expression that matches runs of separators, so they occur only at the ends.
+        /// This applies to a regular expression that matches runs of separators, for which empty tokens can occur only
+        /// at the ends of a line.
         case dropped
-        /// Every piece is kept.
+        /// Every token is kept.
         ///
-        /// This is for a separator string.
+        /// This applies to a literal string separator.
         case kept
-        /// Empty pieces are kept, except at the start or end of a line.
+        /// Empty tokens are kept, except at the start or end of a line.
         ///
-        /// This is for a regular expression that matches one separator.
+        /// This applies to a regular expression that matches a single separator.
         case keptInside
     }
 
@@ -58,7 +59,7 @@ struct TokenScanner: ~Copyable {
         unsafe self.masks.deallocate()
     }
 
-    /// Starts a block of whole lines.
+    /// Starts scanning a block of complete lines.
     ///
     /// At least 64 bytes after `count` must be readable.
     mutating func begin(_ base: UnsafePointer<UInt8>, count: Int, hasCarriageReturns: Bool) {
@@ -76,7 +77,7 @@ struct TokenScanner: ~Copyable {
         self.isFinished = count == 0
     }
 
-    /// Fills the column with the next pieces, and `rows` with the line of each piece.
+    /// Fills the column with the next tokens, and `rows` with the line index of each token.
     ///
     /// Returns false at the end of the block.
     mutating func fill(_ column: inout TextColumn, rows: UnsafeMutablePointer<UInt32>?) -> Bool {
@@ -143,7 +144,7 @@ struct TokenScanner: ~Copyable {
         let limit = column.capacity - 65
         while column.count < limit {
             if self.maskIndex == self.maskCount, !self.refill() {
-                // If the block ends inside a line, close the last piece. After a final newline, no piece is open.
+                // If the block ends inside a line, close the last token. After a final newline, no token is open.
                 if self.lineStart < self.count {
                     unsafe self.close(&column, rows: rows, at: self.count, endsLine: true)
                 }

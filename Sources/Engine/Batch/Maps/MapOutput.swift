@@ -6,11 +6,11 @@ internal import WireFormat
 /// The destination of a map's pairs: a table before the shuffle, the shuffle itself, or the sink.
 package struct MapOutput: ~Copyable {
     package enum Route {
-        /// Pairs are aggregated by key and then shipped.
+        /// Pairs are aggregated by key and then sent to the shuffle.
         case aggregate([IntegerColumn], tableBytes: Int, Routing)
-        /// Pairs are combined by key and then shipped as values.
+        /// Pairs are combined by key and then sent to the shuffle as values.
         case combine(CombineStep, Routing)
-        /// Pairs are shipped individually.
+        /// Pairs are sent to the shuffle individually.
         case ship(Routing)
         /// Pairs are formatted and written to the sink.
         case write(RecordFormat, any SinkWriter)
@@ -56,14 +56,14 @@ package struct MapOutput: ~Copyable {
     /// The number of pairs emitted so far.
     package private(set) var pairCount = 0
 
-    /// The number of pairs that still bypass the table, because the table did not reduce the number of pairs.
+    /// The number of upcoming pairs that will bypass the table, because pre-aggregation has been ineffective.
     private var bypassCount = 0
     private var addedSinceCheck = 0
 
     /// The number of buffered pairs whose table slots have been prefetched.
     private var prefetchedCount = 0
 
-    /// The number of pairs to skip, because the current record has already emitted them.
+    /// The number of upcoming pairs to skip, because the kernels have already emitted them for the current record.
     var repeatedCount = 0 {
         didSet { self.pairs.allowsDirectAppends = self.repeatedCount == 0 }
     }
@@ -78,24 +78,24 @@ package struct MapOutput: ~Copyable {
     /// They are held until the record ends, here or in the output queue.
     private let recordBytesLimit: Int
 
-    /// The size of the queue when the record started, and the limit on its growth.
+    /// The size of the output queue when the current record started, and the limit on its growth.
     ///
-    /// A table that is flushed meanwhile is included.
+    /// Rows from a table that is flushed during the record count towards the limit.
     private var readyBytesBefore = 0
     private let readyBytesLimit: Int
 
-    /// Whether the record exceeded that limit.
+    /// Whether the current record has exceeded its output limit.
     ///
-    /// The lambda may have caught the error.
+    /// This is tracked separately because the lambda may catch the error.
     private(set) var hasEmittedTooMuch = false
 
-    /// The queue size above which the queue is handed over before the next record.
+    /// The size in bytes above which the output queue must be drained before the next record.
     private static let fullBytes = 1 << 20
 
     /// The number of pairs that are collected before they are looked up or shipped together.
     private static let drainCount = 128
 
-    /// The number of distinct keys from which the table is bypassed unless it reduces the number of pairs enough.
+    /// The number of distinct keys at which the table starts to be bypassed if pre-aggregation is ineffective.
     private static let bypassKeyCount = 1 << 16
     static let batchBytes = 128 << 10
 
@@ -153,9 +153,9 @@ package struct MapOutput: ~Copyable {
     /// Whether the queue should be drained before the next record.
     var isFull: Bool { self.rows.readyBytes > Self.fullBytes }
 
-    /// Records the offset of the record that emits the following pairs.
+    /// Records the input offset of the record that emits the subsequent pairs.
     ///
-    /// Nil means that they come from no single record.
+    /// Pass nil if the pairs cannot be attributed to a single record.
     @inline(__always)
     mutating func noteRecord(at offset: Int64?) {
         guard let offset else { return self.misfits.end(index: self.pairs.count) }
@@ -168,7 +168,7 @@ package struct MapOutput: ~Copyable {
         self.hasEmittedTooMuch = false
     }
 
-    /// Passes on the buffered pairs if there are enough of them.
+    /// Drains the pair buffer if it has reached its threshold.
     @inline(__always)
     mutating func commitPairs() throws(EngineError) {
         self.prefetchPairs()
@@ -186,7 +186,7 @@ package struct MapOutput: ~Copyable {
         }
     }
 
-    /// Adds `delta` to each key in the column.
+    /// Adds `delta` to the aggregate of each key in the column.
     ///
     /// The delta must come from ``columnDelta(for:)``.
     mutating func add(_ column: TextSlices, delta: Int64) {
@@ -199,9 +199,9 @@ package struct MapOutput: ~Copyable {
         self.checkTable(added: column.count)
     }
 
-    /// Adds as many leading rows as a single-column table can take, and returns their number.
+    /// Aggregates as many leading rows as the single-column fast path supports, and returns how many it aggregated.
     ///
-    /// The rest must be emitted one by one.
+    /// The remaining rows must be emitted one by one.
     mutating func add(_ emit: KernelEmit) -> Int {
         guard self.kind == .aggregate, self.bypassCount <= 0, self.aggregation.integers.columns.count == 1 else {
             return 0
@@ -295,7 +295,7 @@ package struct MapOutput: ~Copyable {
         return true
     }
 
-    /// Flushes the table if it is full, and bypasses it for a while if it merged few pairs.
+    /// Flushes the table if it is full, and temporarily bypasses it if pre-aggregation was ineffective.
     private mutating func checkTable(added: Int) {
         self.addedSinceCheck &+= added
         guard self.aggregation.isAboutToGrow || self.aggregation.bytes > self.tableBytesLimit else { return }
@@ -324,7 +324,7 @@ package struct MapOutput: ~Copyable {
         }
     }
 
-    /// Flushes the contents of all tables and batches towards the reduce.
+    /// Flushes all tables and partial batches to the reduce stage.
     mutating func passOn() throws(EngineError) {
         try self.drainPairs()
         if self.kind == .aggregate { self.aggregation.drain(into: &self.rows) }
@@ -350,7 +350,7 @@ package struct MapOutput: ~Copyable {
 
     mutating func takeReady() -> [RoutedBatch] { self.rows.takeReady() }
 
-    /// The number of rows and bytes sent towards the reduce so far.
+    /// The number of rows and bytes sent to the reduce stage so far.
     var shuffled: (rows: Int, bytes: Int) { (self.rows.rowCount, self.rows.queuedBytes) }
 }
 

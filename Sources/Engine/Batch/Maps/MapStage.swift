@@ -27,7 +27,7 @@ package struct MapStage: ~Copyable {
     package var rejectedExamples: [RejectedRecord] { self.examples.records }
     private var examples = RejectedExamples()
 
-    /// The recorded input records that emitted values which the aggregates cannot accept.
+    /// The input records that were found to emit values of the wrong type for the aggregates.
     package private(set) var misfits: [MisfitRecord] = []
     private static let misfitLineBytes = 160
     private static let recordsPerStep = 64
@@ -66,7 +66,7 @@ package struct MapStage: ~Copyable {
     /// The output parts that this subtask wrote, if the job has no shuffle.
     package var parts: [SinkPart] { self.machine.host.parts }
 
-    /// The part of the dead-letter sink that this subtask wrote.
+    /// The dead-letter output parts that this subtask wrote.
     package var deadLetterPartsWritten: [SinkPart] { self.deadLetterParts }
 
     /// Starts a new split.
@@ -117,7 +117,9 @@ package struct MapStage: ~Copyable {
         return true
     }
 
-    /// Records the input lines that emitted values which will make their keys fail, while the block is still available.
+    /// Saves the input lines whose values will cause an aggregate to fail.
+    ///
+    /// This must happen while the block is still available.
     private mutating func noteMisfits() throws(EngineError) {
         guard self.machine.host.misfits.isWanted else { return }
         try self.machine.host.drainPairs()
@@ -133,7 +135,7 @@ package struct MapStage: ~Copyable {
         }
     }
 
-    /// Runs the kernels over a batch, and the machine over the records that bailed.
+    /// Runs the kernels over one batch, and the register machine over any records that the kernels cannot handle.
     ///
     /// Returns false at the end of the block.
     private mutating func runKernels() throws(EngineError) -> Bool {
@@ -262,7 +264,7 @@ package struct MapStage: ~Copyable {
         }
     }
 
-    /// Flushes all buffered output, which completes the splits read so far.
+    /// Flushes all buffered output, so that the splits read so far are fully processed.
     package mutating func flush() throws(EngineError) { try self.machine.host.passOn() }
 
     package mutating func finish() throws(EngineError) {
@@ -300,7 +302,7 @@ package struct MapMetrics: Hashable, Sendable {
     package var pairs = 0
     package var rejected = 0
 
-    /// The number of rows sent towards the reduce, and the size of their batches in bytes.
+    /// The number of rows sent to the reduce stage, and the size of their batches in bytes.
     package var shuffledRows = 0
     package var shuffledBytes = 0
 

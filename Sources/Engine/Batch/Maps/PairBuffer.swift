@@ -1,13 +1,13 @@
 internal import FluentSyntax
 internal import WireFormat
 
-/// A buffer of emitted pairs that wait to be aggregated or shipped together.
+/// A buffer of emitted pairs that are waiting to be aggregated or shuffled as a batch.
 ///
 /// A pair never points into an arena or an input block: short keys and scalar values are inline, and everything else is
 /// encoded in `bytes`. The pairs of a failed record are retracted with ``truncate(to:)``.
 ///
-/// A pair with long text (``largeTextBytes``) is laid out directly as the row that is shipped, so that its bytes are
-/// not copied twice.
+/// A pair with long text (``largeTextBytes``) is stored directly in the shuffle's row format, so that its bytes are not
+/// copied twice.
 @safe
 struct PairBuffer: ~Copyable {
     /// A position in the buffer, to which ``truncate(to:)`` rolls back.
@@ -17,13 +17,13 @@ struct PairBuffer: ~Copyable {
         let largeRows: Int
     }
 
-    /// A large pair that is stored as its own row, and the index of that pair.
+    /// A large pair in the shuffle's row format, together with its index in the buffer.
     private struct LargeRow {
         let index: Int
         let batch: RecordBatch
     }
 
-    /// The cursor that points to where the next pair is written.
+    /// The write cursor for the next pair.
     let cursor: UnsafeMutablePointer<PairCursor>
     private var capacity: Int
     private let directLimit: Int
@@ -49,7 +49,7 @@ struct PairBuffer: ~Copyable {
     private var largeRows: [LargeRow] = []
     private var largeBytes = 0
 
-    /// Whether the buffer holds enough bytes that it should be drained even though it has few pairs.
+    /// Whether the buffer is large enough in bytes to be drained regardless of its pair count.
     private(set) var isHeavy = false
 
     /// The text length above which a pair is stored as a large row.
@@ -83,7 +83,9 @@ struct PairBuffer: ~Copyable {
 
     var mark: Mark { Mark(count: self.count, bytes: self.bytes.count, largeRows: self.largeRows.count) }
 
-    /// The number of bytes held, which is checked against the limit for a record whose pairs are held until it ends.
+    /// The approximate memory usage in bytes.
+    ///
+    /// It is checked against the per-record limit when a record's pairs are buffered until the record ends.
     var heldBytes: Int { self.count * 40 + self.bytes.count + self.largeBytes }
 
     @inline(__always)
@@ -127,7 +129,7 @@ struct PairBuffer: ~Copyable {
 
     /// Appends a pair with an integer or text key.
     ///
-    /// Both key and value must be plain.
+    /// Both the key and the value must satisfy `isPlain`.
     @inline(__always)
     mutating func appendPlain(key: Value, value: Value) {
         let words: KeyWords
@@ -147,7 +149,9 @@ struct PairBuffer: ~Copyable {
         if self.bytes.count > Self.heavyBytes { self.isHeavy = true }
     }
 
-    /// Appends a plain value whose key is never read.
+    /// Appends a value without setting its key, which must not be read.
+    ///
+    /// The value must satisfy `isPlain`.
     @inline(__always)
     mutating func appendPlain(_ value: Value) {
         if self.count == self.capacity { self.grow() }
@@ -166,7 +170,7 @@ struct PairBuffer: ~Copyable {
     @inline(__always)
     static func isLarge(_ value: Value) -> Bool { value.has(.string) && value.count > Self.largeTextBytes }
 
-    /// Appends a pair as its own row.
+    /// Appends a large pair, storing it in a separate single-row batch.
     @inline(never)
     private mutating func appendLarge(
         _ words: KeyWords,

@@ -74,10 +74,10 @@ private struct CombineTable: ~Copyable {
     private var standIns = EncodedValues()
     private var addedCount = 0
 
-    /// The number of pairs that still bypass the table, because the table did not reduce the number of pairs.
+    /// The number of upcoming pairs that will bypass the table, because pre-aggregation has been ineffective.
     private var bypassCount = 0
 
-    /// The number of distinct keys from which the table is bypassed unless it reduces the number of pairs enough.
+    /// The number of distinct keys at which the table starts to be bypassed if pre-aggregation is ineffective.
     private static let bypassKeyCount = 1 << 16
 
     init(_ kind: AggregateKind, bytesLimit: Int) {
@@ -130,15 +130,15 @@ final class BufferedCombiner: PairCombiner {
     private var valueCount = 0
     private var encoding = ByteBuffer()
 
-    /// The number of pairs that are still shipped unchanged, because combining did not reduce the number of pairs.
+    /// The number of upcoming pairs that will be sent unchanged, because combining has been ineffective.
     private var bypassCount = 0
 
-    /// The initial threshold, which is about the size of an L2 cache.
+    /// The initial table size at which values are combined, which is about the size of an L2 cache.
     private static let combineBytesInitial = 2 << 20
 
-    /// The smallest useful threshold.
+    /// The lower bound on the table size at which values are combined.
     ///
-    /// An empty table already takes more than half of it.
+    /// An empty table already uses more than half of this.
     private static let combineBytesMinimum = 512 << 10
 
     init(_ combiner: consuming GroupCombiner, tableBytes: Int) {
@@ -182,9 +182,9 @@ final class BufferedCombiner: PairCombiner {
         self.shipAll(into: &rows)
     }
 
-    /// Reduces each key to one value.
+    /// Combines the values of each key into one value.
     ///
-    /// If the function fails for a key, its values are shipped unchanged.
+    /// If the combine function fails for a key, that key's values are sent unchanged.
     private func combineAll(into rows: inout RowOutput) throws(EngineError) {
         var combined = GroupTable()
         var count = 0

@@ -32,11 +32,12 @@ struct EncodedValues: ~Copyable {
 }
 
 extension AggregateState {
-    /// Appends stand-in values whose aggregate equals the aggregate of all values that the state has seen.
+    /// Appends substitute values whose aggregate equals the aggregate of all values that were added to this state.
     ///
-    /// Usually there is one stand-in. A sum that exceeds 64 bits takes several integers, but never more than were
-    /// added. A sum of floats takes a second float if rounding to one would lose digits, and a third value for any
-    /// integers among them. If the inputs included integers wider than 64 bits, so do the stand-ins, so that the final
+    /// Usually there is one substitute. A sum that exceeds 64 bits needs several integers, but never more than were
+    /// added. A sum of floats needs a second float if rounding to one would lose digits, and a third value for any
+    /// integers among them. If the inputs included integers wider than 64 bits, so do the substitutes, so that the
+    /// final
     /// sum may be that wide too.
     ///
     /// - Precondition: The kind is sum, min or max, and it accepts all values that were added.

@@ -13,9 +13,9 @@ final class GroupSpool {
     private var run: (any SpillRun)?
     private var reader: (any SpillRunReader)?
 
-    /// The bytes read from disk, of which those from ``offset`` on are not yet consumed.
+    /// The read buffer, or nil before the first read from disk.
     ///
-    /// It is nil before the first read from disk.
+    /// The bytes starting at ``offset`` have not been consumed yet.
     private var block: SourceBlock?
     private var piece: SourceBlock?
     private var offset = 0
@@ -23,17 +23,15 @@ final class GroupSpool {
 
     /// The size of the largest value written.
     ///
-    /// A larger size on reading indicates corruption.
+    /// Reading a larger size indicates corruption.
     private var valueBytesMaximum = 0
 
-    /// The number of bytes copied to reassemble values.
-    ///
-    /// Tests use it.
+    /// The number of bytes copied to reassemble values, for use in tests.
     private(set) var joinedBytes = 0
 
-    /// The number of bytes held in memory.
+    /// The size of the in-memory buffer in bytes.
     ///
-    /// A single larger value is written straight to disk.
+    /// A value that is larger than this is written directly to disk.
     static let bufferBytes = 512 << 10
     private static let lengthBytes = 8
 

@@ -27,7 +27,7 @@ struct GroupTable: ~Copyable {
         }
     }
 
-    /// Appends a value to those of its key.
+    /// Appends a value to the list for the given key.
     mutating func append(_ value: Bytes, to key: KeyWords, longKey: UnsafeRawPointer?) {
         let node = unsafe self.store.reserve(16 + value.count)
         unsafe node.storeBytes(of: 0, as: UInt64.self)

@@ -1,9 +1,9 @@
 internal import ConnectorKit
 internal import FluentSyntax
 
-/// The lists that the reduce of one key creates and that do not fit in its memory.
+/// Storage for lists that a reduce function creates for one key and that exceed its memory limit.
 ///
-/// Each is kept in a spool so that it can be read again.
+/// Each list is written to a spool so that it can be read again.
 struct KeptSequences: ~Copyable {
     private var spools: [GroupSpool] = []
     private var encoding = ByteBuffer()

@@ -1,6 +1,6 @@
-/// A record that emitted a value which the aggregates of its key cannot accept.
+/// An input record that emitted a value of the wrong type for an aggregate.
 ///
-/// It is reported if the aggregation fails.
+/// The record is reported if the aggregation fails.
 package struct MisfitRecord: Sendable {
     /// The location that identifies the key's group.
     package let group: RecordPlace
@@ -29,9 +29,10 @@ struct MisfitValues: ~Copyable {
     let isWanted: Bool
     private(set) var found: [Misfit] = []
 
-    /// The offset of the record whose first pair has a given index.
+    /// The input offsets of records, indexed by the position of each record's first pair.
     ///
-    /// An entry is ``unset`` if no record starts there, or ``unknown`` if the pairs from there on have no known record.
+    /// An entry is ``unset`` if no record starts at that position, or ``unknown`` if the subsequent pairs cannot be
+    /// attributed to a record.
     private let offsets: UnsafeMutablePointer<Int64>
     private var current = Self.unknown
     private var leftCount = Self.inspectionLimit
@@ -45,7 +46,7 @@ struct MisfitValues: ~Copyable {
 
     /// The maximum number of values to record.
     ///
-    /// A job that compares strings on purpose emits many more.
+    /// The limit is needed because a job that deliberately compares strings emits many more.
     private static let inspectionLimit = 1_024
     private static let shownBytes = 80
 
@@ -66,7 +67,7 @@ struct MisfitValues: ~Copyable {
         if index < Self.indexLimit { unsafe self.offsets[index] = offset }
     }
 
-    /// Marks the pairs from this index on as belonging to no known record.
+    /// Marks the pairs starting at the given index as not attributable to any record.
     mutating func end(index: Int) { self.begin(at: Self.unknown, index: index) }
 
     /// Resets the offsets after the buffer was drained.

@@ -3,7 +3,7 @@ internal import FluentSyntax
 internal import JobPlan
 internal import WireFormat
 
-/// The way in which the reduce is invoked for a key.
+/// The calling convention of the reduce function.
 enum ReduceCall {
     /// The reduce is just `(emit key AGGREGATE)`, so the lambda need not run.
     case passThrough(AggregateCall)
@@ -13,7 +13,7 @@ enum ReduceCall {
     case general(FunctionIndex)
 }
 
-/// A runner that calls the reduce for each key in turn and writes the pairs that it emits.
+/// An executor that calls the reduce function for each key in turn and writes the pairs that it emits.
 struct ReduceEmitter: ~Copyable {
     private let call: ReduceCall
     private var machine: Machine<ReduceHost>
@@ -70,9 +70,9 @@ struct ReduceEmitter: ~Copyable {
 
     // MARK: Groups in memory
 
-    /// Reduces a group by writing the value of a column directly.
+    /// Reduces a group by writing the value of its aggregate column directly.
     ///
-    /// Returns false and does nothing if the reduce needs the lambda or a full state.
+    /// Returns false and does nothing if the reduce function must run or a full aggregate state is needed.
     mutating func reduce(_ row: KeyedRow, columns: borrowing IntegerAggregation) throws(EngineError) -> Bool {
         guard case .passThrough(let call) = self.call else { return false }
         let payload = unsafe row.payload.assumingMemoryBound(to: UInt64.self)

@@ -2,7 +2,7 @@ internal import ConnectorKit
 internal import FluentSyntax
 internal import WireFormat
 
-/// The machine host of a reduce.
+/// The host that connects a reduce function's register machine to its input and output.
 ///
 /// It supplies the values of the current key and receives the emitted pairs.
 struct ReduceHost: ~Copyable, RecordHost {
@@ -20,12 +20,14 @@ struct ReduceHost: ~Copyable, RecordHost {
     private var distinct: DistinctKeys?
     private let distinctBytesLimit: Int
 
-    /// The pairs that are staged until their group ends, if a failing group must leave no output.
+    /// The pairs that are buffered until their group ends.
+    ///
+    /// They are buffered only if a failed group must produce no output.
     private var pairs = PairBuffer()
     private let isStaging: Bool
     let context: RecordContext
 
-    /// The reason why an `emit` or the read of a value failed.
+    /// The underlying error from a failed `emit` or value read.
     ///
     /// The lambda sees only a generic error.
     var failure: EngineError?

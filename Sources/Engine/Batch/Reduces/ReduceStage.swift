@@ -2,9 +2,9 @@ package import ConnectorKit
 internal import FluentSyntax
 package import WireFormat
 
-/// A subtask after a shuffle.
+/// A reduce subtask, which runs after the shuffle.
 ///
-/// It merges the incoming rows, runs the reduce for every key, and writes the emitted pairs.
+/// It merges the incoming rows, runs the reduce function for every key, and writes the emitted pairs.
 ///
 /// ## Order of calls
 /// Call `receive` any number of times, then `endInput` once, then `step` until it returns false, and then `finish`.
@@ -59,9 +59,9 @@ package struct ReduceStage: ~Copyable {
         }
     }
 
-    /// Reduces some groups.
+    /// Reduces the next batch of groups.
     ///
-    /// Returns false if none remain.
+    /// Returns false if no groups remain.
     package mutating func step() throws(EngineError) -> Bool {
         if self.isMerging { return try self.stepMerged() }
         let end = min(self.nextRow + Self.groupsPerStep, self.order.count)
@@ -97,16 +97,16 @@ package struct ReduceStage: ~Copyable {
         return self.emitter.cursor != nil
     }
 
-    /// Completes the output.
+    /// Finishes writing, and returns the output parts.
     package mutating func finish() throws(EngineError) -> [SinkPart] { try self.emitter.finish() }
 
-    /// The part of the dead-letter sink that this subtask wrote.
+    /// The dead-letter output parts that this subtask wrote.
     package var deadLetterParts: [SinkPart] { self.emitter.deadLetterParts }
 
     package mutating func discard() { self.emitter.discard() }
 }
 
-/// A key that outlives the block it was read from.
+/// An owned copy of a key, which stays valid after the block that it was read from is reused.
 @safe
 final class OwnedKey {
     private let words: KeyWords
@@ -135,7 +135,7 @@ final class OwnedKey {
 
     /// Returns the key as a language value.
     ///
-    /// Long text is borrowed from this object and is valid only while it lives.
+    /// Long text is borrowed from this object and is valid only for the object's lifetime.
     func value(in arena: inout Arena) throws(ValueDecodingError) -> Value {
         let longKey = unsafe self.bytes.map { UnsafeRawPointer($0) }
         var nothing: UInt64 = 0

@@ -26,8 +26,9 @@ struct ReduceTables: ~Copyable {
     /// The number of runs ever written, including those produced by merging.
     private(set) var spilledRunCount = 0
 
-    /// The number of runs of one level that are merged into one run of the next, so that a merge reads few files at a
-    /// time.
+    /// The number of sorted runs that are merged into one run of the next level.
+    ///
+    /// It limits how many files a merge reads at a time.
     private static let fanIn = 24
 
     init(kind: Kind, combiner: consuming GroupCombiner?, routing: Routing, bytesLimit: Int, store: any SpillStore) {
@@ -67,8 +68,9 @@ struct ReduceTables: ~Copyable {
         if mustSpill { try self.spill() }
     }
 
-    /// The divisor of the memory limit that gives the size above which a large record is spilled instead of copied into
-    /// the table.
+    /// The divisor that determines when a record is spilled directly.
+    ///
+    /// A record larger than the memory limit divided by this value is not copied into the table.
     private static let directSpillDivisor = 4
 
     /// Writes the single row of a batch to disk without copying it into the table.

@@ -37,7 +37,7 @@ struct RowOrder: ~Copyable {
         if isSorted { self.sort() }
     }
 
-    /// Creates an empty order.
+    /// Creates an empty row list.
     init() {
         self.entries = []
         self.starts = [0]
@@ -47,7 +47,7 @@ struct RowOrder: ~Copyable {
 
     func row(at index: Int) -> KeyedRow { Self.row(of: self.entries[index]) }
 
-    /// Returns the partition of a row, given that the preceding row was in partition `previous`.
+    /// Returns the partition of the row at `index`, given that the preceding row was in partition `previous`.
     func partition(of index: Int, after previous: Int) -> Int {
         var partition = previous
         while self.starts[partition + 1] <= index { partition += 1 }

@@ -16,14 +16,14 @@ package struct AggregateState: BitwiseCopyable, Sendable {
     package private(set) var count: Int64 = 0
     private(set) var floatCount: Int64 = 0
 
-    /// A bit set of the tags of the non-numeric values seen.
+    /// A bit set of the type tags of all non-numeric values that have been added.
     private var oddTags: UInt32 = 0
     private var hasNumber = false
     private var hasNaN = false
 
     /// Whether an integer wider than 64 bits was added.
     ///
-    /// `isInexact` is set if one could not be summed exactly.
+    /// `isInexact` is set if such an integer could not be summed exactly.
     private(set) var hasLongs = false
     private var isInexact = false
 
@@ -99,7 +99,7 @@ package struct AggregateState: BitwiseCopyable, Sendable {
 
     /// Adds `count` integers whose total is `sum`.
     ///
-    /// Fields that no aggregate needs may be unknown.
+    /// The minimum and maximum may be nil if no aggregate needs them.
     mutating func add(sum: Int64, count: Int64, minimum: Int64?, maximum: Int64?) {
         self.count &+= count
         self.integerSum &+= Int128(sum)
@@ -172,7 +172,8 @@ package struct AggregateState: BitwiseCopyable, Sendable {
 
     /// Compares an integer with a float exactly.
     ///
-    /// Returns a negative number, 0 or a positive number, and 0 if the float is NaN.
+    /// Returns -1, 0 or 1 if the integer is less than, equal to or greater than the float. Returns 0 if the float is
+    /// NaN.
     private static func compare(_ integer: Int64, _ float: Double) -> Int {
         if float >= 9_223_372_036_854_775_808 { return -1 }
         if float < -9_223_372_036_854_775_808 { return 1 }
@@ -281,16 +282,18 @@ extension AggregateState {
     private static let inexactFlag: UInt32 = 1 << 28
     private static let allFlags = Self.numberFlag | Self.nanFlag | Self.longsFlag | Self.inexactFlag
 
-    /// The flags that describe the numbers seen.
+    /// The state's Boolean properties, packed into flag bits for encoding.
     private var flags: UInt32 {
         (self.hasNumber ? Self.numberFlag : 0) | (self.hasNaN ? Self.nanFlag : 0)
             | (self.hasLongs ? Self.longsFlag : 0) | (self.isInexact ? Self.inexactFlag : 0)
     }
 
-    /// A bound that is far above any sum of integers that a job could read, but still fits in 128 bits.
+    /// An upper bound for validating decoded sums.
+    ///
+    /// It is far above any sum that a job could produce, but still fits in 128 bits.
     private static let integerSumLimit = Int128(1) << 126
 
-    /// The bits of all non-numeric tags.
+    /// A mask of the bits for all non-numeric type tags.
     private static let oddTagsMask: UInt32 =
         (1 << (UInt32(Value.Tag.handle.rawValue) + 1) - 1)
         & ~(1 << UInt32(Value.Tag.integer.rawValue) | 1 << UInt32(Value.Tag.float.rawValue))
@@ -347,7 +350,8 @@ extension AggregateState {
         guard isPossible else { throw .impossible(offset: 56) }
     }
 
-    /// Checks that the minimum and maximum are both present or both absent, and have types that the state has seen.
+    /// Checks that the minimum and maximum are both present or both absent, and that their types are among those added
+    /// to the state.
     private func checkExtremes() throws(ValueDecodingError) {
         guard (self.minimum.tag == .nil) == (self.maximum.tag == .nil) else {
             throw .impossible(offset: Self.fixedBytes)

@@ -29,7 +29,7 @@ extension Aggregation {
         }
     }
 
-    /// Ships all rows and empties the table.
+    /// Sends all rows to the shuffle and empties the table.
     package mutating func drain(into output: inout RowOutput) {
         let form = self.form
         let columnBytes = 8 * self.integers.columns.count
@@ -61,13 +61,13 @@ extension Aggregation {
         self.removeAll()
     }
 
-    /// Returns the state to which a row of the form `.states` points.
+    /// Returns the aggregate state of the given row, which must be in the `.states` format.
     func state(of row: KeyedRow) -> AggregateState {
         let address = unsafe row.payload.load(as: UInt64.self)
         return unsafe self.states.load(UnsafeRawPointer(bitPattern: UInt(address)).unsafelyUnwrapped)
     }
 
-    /// Returns the aggregate state of a row of either form.
+    /// Returns the aggregate state of the given row, which may be in either the `.integers` or the `.states` format.
     func state(of row: KeyedRow, form: RecordBatch.Form) -> AggregateState {
         form == .integers
             ? unsafe self.integers.state(of: row.payload.assumingMemoryBound(to: UInt64.self)) : self.state(of: row)

@@ -4,11 +4,11 @@ package import WireFormat
 
 /// A table of partial or final aggregates by key.
 ///
-/// It uses 64-bit columns while every value is an integer that fits, and switches to full states at the first value
-/// that is not.
+/// It uses 64-bit integer columns for as long as all values and sums fit in them, and then switches to full aggregate
+/// states.
 @safe
 package struct Aggregation: ~Copyable {
-    /// Returns the columns that these aggregates need.
+    /// Returns the columns that the given aggregates need.
     ///
     /// A count column comes first if there is a minimum or maximum.
     package static func columns(for kinds: [AggregateKind]) -> [IntegerColumn] {
@@ -48,12 +48,12 @@ package struct Aggregation: ~Copyable {
     /// The current size of the tables in bytes.
     package var bytes: Int { self.integers.bytes + self.states.bytes }
 
-    /// The peak size in bytes during the next growth of the tables.
+    /// The peak memory usage in bytes during the next table resize.
     package var bytesAtNextGrowth: Int {
         self.bytes + 2 * max(self.integers.short.bytes, self.integers.long.bytes, self.states.short.bytes)
     }
 
-    /// The size in bytes after the next growth of the tables.
+    /// The memory usage in bytes after the next table resize.
     package var bytesAfterGrowth: Int {
         self.bytes + max(self.integers.short.bytes, self.integers.long.bytes, self.states.short.bytes)
     }
@@ -65,9 +65,9 @@ package struct Aggregation: ~Copyable {
             || isNear(self.states.long)
     }
 
-    /// Prefetches the slots that adding these pairs will touch.
+    /// Prefetches the table slots for the given pairs.
     ///
-    /// Call it a few hundred instructions in advance.
+    /// Call this a few hundred instructions before adding the pairs.
     @inline(__always)
     func prefetch(_ pairs: borrowing PairBuffer, _ range: Range<Int>) {
         if self.form == .integers { return self.integers.prefetch(pairs, range) }
@@ -144,7 +144,8 @@ package struct Aggregation: ~Copyable {
         }
     }
 
-    /// Counts or sums computed keys and values for as long as they fit the single column.
+    /// Counts or sums the rows that a kernel emitted, stopping at the first row that the single-column fast path cannot
+    /// handle.
     ///
     /// Returns the number of rows added. The remaining rows must be emitted as pairs.
     mutating func add(_ emit: KernelEmit, countsOnly: Bool) -> Int {
@@ -173,7 +174,7 @@ package struct Aggregation: ~Copyable {
         }
     }
 
-    /// Merges the rows of another subtask or run.
+    /// Merges a batch of rows from another subtask or from a spilled run.
     package mutating func merge(_ batch: RecordBatch) throws(ValueDecodingError) {
         var offset = 0
         if batch.form == .integers, self.form == .integers {

@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// A runner for a job's combiner, which reduces the values of one key to a single value that replaces them.
+/// An executor for a job's combiner function, which reduces the values of one key to a single value.
 struct CombinerFunction: ~Copyable {
     private var machine: Machine<CombinerHost>
     private let function: FunctionIndex

@@ -1,10 +1,10 @@
 internal import FluentSyntax
 package import JobPlan
 
-/// A job's combiner in the form that the engine runs.
+/// The compiled form of a job's combiner.
 package struct CombineStep: Sendable {
     package enum Method: Sendable {
-        /// A sum, minimum or maximum, which is computed without a machine.
+        /// A sum, minimum or maximum, which is computed natively rather than on the register machine.
         case aggregate(AggregateKind)
         case function(FunctionIndex)
     }
@@ -14,11 +14,11 @@ package struct CombineStep: Sendable {
     let limits: MachineLimits
     let policy: RecordPolicy
 
-    /// The memory limit for the table of each subtask before the shuffle.
+    /// The memory limit in bytes for each map subtask's combine table.
     let tableBytes: Int
 }
 
-/// A runner that applies a job's combiner to the values of one key.
+/// An executor that applies a job's combiner to the values of one key.
 struct GroupCombiner: ~Copyable {
     private let aggregate: AggregateKind?
     private var function: CombinerFunction?
@@ -42,8 +42,8 @@ struct GroupCombiner: ~Copyable {
 
     /// Combines the values of a row into ``results``.
     ///
-    /// Returns false if the values must be shipped unchanged: either there is only one, or the function failed under a
-    /// policy that continues. Under the policy `fail`, the function's error is thrown.
+    /// Returns false if the values must be sent unchanged, because there is only one or because the function failed and
+    /// the error policy skips failures. Under the `fail` policy, the function's error is thrown.
     mutating func combine(_ values: ValueChain, of row: KeyedRow) throws(EngineError) -> Bool {
         guard values.hasSeveral else { return false }
         self.results.removeAll()
@@ -63,7 +63,7 @@ struct GroupCombiner: ~Copyable {
 
     /// Combines values with a builtin aggregate.
     ///
-    /// Values that it cannot accept are kept in addition to its result.
+    /// Values of the wrong type are passed through unchanged, in addition to the result.
     private mutating func combine(_ values: ValueChain, _ kind: AggregateKind) {
         var values = values
         var numbers = AggregateState()
@@ -87,9 +87,9 @@ struct GroupCombiner: ~Copyable {
     }
 }
 
-/// The class of a value for a builtin combiner.
+/// The category of a value for a builtin combiner.
 ///
-/// Only values of the same class are combined with each other.
+/// Only values of the same category are combined with each other.
 enum CombinableType: Hashable {
     case number
     /// A string, which supports minimum and maximum but not sum.

@@ -85,7 +85,7 @@ extension IntegerAggregation {
         return self.columns.firstIndex(of: column).map { unsafe Int64(bitPattern: payload[$0]) }
     }
 
-    /// Converts a row's columns to a full state, which accepts values of any type.
+    /// Converts a row's integer columns to a full aggregate state, which accepts values of any type.
     func state(of payload: UnsafePointer<UInt64>) -> AggregateState {
         var state = AggregateState()
         var sum: Int64 = 0

@@ -1,6 +1,6 @@
 internal import CKernels
 
-/// The operation with which a 64-bit column of an aggregation absorbs a new value.
+/// The aggregate operation that a 64-bit column applies to each new value.
 package enum IntegerColumn: UInt8, Hashable, Sendable {
     case count
     case sum
@@ -21,7 +21,7 @@ package struct IntegerAggregation: ~Copyable {
     var long: KeyTable
     var longKeys = ByteStore()
 
-    /// The number of rows whose slots are prefetched while one row is added.
+    /// The number of rows by which prefetching runs ahead of insertion.
     ///
     /// It is a power of two.
     private static let prefetchDistance = 32
@@ -101,8 +101,9 @@ package struct IntegerAggregation: ~Copyable {
 
     /// Adds rows to the single column one at a time, while prefetching the slots of later rows.
     ///
-    /// With separate batches, memory would be idle while a batch is added, and the processor while the next is
-    /// prefetched. The `elsewhere` closure handles a row whose key is the sentinel, and returns false if it cannot.
+    /// Interleaving keeps both memory and the processor busy, whereas separate prefetch and insert phases would leave
+    /// one of them idle. The `elsewhere` closure handles a row whose key is the sentinel, and returns false if it
+    /// cannot.
     ///
     /// Returns the number of rows added. It stops early at a row whose sum would overflow or that `elsewhere` rejects.
     @inline(__always)
@@ -210,7 +211,9 @@ package struct IntegerAggregation: ~Copyable {
         return range.upperBound
     }
 
-    /// Returns the payload of a key that is long or new.
+    /// Returns the payload of the given key, inserting the key if necessary.
+    ///
+    /// This is the slow path for long or new keys.
     @inline(never)
     private mutating func payload(
         of key: KeyWords,

@@ -10,7 +10,7 @@ struct CSVFormatter {
     private let dialect: CSVDialect
     private let separator: UInt8
 
-    /// The number of columns in the part, or nil before its first record.
+    /// The number of columns in the current output part, or nil before its first record.
     private var columnCount: Int?
 
     /// The field names, if the first record was a map.
@@ -94,8 +94,10 @@ struct CSVFormatter {
 
     private static func fieldCount(of value: Value) -> Int { value.has(.map) || value.has(.list) ? value.count : 1 }
 
-    /// Returns whether a list key is spread over columns, which it is if the program names that many or writes the key
-    /// as a list of that length.
+    /// Returns whether a list key is expanded into one column per element.
+    ///
+    /// That is the case if the program's column names allow for it, or if the program emits the key as a list literal
+    /// of the same length.
     private func shouldSpread(_ key: Value, before value: Value) -> Bool {
         guard key.has(.list) else { return false }
         if let names = self.dialect.names { return key.count > 1 && names.count != 1 + Self.fieldCount(of: value) }

@@ -26,7 +26,9 @@ package struct PairFormatter: ~Copyable {
         }
     }
 
-    /// Explains an error that appending `what` has just thrown.
+    /// Converts an error from `append` into an engine error.
+    ///
+    /// `what` describes the value that was being appended.
     func failure(_ error: ValueWalkError, _ what: String) -> EngineError {
         guard error == .headerMismatch else { return .corrupt("cannot format \(what): \(error)") }
         let message =
@@ -54,7 +56,7 @@ package struct PairFormatter: ~Copyable {
         self.buffer.removeAll(capacityLimit: Self.keptBytes)
     }
 
-    /// The capacity that is retained from one batch of lines to the next.
+    /// The buffer capacity that is retained between batches of lines.
     private static let keptBytes = 1 << 20
 
     @inline(__always)

@@ -5,7 +5,9 @@ enum SpreadsheetFormula {
     /// `@` is byte 64, so it is tested separately.
     private static let firstBytes: UInt64 = 1 << 61 | 1 << 43 | 1 << 45 | 1 << 9 | 1 << 13
 
-    /// Tests only the first byte, which is cheap enough for every field.
+    /// Returns whether the text could be a formula.
+    ///
+    /// Only the first byte is tested, which is cheap enough to do for every field.
     @inline(__always)
     static func mayMatch(_ text: Bytes) -> Bool {
         text.count > 1 && (text[0] < 64 ? Self.firstBytes &>> UInt64(text[0]) & 1 != 0 : text[0] == UInt8(ascii: "@"))
@@ -13,7 +15,7 @@ enum SpreadsheetFormula {
 
     /// Returns whether the text is a formula.
     ///
-    /// A signed number is not.
+    /// A signed number is not treated as a formula.
     static func matches(_ text: Bytes) -> Bool { self.mayMatch(text) && CellClass(text)?.isNumeric != true }
 
     static func warning(about text: Bytes) -> String {

@@ -1,7 +1,10 @@
-/// The records that jobs exchange with maps, queues and actors, as ``ValueCodec`` encodes them.
+/// The encoding of the records that jobs exchange with distributed maps, queues and actors.
+///
+/// It is based on ``ValueCodec``.
 package enum StoredRecord {
-    /// The size of a frame header in a batch job's output, which holds the lengths of the key and the value in 4 bytes
-    /// each.
+    /// The size of a frame header in a batch job's output.
+    ///
+    /// The header holds the 4-byte lengths of the key and the value.
     ///
     /// A key length of 0 means that there is no key.
     package static let frameHeaderBytes = 8
@@ -68,7 +71,9 @@ package enum StoredRecord {
         self.appendNested(value ?? [ValueCodec.Mark.nil], to: &bytes)
     }
 
-    /// Appends a value as an element of a collection, where a string has its length after its mark.
+    /// Appends an encoded value as an element of a collection.
+    ///
+    /// A nested string needs its length inserted after the type marker.
     private static func appendNested(_ value: [UInt8], to bytes: inout [UInt8]) {
         switch value.first {
         case ValueCodec.Mark.string, ValueCodec.Mark.keyword, ValueCodec.Mark.symbol, ValueCodec.Mark.longInteger:

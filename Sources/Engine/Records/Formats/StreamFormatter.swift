@@ -15,7 +15,9 @@ struct StreamFormatter: ~Copyable {
     /// The kind of data that the stream emits.
     enum Content {
         case pairs
-        /// Self-contained maps, whose key only determines their destination.
+        /// Self-contained maps.
+        ///
+        /// The key is used only for routing.
         case groups
         /// Arbitrary values without keys.
         case records
@@ -48,7 +50,7 @@ struct StreamFormatter: ~Copyable {
         }
     }
 
-    /// Whether a record that is a map is written as its JSON, so that ``appendJSON(key:timestamp:to:_:)`` may write it.
+    /// Whether map records are written as JSON, in which case ``appendJSON(key:timestamp:to:_:)`` can be used.
     var writesMapsAsJSON: Bool {
         switch self.form {
         case .lines: self.content != .pairs && self.writesJSONLines
@@ -56,7 +58,7 @@ struct StreamFormatter: ~Copyable {
         }
     }
 
-    /// Whether a record that is a map is written as a line that contains only its JSON.
+    /// Whether each map record is written as one line of JSON.
     var writesRecordLines: Bool { self.form == .lines && self.writesMapsAsJSON }
 
     /// Appends a record whose JSON is produced by `write`.
@@ -168,6 +170,6 @@ struct StreamFormatter: ~Copyable {
         )
     }
 
-    /// The capacity that is retained from one record to the next.
+    /// The buffer capacity that is retained between records.
     private static let keptBytes = 1 << 20
 }

@@ -1,6 +1,6 @@
-/// A bump allocator whose bytes never move until all are freed.
+/// A bump allocator whose allocations never move and are all freed together.
 ///
-/// It holds the long keys of a table.
+/// It stores the long keys of a hash table.
 @safe
 struct ByteStore: ~Copyable {
     private(set) var usedBytes = 0
@@ -55,7 +55,7 @@ struct ByteStore: ~Copyable {
         return unsafe chunk + self.cursor
     }
 
-    /// Returns whether an address is inside the store.
+    /// Returns whether the given address is inside the store.
     ///
     /// - Complexity: O(chunks).
     func holds(_ address: UnsafeRawPointer) -> Bool {

@@ -20,7 +20,7 @@ package struct KeyTable: ~Copyable {
     let slotBytes: Int
     private(set) var growthCount: Int
 
-    /// The load, in eighths, at which the table grows.
+    /// The load factor, in eighths, at which the table grows.
     private let fullEighths: Int
 
     /// The offset of the payload in a slot.
@@ -54,7 +54,9 @@ package struct KeyTable: ~Copyable {
         slotCount / 8 * fullEighths + slotCount % 8 / 2
     }
 
-    /// Returns the slot count of the smallest dense table that holds `count` keys, but no less than `least`.
+    /// Returns the slot count of the smallest dense table that holds `count` keys.
+    ///
+    /// The result is at least `least`.
     static func denseSlotCount(forKeys count: Int, least: Int) -> Int {
         var slots = least
         while Self.growthCount(slots, fullEighths: Self.denseEighths) <= count, slots < 1 << 40 { slots *= 2 }
@@ -68,7 +70,7 @@ package struct KeyTable: ~Copyable {
     /// The size of all slots in bytes.
     package var bytes: Int { (Int(self.mask) + 1) * self.slotBytes }
 
-    /// The peak size in bytes during the next growth, including the old slots.
+    /// The peak memory usage in bytes during the next resize, including the old slots.
     package var bytesAtNextGrowth: Int { self.bytes * 3 }
 
     package var isAboutToGrow: Bool { self.count + 1 >= self.growthCount }
@@ -88,7 +90,7 @@ package struct KeyTable: ~Copyable {
         for offset in stride(from: 0, to: self.slotBytes + 63, by: 64) { unsafe weir_prefetch(slot + offset) }
     }
 
-    /// A view of the slots, which is valid until the table next grows.
+    /// A view of the slots, which is valid until the table is next resized.
     @inline(__always)
     var view: KeyTableView { unsafe KeyTableView(slots: self.slots, mask: self.mask, slotBytes: self.slotBytes) }
 
@@ -241,7 +243,7 @@ package struct KeyTable: ~Copyable {
     }
 }
 
-/// A view of the slots of a table of short keys, which is valid until the table next grows.
+/// A view of the slots in a short-key table, which is valid until the table is next resized.
 ///
 /// A loop that holds this view in a local variable can keep it in registers. The compiler must assume that a store into
 /// a slot could modify the table itself, but knows that it cannot modify the copy.
@@ -251,7 +253,8 @@ struct KeyTableView {
     fileprivate let mask: UInt64
     fileprivate let slotBytes: Int
 
-    /// The size below which a table stays in a cache so fast that prefetching costs more than it saves.
+    /// The table size in bytes below which prefetching costs more than it saves, because the table stays in a fast CPU
+    /// cache.
     private static let cachedBytes = 256 << 10
 
     var isCached: Bool { Int(self.mask) &* self.slotBytes < Self.cachedBytes }

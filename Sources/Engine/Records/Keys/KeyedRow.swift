@@ -1,4 +1,4 @@
-/// A key and its payload, borrowed from a table or a run.
+/// A key and its payload, borrowed from a hash table or a spilled run.
 @safe
 package struct KeyedRow {
     package let key: KeyWords
@@ -51,10 +51,11 @@ package struct KeyedRow {
 
 /// The order of keys in spilled runs and sorted output, which matches the order of `sort` on their values.
 package enum KeyOrder {
-    /// Returns a prefix that decides most comparisons: keys with different prefixes are ordered like their prefixes.
+    /// Returns a sort prefix that decides most comparisons: keys with different prefixes have the same order as their
+    /// prefixes.
     ///
-    /// For text, it is the first eight bytes, most significant first. It is 0 for keys that sort before all text, and
-    /// all ones for keys that sort after it.
+    /// For text, the prefix is the first eight bytes, most significant first. It is 0 for keys that sort before all
+    /// text, and all ones for keys that sort after it.
     static func prefix(of row: KeyedRow) -> UInt64 {
         let first = unsafe row.longKey.map { unsafe $0.loadUnaligned(as: UInt64.self) } ?? row.key.a
         if row.key.isText { return first.byteSwapped }

@@ -1,7 +1,7 @@
 internal import CoreTypes
 package import WireFormat
 
-/// A full batch, and the subtask of the next stage to which it is addressed.
+/// A full batch, together with the index of the downstream subtask that receives it.
 package struct RoutedBatch {
     package let destination: Int
     package let batch: RecordBatch
@@ -43,7 +43,7 @@ package struct RowOutput: ~Copyable {
 
     /// The full batches.
     ///
-    /// The owner must take them before it adds more than one block's rows.
+    /// The owner must drain them at least once per input block.
     package private(set) var ready: [RoutedBatch] = []
     package private(set) var rowCount = 0
 

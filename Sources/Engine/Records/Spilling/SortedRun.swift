@@ -1,7 +1,9 @@
 internal import ConnectorKit
 package import WireFormat
 
-/// A spilled run, whose rows all have one form and are sorted by partition and key.
+/// A spilled run.
+///
+/// Its rows all have the same format and are sorted by partition and key.
 package struct SortedRun: Sendable {
     let form: RecordBatch.Form
     let run: any SpillRun
@@ -13,10 +15,10 @@ package struct SortedRun: Sendable {
 
     /// The size of the largest row written.
     ///
-    /// A larger size on reading indicates corruption.
+    /// Reading a larger size indicates corruption.
     let rowBytesMaximum: Int
 
-    /// The size of every payload, if all have the same size because they are 64-bit columns.
+    /// The common payload size in bytes if the payloads are 64-bit integer columns, and otherwise nil.
     let payloadBytes: Int?
 
     package init(
@@ -43,9 +45,9 @@ extension [SortedRun] {
     /// The memory needed to read all runs at the same time, in addition to one block each.
     var largeRowBytes: Int { self.reduce(0) { $0 + $1.largeRowBytes } }
 
-    /// Returns the indices, in ascending order, of the two smallest runs that have large rows.
+    /// Returns the indices, in ascending order, of the two smallest runs that contain large rows.
     ///
-    /// Returns nil if the large rows of all runs fit in the limit together.
+    /// Returns nil if the large rows of all runs fit within the memory limit together.
     func lightestHeavyPair(bytesLimit: Int) -> [Int]? {
         guard self.largeRowBytes > bytesLimit else { return nil }
         let heavy = self.indices.filter { self[$0].largeRowBytes > 0 }
@@ -56,7 +58,7 @@ extension [SortedRun] {
 
 /// A writer for rows that arrive in sorted order.
 ///
-/// Rows are collected in blocks. A row that is larger than a block is written in pieces without copying: its header,
+/// Rows are collected in blocks. A row that is larger than a block is written in chunks without copying: its header,
 /// key and payload each start a new block, which no other row shares.
 struct SortedRunWriter: ~Copyable {
     private let batch: RecordBatch
@@ -247,9 +249,9 @@ package final class RunCursor {
         }
     }
 
-    /// Rejects a corrupt row.
+    /// Validates the current row, and throws if it is corrupt.
     ///
-    /// Because the store has checksums, such a row indicates a bug or a hardware fault.
+    /// Because the store has checksums, a corrupt row indicates a bug or a hardware fault.
     private func check() throws(SpillError) {
         let place = unsafe self.place.pointee
         let left = unsafe UnsafeRawBufferPointer(start: place.row, count: place.left)

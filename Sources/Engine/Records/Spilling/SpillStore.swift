@@ -12,10 +12,10 @@ package protocol SpillStore: Sendable {
     func makeRun() throws(SpillError) -> any SpillRunWriter
 }
 
-/// A writer for one run.
+/// A writer for one spilled run.
 ///
 /// ## Order of calls
-/// Call `append` any number of times, and then `finish` once. A writer that is released earlier frees its space.
+/// Call `append` any number of times, and then `finish` once. Releasing an unfinished writer frees its disk space.
 package protocol SpillRunWriter: AnyObject {
     /// Stores a block of 1 to ``SpillLimits/blockBytes`` bytes.
     ///
@@ -29,7 +29,7 @@ package protocol SpillRunWriter: AnyObject {
 }
 
 extension SpillRunWriter {
-    /// Stores any number of bytes in blocks of the maximum size.
+    /// Appends any number of bytes, splitting them into blocks of the maximum size.
     func append(pieces start: UnsafeRawPointer, count: Int) throws(SpillError) {
         var offset = 0
         while offset < count {
@@ -40,9 +40,9 @@ extension SpillRunWriter {
     }
 }
 
-/// A finished run.
+/// A completely written spill run.
 ///
-/// Its space is freed when the last reference to it is released.
+/// Its disk space is freed when the last reference to it is released.
 package protocol SpillRun: AnyObject, Sendable {
     /// The size of the run on disk.
     var storedBytes: Int64 { get }
@@ -69,7 +69,7 @@ package enum SpillLimits {
     package static let blockBytes = 1 << 20
 }
 
-/// An error in spilling data or reading it back.
+/// An error that occurred while spilling data or reading it back.
 package struct SpillError: Error, Hashable, Sendable, CustomStringConvertible {
     package enum Reason: Hashable, Sendable {
         /// The disk is full, or its quota is exhausted.

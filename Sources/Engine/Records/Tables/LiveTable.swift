@@ -12,7 +12,9 @@ package final class ChangeCounter: Sendable {
     var value: UInt64 { self.count.load(ordering: .acquiring) }
 }
 
-/// A table whose entries change while a job runs, namely a distributed map.
+/// A lookup table whose entries can change while a job runs.
+///
+/// It is backed by a distributed map.
 package protocol LiveTable: Sendable {
     /// A counter that is incremented after the results of ``value(of:)`` may have changed.
     var changes: ChangeCounter { get }
@@ -23,7 +25,7 @@ package protocol LiveTable: Sendable {
     func value(of key: [UInt8]) throws(EvaluationError.Code) -> [UInt8]?
 }
 
-/// The entries of a ``LiveTable`` that one subtask has looked up since the table last changed.
+/// A per-subtask cache of the ``LiveTable`` entries that were looked up since the table last changed.
 ///
 /// The layout is the same as in ``LookupTable``. The cache is cleared when it is full.
 struct LiveTableCache: ~Copyable {

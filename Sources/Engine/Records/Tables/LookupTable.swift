@@ -13,7 +13,7 @@ package final class LookupTable: @unchecked Sendable {
     private let spelledNumbers: SpelledNumbers
     package let recordCount: Int
 
-    /// The distributed map that is read instead of the entries, if any.
+    /// The distributed map that backs this table, or nil if the table uses its own entries.
     let live: (any LiveTable)?
 
     static let headerBytes = 8
@@ -35,14 +35,15 @@ package final class LookupTable: @unchecked Sendable {
 
     /// Returns the encoded record for a key encoded by ``ValueCodec/encodeKey(_:into:)``.
     ///
-    /// It is valid for the lifetime of the table.
+    /// The result is valid for the lifetime of the table.
     func record(of key: Bytes) -> Bytes? {
         guard let position = Self.find(key, in: self.slots, self.entries.bytes) else { return nil }
         let record = LookupEntry(self.entries.bytes, at: position).record
         return record.count == 0 ? nil : record
     }
 
-    /// Returns the record whose key is a non-canonical spelling, as a string, of the number in an encoded key.
+    /// Returns the record whose string key represents the given encoded number in a non-canonical form, such as `07`
+    /// for 7.
     func record(ofSpelledNumber key: Bytes) -> Bytes? {
         self.spelledNumbers.position(of: key, in: self.entries.bytes).map {
             LookupEntry(self.entries.bytes, at: $0).record

@@ -2,7 +2,7 @@ package import ConnectorKit
 internal import FluentSyntax
 package import JobPlan
 
-/// An error in building a lookup table.
+/// An error that occurred while building a lookup table.
 package enum LookupTableError: Error, CustomStringConvertible {
     case unreadable(reason: String, RecordPlace)
     case withoutKey(field: String, RecordPlace)
@@ -52,7 +52,7 @@ package struct LookupTableBuilder: ~Copyable {
         self.decoder = RecordDecoder(self.decode, warnings: warnings)
     }
 
-    /// Sets the location of the split whose blocks follow.
+    /// Sets the location of the split whose blocks are added next.
     package mutating func beginSplit(at place: SplitPlace?) { self.decoder.setPlace(place) }
 
     /// Adds the records of a block.
@@ -68,7 +68,7 @@ package struct LookupTableBuilder: ~Copyable {
         self.decoder = RecordDecoder(self.decode, warnings: self.warnings)
     }
 
-    /// Adds the record in a message.
+    /// Adds the record contained in the given message.
     ///
     /// A message without a value is a tombstone, which removes the record with the message's key.
     package mutating func add(_ message: StreamMessage, ofSplit name: String) throws(LookupTableError) {
@@ -199,7 +199,9 @@ package struct LookupTableBuilder: ~Copyable {
         self.slots = larger
     }
 
-    /// Stores the position of a key's entry in its slot, replacing the known entry for that key if there is one.
+    /// Stores the position of a key's entry in its slot.
+    ///
+    /// `known` is the position of the existing entry to replace, if any.
     static func set(_ key: Bytes, to position: Int, in slots: inout [UInt64], replacing known: Int?) {
         let hash = ValueCodec.hash(key)
         let tag = hash >> (64 - LookupTable.tagBits)

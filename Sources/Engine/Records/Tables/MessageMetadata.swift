@@ -9,16 +9,17 @@ internal import JobPlan
 /// |     4 | length of the key, LE; all ones for none  |
 /// |     – | the key, then the `MessageHeaders`        |
 struct MessageMetadata {
-    /// A marker that distinguishes metadata from the text of a late record, which uses the same field of a row.
+    /// A marker that distinguishes metadata from the text of a late record, since both are stored in the same row
+    /// field.
     ///
-    /// UTF-8 never starts with 0xFF.
+    /// Its first byte is 0xFF, which cannot start UTF-8 text.
     private static let mark: UInt32 = 0x014D_57FF
     private static let prefixBytes = 8
 
     let key: Bytes?
     let headers: Bytes
 
-    /// Returns nil if the bytes are not metadata.
+    /// Parses encoded metadata, or returns nil if the bytes are not metadata.
     init?(_ bytes: Bytes) {
         guard bytes.count >= Self.prefixBytes, bytes.littleEndian(UInt32.self, at: 0) == Self.mark else { return nil }
         let keyCount = bytes.littleEndian(UInt32.self, at: 4)
@@ -33,9 +34,9 @@ struct MessageMetadata {
         private var buffer = ByteBuffer()
         private var headers: [UInt8] = []
 
-        /// Returns bytes that are valid until the next call, or nil if the message has neither a key nor a header.
+        /// Encodes the key and headers of the given message, or returns nil if it has neither.
         ///
-        /// The headers are omitted if `reader` is nil.
+        /// The result is valid until the next call. The headers are omitted if `reader` is nil.
         mutating func encode(_ message: StreamMessage, of reader: (any HeaderListingReader)?) -> Bytes? {
             // The key of a change in the store is in the engine's own encoding.
             guard !message.isEncodedValue else { return nil }
@@ -132,7 +133,9 @@ extension MessageOptions {
 }
 
 extension Value {
-    /// Returns the value of a map for a string or keyword key, or nil if this is not a map or has no such key.
+    /// Returns the value of the named field, whose key may be a string or a keyword.
+    ///
+    /// Returns nil if this value is not a map or has no such field.
     func field(named name: [UInt8]) -> Value? {
         guard self.has(.map) else { return nil }
         for index in 0..<self.count {

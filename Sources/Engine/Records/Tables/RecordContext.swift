@@ -41,7 +41,8 @@ package final class RecordContext {
         self.origin = origin
     }
 
-    /// Marks the side outputs, so that later writes can be retracted if the record is rejected.
+    /// Saves the current positions of the side outputs, so that later writes can be rolled back if the record is
+    /// rejected.
     func mark() {
         guard !self.sides.isEmpty else { return }
         self.sideCounts.removeAll(keepingCapacity: true)
@@ -195,7 +196,7 @@ package final class RecordContext {
     }
 }
 
-/// A machine host for functions that access the context of their record.
+/// A register machine host that gives functions access to the context of the current record.
 package protocol RecordHost: MachineHost, ~Copyable {
     var context: RecordContext { get }
 }

@@ -1,11 +1,12 @@
-/// An index that lets a number find a record whose key is a non-canonical spelling of it, such as `07`, `7.0` or ` 7`.
+/// An index for finding records by number when their keys are numeric strings in a non-canonical form, such as `07`,
+/// `7.0` or ` 7`.
 ///
-/// A key that is spelled as Weir prints the number is found without this index.
+/// Keys in the form that Weir prints are found without this index.
 struct SpelledNumbers: Sendable {
-    /// The slots, in the format of ``LookupTable``, hashed by the number's key.
+    /// The hash slots, in the same format as those of ``LookupTable``, but hashed by numeric value.
     private var slots: [UInt64] = []
 
-    /// The entries whose number also occurs in another spelling, which makes a lookup ambiguous.
+    /// The positions of the entries whose numeric value is shared by another key, which makes a lookup ambiguous.
     private var ambiguous: Set<Int> = []
 
     init(entries: Bytes, of slots: [UInt64]) {
@@ -69,7 +70,7 @@ struct SpelledNumbers: Sendable {
 }
 
 extension Bytes {
-    /// The number in an encoded string key, if the string is a non-canonical spelling of a number.
+    /// The numeric value of this encoded string key if the string is a number in non-canonical form, and otherwise nil.
     fileprivate var spelledNumber: Value? {
         guard self.count > 1, self[0] == ValueCodec.Mark.string else { return nil }
         let text = self.slice(1, self.count)
@@ -77,7 +78,9 @@ extension Bytes {
         return number
     }
 
-    /// The number, if the text matches `[+-]?[0-9]+(\.[0-9]+)?` apart from surrounding blanks.
+    /// The numeric value of the text if it matches `[+-]?[0-9]+(\.[0-9]+)?`, ignoring surrounding whitespace.
+    ///
+    /// Otherwise nil.
     var writtenNumber: Value? {
         let text = self.trimmed
         guard text.count > 0, text.count <= Self.numberBytesLimit else { return nil }

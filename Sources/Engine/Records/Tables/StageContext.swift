@@ -1,7 +1,7 @@
 internal import ConnectorKit
 internal import JobPlan
 
-/// The record context of one source subtask, which it maintains for the functions that query it.
+/// The per-record context that a source subtask maintains for functions that query it.
 struct StageContext: ~Copyable {
     private let record: RecordContext
 
@@ -15,7 +15,7 @@ struct StageContext: ~Copyable {
     private var reader: (any StreamReader)?
     private var origins: [SplitOrigin?] = []
 
-    /// Whether any split has fields derived from its folders.
+    /// Whether any split has fields derived from its folder names.
     ///
     /// `place` is the location of the split that was last queried.
     private var hasFields = false
@@ -42,7 +42,8 @@ struct StageContext: ~Copyable {
         if origin?.place?.fieldNames.isEmpty == false { self.hasFields = true }
     }
 
-    /// Returns whether a message of this split gets different fields from its folders than the previous message did.
+    /// Switches to the given split, and returns whether its folder-derived fields differ from those of the previous
+    /// split.
     @inline(__always)
     mutating func changesFields(at split: Int) -> Bool {
         guard self.hasFields, split != self.placeSplit else { return false }

@@ -4,7 +4,7 @@ package import JobPlan
 
 /// A law that a combiner must obey, because it may run any number of times, including zero, and on its own results.
 package enum CombinerLaw: String, CaseIterable, Hashable, Sendable {
-    /// The combiner succeeds whenever the reduce does.
+    /// The combiner succeeds whenever the reduce function does.
     case total
     /// The result does not depend on the order of the values.
     case order
@@ -14,11 +14,11 @@ package enum CombinerLaw: String, CaseIterable, Hashable, Sendable {
     case again
     /// A combined value may be mixed with values that were not combined.
     case mixed
-    /// The reduce produces the same output from combined values as from the original values.
+    /// The reduce function produces the same output from combined values as from the original values.
     case reduce
 }
 
-/// A set of values for which a combiner breaks a law.
+/// A set of values for which a combiner violates a law.
 package struct CombinerCounterexample: Hashable, Sendable {
     package let law: CombinerLaw
 
@@ -46,22 +46,22 @@ package struct CombinerVerdict: Hashable, Sendable {
     /// A counterexample, or nil if none was found.
     package let counterexample: CombinerCounterexample?
 
-    /// The human-readable names of the value shapes that were tested.
+    /// The human-readable names of the value types that were tested.
     ///
-    /// It is empty if the combiner accepts none of the generated values.
+    /// The list is empty if the combiner accepts none of the generated values.
     package let shapes: [String]
 
-    /// The guessed shapes that the combiner does not accept, each with the first error that it caused.
+    /// The guessed value types that the combiner rejects, each with the first error that it caused.
     package let refused: [RefusedShape]
     package let sampleCount: Int
 
-    /// Whether the reduce also accepted the values.
+    /// Whether the reduce function accepted the generated values, and was therefore included in the test.
     package let triesReduce: Bool
 }
 
-/// A shape of generated values on which a combiner fails.
+/// A type of generated test values on which a combiner fails.
 package struct RefusedShape: Hashable, Sendable {
-    /// The human-readable name of the shape.
+    /// The human-readable name of the value type.
     package let name: String
     package let failure: EvaluationError
 }
@@ -75,14 +75,14 @@ package struct CombinerLaws: ~Copyable {
     private var random: SplitMix64
     private var refused: [RefusedShape] = []
 
-    /// The first key with which the reduce accepts the values, or nil if there is none.
+    /// A key for which the reduce function accepts the generated values, or nil if none was found.
     private var key: Constant?
 
     private static let samplesPerShape = 400
     private static let probeCount = 24
     private static let valuesLimit = 4
 
-    /// The shapes to try if the program does not reveal the shape of a value.
+    /// The value types to try if the type cannot be inferred from the program.
     private static let guesses: [ValueShape] = [
         .integer, .float, .number, .string, .list(.integer), .list(.string), .tuple([.number, .number]),
     ]
@@ -98,7 +98,7 @@ package struct CombinerLaws: ~Copyable {
         self.random = SplitMix64(seed: seed)
     }
 
-    /// Searches for values that break a law.
+    /// Searches for values that violate a combiner law.
     package mutating func verdict() -> CombinerVerdict {
         let shape = self.emitted.value
         let shapes = shape.isKnown ? [shape] : Self.guesses.map { shape.filled(with: $0) }
@@ -139,7 +139,7 @@ package struct CombinerLaws: ~Copyable {
 
     // MARK: Accepted shapes and keys
 
-    /// Returns whether the combiner is meant for values of a shape.
+    /// Returns whether the combiner should be tested with values of the given shape.
     ///
     /// A guessed shape qualifies only if the combiner never fails on it.
     private mutating func takes(_ shape: ValueShape, isGuess: Bool) -> Bool {
@@ -157,7 +157,7 @@ package struct CombinerLaws: ~Copyable {
         return true
     }
 
-    /// Returns a key with which the reduce accepts values of a shape.
+    /// Returns a key for which the reduce function accepts values of the given shape, or nil if none is found.
     private mutating func fittingKey(_ shape: ValueShape) -> Constant? {
         let guesses: [Constant] = [.string(Array("key".utf8)), .integer(1), .list([.integer(1), .integer(2)])]
         let known = self.emitted.key
@@ -247,7 +247,8 @@ package struct CombinerLaws: ~Copyable {
         }
     }
 
-    /// Returns the counterexample for a failed combiner, or nil if the reduce also fails or a number overflowed.
+    /// Returns a counterexample for the given combiner error, or nil if the reduce function also fails or a number
+    /// overflowed.
     private mutating func failure(
         _ error: EvaluationError,
         _ first: [Constant],

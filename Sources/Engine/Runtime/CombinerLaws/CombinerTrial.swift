@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// A test harness that calls a job's combiner and reduce with arbitrary values.
+/// A test harness that calls a job's combiner and reduce functions with arbitrary values.
 struct CombinerTrial: ~Copyable {
     private var machine: Machine<TrialHost>
     private let combiner: FunctionIndex
@@ -43,7 +43,7 @@ struct CombinerTrial: ~Copyable {
         return constant
     }
 
-    /// Returns the pairs that the reduce emits for these values, each as a list of key and value.
+    /// Returns the pairs that the reduce function emits for the given values, each as a list of key and value.
     mutating func reduced(_ values: [Constant], key: Constant) throws(EvaluationError) -> [Constant] {
         self.begin(values)
         guard let key = self.machine.workspace.arena.makeValue(key) else {

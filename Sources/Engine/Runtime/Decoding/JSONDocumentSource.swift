@@ -1,7 +1,9 @@
 package import ConnectorKit
 package import JobPlan
 
-/// A JSON source whose files may be documents, which hold multi-line values or an array of records.
+/// A JSON source that also accepts files with multi-line values or a top-level array of records.
+///
+/// Such a file is called a document.
 ///
 /// Its readers always deliver one value per line, whatever the layout. A document is read entirely by its first split,
 /// and its other splits are empty.
@@ -9,9 +11,9 @@ package struct JSONDocumentSource: Source {
     private let source: any Source
     private let use: RecordUse
 
-    /// Wraps a source.
+    /// Wraps the given source.
     ///
-    /// `use` determines how a line that is an array is interpreted.
+    /// `use` determines whether an array on a single line is one record or a list of records.
     package init(_ source: any Source, use: RecordUse) {
         self.source = source
         self.use = use
@@ -120,7 +122,7 @@ private final class JSONFirstSplitReader: SourceReader {
 
     /// Returns whether the first line is a complete object.
     ///
-    /// That is nearly always the case, and it settles the layout.
+    /// That is nearly always the case, and it proves that the file is line-delimited.
     private static func beginsWithLine(_ block: SourceBlock) -> Bool {
         let text = Bytes(block)
         guard block.count > 0, text[0] == UInt8(ascii: "{") else { return false }
@@ -142,11 +144,13 @@ private final class JSONDocumentReader: SourceReader {
     private let piece = SourceBlock(capacity: 256 << 10)
     private var cutter = JSONElementCutter()
 
-    /// The record use with which to detect the layout, or nil once the layout is known.
+    /// The way the program uses its records, which guides layout detection.
+    ///
+    /// It is nil once the layout is known.
     private var use: RecordUse?
     private var layout = JSONLayout.document
 
-    /// The start of the value that the last piece left unfinished, and its offset.
+    /// The partial value that was carried over from the previous chunk, and its offset.
     private var carry = ByteBuffer()
     private var position: Int64 = 0
     /// The number of bytes of the resource that have been checked for a byte order mark.
@@ -183,7 +187,7 @@ private final class JSONDocumentReader: SourceReader {
         return .end
     }
 
-    /// Reads the next piece.
+    /// Reads the next chunk.
     ///
     /// Returns false at the end of the resource.
     private func readPiece(countingInto block: SourceBlock) throws(ConnectorError) -> Bool {
@@ -208,7 +212,7 @@ private final class JSONDocumentReader: SourceReader {
         return head.count > 0
     }
 
-    /// Returns the index after the last value that ends in the piece, or nil if none does.
+    /// Returns the index after the last value that ends in the current chunk, or nil if no value ends in it.
     private func cutPiece() -> Int? {
         let bytes = unsafe self.piece.base.assumingMemoryBound(to: UInt8.self)
         if self.layout == .document { return unsafe self.cutter.cut(bytes, count: self.piece.count) }
@@ -217,7 +221,7 @@ private final class JSONDocumentReader: SourceReader {
         return end > 0 ? end : nil
     }
 
-    /// Fills a block with the carried bytes, followed by `more`.
+    /// Fills a block with the bytes carried over from earlier chunks, followed by `more`.
     private func deliver(_ more: Bytes, into block: SourceBlock) -> SourcePoll {
         let count = self.carry.count + more.count
         block.grow(to: count, preserving: 0)
@@ -261,7 +265,9 @@ private final class JSONDocumentReader: SourceReader {
     }
 }
 
-/// An empty reader, for every split of a document except the first.
+/// A reader that returns no data.
+///
+/// It is used for every split of a JSON document except the first.
 private final class EmptySourceReader: SourceReader {
     func poll(into block: SourceBlock) throws(ConnectorError) -> SourcePoll {
         block.count = 0

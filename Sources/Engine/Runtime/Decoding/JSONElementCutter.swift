@@ -3,7 +3,7 @@
 /// No byte moves, so offsets are preserved.
 ///
 /// Newlines within a value become spaces, and the separators between values become newlines. A top-level array is
-/// unwrapped, so that its elements are the values. The document may be split into pieces at any byte.
+/// unwrapped, so that its elements are the values. The document may be split into chunks at any byte.
 package struct JSONElementCutter {
     /// The nesting depth of objects and arrays, excluding an unwrapped top-level array.
     private var depth = 0
@@ -13,12 +13,12 @@ package struct JSONElementCutter {
 
     package init() {}
 
-    /// Whether the document may end here.
+    /// Whether the current position is between top-level values, where the document may validly end.
     var isBetweenValues: Bool { self.depth == 0 && !self.isInArray && !self.isInString }
 
-    /// Converts a piece in place.
+    /// Converts a chunk in place.
     ///
-    /// Returns the index after its last newline, or nil if it has none.
+    /// Returns the index after the last newline in the converted chunk, or nil if there is none.
     package mutating func cut(_ bytes: UnsafeMutablePointer<UInt8>, count: Int) -> Int? {
         var lastEnd: Int? = nil
         for index in 0..<count {
@@ -36,9 +36,10 @@ package struct JSONElementCutter {
         return lastEnd
     }
 
-    /// Processes a byte in a string.
+    /// Processes a byte inside a string.
     ///
-    /// A newline there is replaced, so that it remains an error in this record and does not split it.
+    /// A raw newline is replaced with a carriage return, so that it still causes an error but does not split the
+    /// record.
     private mutating func passString(_ byte: UInt8) -> UInt8? {
         if self.isEscaped {
             self.isEscaped = false

@@ -13,15 +13,16 @@ package struct JSONFieldExtractor: ~Copyable {
     @inline(__always)
     package static func isAbsent(_ value: Value) -> Bool { value.meta == Self.absent.meta }
 
-    /// The number of bytes after a record that must be readable, whatever their content, for the record not to be
-    /// copied.
+    /// The number of bytes after a record that must be readable for it to be parsed without copying.
+    ///
+    /// Their content is irrelevant.
     package static let readAhead = JSONScan.readAhead
 
     private static let unwanted = -1
 
     /// The requested names, without duplicates.
     private var names: [[UInt8]] = []
-    /// For each duplicate field, its index in the output and the index of the first field with that name.
+    /// For each field that is requested more than once, its output index and the output index of its first occurrence.
     private var repetitions: [(field: Int, first: Int)] = []
     /// For each of ``names``, its index in the output.
     private var fieldOfName: [Int] = []
@@ -131,7 +132,7 @@ package struct JSONFieldExtractor: ~Copyable {
         }
     }
 
-    /// Returns the index in the output for a key.
+    /// Returns the output index for the given key, or a negative number if that field is not requested.
     private func slot(of key: Bytes) -> Int {
         for index in 0..<self.names.count where self.names[index].count == key.count {
             let isEqual = unsafe self.names[index].withUnsafeBufferPointer { name in
@@ -148,7 +149,7 @@ package struct JSONFieldExtractor: ~Copyable {
 package enum JSONExtraction {
     /// The record is an object, and its fields were stored.
     case fields
-    /// The record is some other value, which has no fields.
+    /// The record is not an object, so it has no fields.
     case value(Value)
 }
 
@@ -193,7 +194,7 @@ extension JSONFieldExtractor {
         return false
     }
 
-    /// Reads a plain record that has the same fields as the previous one.
+    /// Reads an escape-free record that has the same fields as the previous one.
     ///
     /// Returns false for any other record.
     ///
@@ -259,7 +260,7 @@ extension JSONFieldExtractor {
         let isEnd: Bool
     }
 
-    /// Reads and remembers a key that differs from the one in the previous record.
+    /// Reads and caches a key that differs from the corresponding key in the previous record.
     private mutating func readToken(_ text: Bytes, at start: Int, index: Int) -> FoundToken? {
         let limit = text.count
         let mark = JSONScan.skipSpace(text, start, limit: limit)

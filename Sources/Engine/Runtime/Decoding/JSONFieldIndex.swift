@@ -2,15 +2,15 @@ internal import CKernels
 
 /// An index of the probable start of each field in a record.
 ///
-/// All starts are found together, so that finding one does not wait for the end of the previous field.
+/// All offsets are found in one pass, so locating a field does not require parsing the previous one.
 ///
-/// Only plain text can be indexed. In valid JSON without backslashes or control characters, every quote starts or ends
-/// a string.
+/// Only plain text, which has no backslashes or control characters, can be indexed. In such JSON, every quote starts or
+/// ends a string.
 @safe
 struct JSONFieldIndex: ~Copyable {
     private let positions: UnsafeMutablePointer<UInt32>
 
-    /// The apparent number of fields.
+    /// The number of fields that the record appears to have, before validation.
     private(set) var count = 0
 
     /// The number of quotes in the text.
@@ -31,7 +31,7 @@ struct JSONFieldIndex: ~Copyable {
 
     /// Indexes `text`, which must be followed by ``JSONScan/readAhead`` readable bytes.
     ///
-    /// Returns whether the text is plain.
+    /// Returns whether the text is free of backslashes and control characters.
     @inline(__always)
     mutating func read(_ text: Bytes) -> Bool {
         let found = unsafe weir_index_fields(text.start, text.count, self.positions)

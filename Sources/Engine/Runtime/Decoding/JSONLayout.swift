@@ -4,16 +4,16 @@ package import JobPlan
 package enum JSONLayout: Sendable {
     /// One value per line, as in nearly all files.
     ///
-    /// All threads can read the file, starting at any line.
+    /// The file can be read in parallel, starting at any line.
     case lines
     /// Multi-line values, or an array of records.
     ///
     /// The file is read sequentially from its first byte.
     case document
 
-    /// The number of bytes used for detection.
+    /// The number of bytes used to detect the layout.
     ///
-    /// It is fixed so that all parts of a file reach the same conclusion.
+    /// It is fixed so that all splits of a file detect the same layout.
     package static let detectionBytes = 16 << 10
 
     /// Detects the layout from the start of a file.
@@ -63,9 +63,9 @@ package enum JSONLayout: Sendable {
         }
     }
 
-    /// Returns whether a value that does not end on its first line is valid JSON as far as `text` extends.
+    /// Returns whether a value that extends beyond its first line is valid JSON up to the end of `text`.
     ///
-    /// If `isWhole` is set, text that ends before the value does is treated as a truncated line.
+    /// If `isWhole` is set and the text ends before the value does, the first line is treated as truncated.
     private static func continuesOnNextLine(_ text: Bytes, isWhole: Bool) -> Bool {
         // The last line may be cut at any byte, so drop it. No token spans a line break.
         var end = text.count

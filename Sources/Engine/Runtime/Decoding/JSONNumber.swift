@@ -7,7 +7,9 @@ enum JSONNumber {
     /// The exponent of the largest power of ten that a float represents exactly.
     private static let exactPowerLimit = 22
 
-    /// The number of digits that a float always represents exactly, and that fit in two 8-byte words.
+    /// The number of decimal digits that a float always represents exactly.
+    ///
+    /// They also fit in two 8-byte words.
     private static let exactDigitCount = 15
 
     /// Returns the value of the number from `start` to `end`, which ``JSONScan`` has accepted.
@@ -82,9 +84,10 @@ enum JSONNumber {
         return NumberText.integer(of: digits).map { Value($0) } ?? Value(.longInteger, text: digits)
     }
 
-    /// Parses a float with few digits.
+    /// Parses a float with few digits on the fast path.
     ///
-    /// Multiplying or dividing an exact integer by an exact power of ten rounds only once.
+    /// The result is correctly rounded, because multiplying or dividing an exact integer by an exact power of ten
+    /// rounds only once.
     private static func exactFloat(_ text: Bytes, _ start: Int, _ end: Int, _ count: Int, limit: Int) -> Double? {
         let isNegative = text[start] == UInt8(ascii: "-")
         let first = isNegative ? start &+ 1 : start

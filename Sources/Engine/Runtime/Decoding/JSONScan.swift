@@ -42,7 +42,8 @@ enum JSONScan {
         return self.escapedStringEnd(text, stop, limit: limit)
     }
 
-    /// Continues scanning a string from a stop that is not its closing quote.
+    /// Continues scanning a string from the first backslash or control character, and returns the offset after its
+    /// closing quote.
     static func escapedStringEnd(_ text: Bytes, _ firstStop: Int, limit: Int) -> Int {
         var stop = firstStop
         while stop < limit {
@@ -103,11 +104,11 @@ enum JSONScan {
         return self.failure
     }
 
-    /// The number of digits before the point up to which a number with at most two exponent digits is always a finite
-    /// float.
+    /// The maximum number of integer digits that cannot overflow a float, provided that the exponent has at most two
+    /// digits.
     private static let finiteDigitCount = 200
 
-    /// Returns the end of a number that may be outside the range of floats, or a failure if it is.
+    /// Returns `end` if the number is within the range of floats, and a negative offset otherwise.
     @inline(never)
     private static func finiteEnd(_ text: Bytes, _ start: Int, _ end: Int, limit: Int) -> Int {
         // The caller rejects an offset beyond the limit.
@@ -170,7 +171,7 @@ enum JSONScan {
     static func containerEnd(_ text: Bytes, _ start: Int, limit: Int, depth: Int) -> Int {
         guard depth <= JSONReader.depthLimit else { return self.failure }
         let isObject = text[start] == UInt8(ascii: "{")
-        // In ASCII, a closing bracket comes two after the opening one.
+        // In ASCII, the code of a closing bracket is that of the opening bracket plus 2.
         let closing = text[start] &+ 2
         var offset = self.skipSpace(text, start &+ 1, limit: limit)
         if text[offset] == closing { return offset &+ 1 }

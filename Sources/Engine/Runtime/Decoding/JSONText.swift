@@ -52,7 +52,8 @@ enum JSONText {
         }
     }
 
-    /// Returns the scalar of the one or two escape sequences at a backslash, and their length in bytes.
+    /// Decodes the Unicode escape or surrogate pair at `offset`, and returns the scalar and the number of bytes
+    /// consumed.
     private static func scalar(_ raw: Bytes, _ offset: Int) -> (scalar: UInt32, length: Int) {
         let first = self.unit(raw, offset &+ 2)
         guard first >= 0xD800, first < 0xE000 else { return (first, 6) }

@@ -2,7 +2,7 @@ internal import CKernels
 
 /// A cache of the previous record's keys, in order and exactly as written.
 ///
-/// Records of one source mostly repeat them.
+/// Records from the same source usually repeat the same keys.
 ///
 /// A token is the text from the end of the previous value, or the start of the record, up to the next value: the comma,
 /// key, colon and whitespace. It has been validated once, so identical bytes need no further parsing.
@@ -15,7 +15,7 @@ struct RecordShape: ~Copyable {
     static let fieldLimit = 64
 
     private struct Token {
-        /// One bit for each byte of the token.
+        /// A mask with one bit set for each byte of the token.
         ///
         /// An empty entry has a length of 0.
         var mask: UInt32 = 0
@@ -67,7 +67,7 @@ struct RecordShape: ~Copyable {
     @inline(__always)
     func quote(_ index: Int) -> Int { Int(unsafe self.tokens[index].quote) }
 
-    /// Records that a record ended after `fieldCount` fields, whose tokens are the cached ones.
+    /// Marks the end of a record that has `fieldCount` fields and whose tokens are currently cached.
     mutating func end(fieldCount: Int) {
         self.fieldCount = 0
         guard fieldCount <= Self.fieldLimit else { return }

@@ -1,32 +1,32 @@
 internal import JobPlan
 
-/// The evidence that one cell's text provides about the type of its column.
+/// The classification of a CSV cell's text, which is used to infer the type of its column.
 package struct CellClass: Hashable, Sendable {
-    /// The way in which the cell is written.
+    /// The notation that the cell uses.
     enum Form: UInt8, CaseIterable {
         case text
         case boolean
-        /// `1250`
+        /// An integer such as `1250`.
         case integer
         /// An integer beyond 2⁵³, which a float would round.
         case largeInteger
-        /// `1e5`
+        /// A number with an exponent, such as `1e5`.
         case exponent
-        /// `1.5` or `1,234.5`
+        /// A number with a decimal point, such as `1.5` or `1,234.5`.
         case pointFraction
-        /// `1,234,567`
+        /// An integer with commas as thousands separators, such as `1,234,567`.
         case pointInteger
-        /// `1,5` or `1.234,5`
+        /// A number with a decimal comma, such as `1,5` or `1.234,5`.
         case commaFraction
-        /// `1.234.567`
+        /// An integer with points as thousands separators, such as `1.234.567`.
         case commaInteger
-        /// `1 234` or `1'234`
+        /// An integer grouped with spaces or apostrophes, such as `1 234` or `1'234`.
         case spacedInteger
-        /// `1.234`, in which the point is either a decimal or a thousands separator.
+        /// A number such as `1.234`, in which the point could be a decimal or a thousands separator.
         case ambiguousPoint
-        /// `1.250`, which is also ambiguous, but has a trailing zero that a program would omit from a fraction.
+        /// An ambiguous number such as `1.250`, with a trailing zero that software would normally omit from a fraction.
         case ambiguousPaddedPoint
-        /// `1,234`
+        /// A number such as `1,234`, in which the comma could be a decimal or a thousands separator.
         case ambiguousComma
     }
 
@@ -59,10 +59,10 @@ package struct CellClass: Hashable, Sendable {
         self.init(form, form == .text ? .nothing : Self.loss(of: text, form))
     }
 
-    /// Whether the cell is a number in at least one style.
+    /// Whether the cell is a valid number in at least one number format.
     var isNumeric: Bool { self.form != .text && self.form != .boolean }
 
-    /// Returns the type of the cell if numbers are written in `style`, regardless of any loss.
+    /// Returns the type of the cell under the given number format, ignoring any loss of information.
     func type(in style: CSVNumberStyle) -> CSVCellType {
         switch (self.form, style) {
         case (.boolean, _): .boolean
@@ -76,7 +76,7 @@ package struct CellClass: Hashable, Sendable {
         }
     }
 
-    /// The only style in which the cell is a number, if there is exactly one.
+    /// The number format that the cell requires, or nil if it does not require a particular one.
     var requiredStyle: CSVNumberStyle? {
         switch self.form {
         case .pointFraction, .pointInteger: .point
@@ -93,7 +93,7 @@ package struct CellClass: Hashable, Sendable {
         byte &- UInt8(ascii: "0") < 10 || byte == UInt8(ascii: ".") || byte == UInt8(ascii: ",")
     }
 
-    /// Recognises the most common numbers, which are digits with at most one point between them.
+    /// Recognises the most common numbers, which consist of digits and at most one decimal point.
     private static func simpleForm(of text: Bytes, from start: Int) -> Form? {
         let point = Self.endOfDigits(in: text, from: start)
         guard point < text.count else {
@@ -135,12 +135,12 @@ package struct CellClass: Hashable, Sendable {
     /// The number of significant digits that a float always preserves.
     static let exactDigitLimit = 15
 
-    /// The maximum number of digits with which programs print floats.
+    /// The maximum number of significant digits that software normally prints for a float.
     ///
-    /// NumPy prints two more before an exponent.
+    /// NumPy prints two more in exponent notation.
     private static let printedDigitLimit = 17
 
-    /// The number of digits before the separator above which a float cannot distinguish the last digits of a fraction.
+    /// The number of integer digits above which a float can no longer represent the last fractional digits.
     private static let wholeDigitLimit = 13
 
     private static func loss(of text: Bytes, _ form: Form) -> Loss {
@@ -172,7 +172,7 @@ package struct CellClass: Hashable, Sendable {
 }
 
 extension Bytes {
-    /// The words that databases, R and Python write for a missing number.
+    /// The strings that databases, R and Python write for a missing number.
     private static let missingWords = ["null", "\\n", "na", "n/a", "#n/a", "nan", "none", "nil"].map { Self.packed($0) }
     private static let (trueWord, falseWord) = (Self.packed("true"), Self.packed("false"))
 
@@ -191,7 +191,7 @@ extension Bytes {
         return first + 1 < self.count && self[first] == UInt8(ascii: "0") && self[first + 1] &- UInt8(ascii: "0") < 10
     }
 
-    /// A word of at most seven bytes, lowercased and packed into an integer so that it can be compared without
+    /// The text (at most seven bytes), lowercased and packed into an integer so that it can be compared without
     /// allocating.
     private var packedLowercase: UInt64 {
         var word: UInt64 = 1

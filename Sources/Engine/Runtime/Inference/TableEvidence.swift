@@ -1,10 +1,10 @@
 internal import WireFormat
 
-/// A cell that is quoted as an example in a message.
+/// A CSV cell that is quoted as an example in a warning.
 struct CellExample: Hashable, Comparable, Sendable, CustomStringConvertible {
     let resource: String
 
-    /// The position of the cell's record.
+    /// The byte offset of the record that contains the cell.
     let offset: Int64
     let text: String
 
@@ -18,7 +18,7 @@ struct CellExample: Hashable, Comparable, Sendable, CustomStringConvertible {
     var description: String { "'\(self.text)' (in the record at byte \(self.offset) of '\(self.resource)')" }
 }
 
-/// The number of cells of each class in a column, and the first cell of each class.
+/// Type inference statistics for one column: the number of cells in each ``CellClass``, and the first example of each.
 package struct ColumnEvidence: Hashable, Sendable {
     struct Entry: Hashable, Sendable {
         let cellClass: CellClass
@@ -26,7 +26,7 @@ package struct ColumnEvidence: Hashable, Sendable {
         var first: CellExample
     }
 
-    /// The entries, sorted by class so that equal evidence compares equal.
+    /// The entries, sorted by cell class so that equal statistics compare equal.
     private(set) var entries: [Entry] = []
 
     package init() {}
@@ -56,10 +56,10 @@ package struct ColumnEvidence: Hashable, Sendable {
     }
 }
 
-/// The evidence that the cells of a table provide about the types of its columns.
+/// The statistics from which the column types of a table are inferred.
 ///
 /// Merging is commutative and associative, so the result does not depend on how the input is divided among files,
-/// threads or nodes. ``TableSchema`` derives the types from it.
+/// threads or nodes. ``TableSchema`` derives the types from these statistics.
 package struct TableEvidence: Hashable, Sendable {
     /// A column name and a field separator.
     ///
@@ -78,7 +78,7 @@ package struct TableEvidence: Hashable, Sendable {
 
     package init() {}
 
-    /// Whether there are more columns than ``columnLimit``, in which case the evidence is incomplete.
+    /// Whether there are more columns than ``columnLimit``, in which case the statistics are incomplete.
     package var exceedsLimit: Bool { self.columns.count > Self.columnLimit }
 
     package mutating func add(_ column: ColumnEvidence, named name: String, separator: UInt8) {

@@ -1,9 +1,9 @@
 package import JobPlan
 
-/// The type of each column of a source, as its evidence determines it.
+/// The inferred type of each column of a source.
 ///
-/// A column is an integer, float or boolean column if all of its cells can be read as that type without loss. Every other
-/// column is text.
+/// A column is an integer, float or boolean column if all of its cells can be read as that type without loss. Every
+/// other column is text.
 package final class TableSchema: Sendable {
     struct Column: Hashable, Sendable {
         var type = CSVCellType.string
@@ -11,10 +11,11 @@ package final class TableSchema: Sendable {
         /// The number format for each field separator.
         var styles: [UInt8: CSVNumberStyle] = [:]
 
-        /// A cell such as `1.250` that is read as a fraction, although no evidence confirms that it is one.
+        /// A cell such as `1.250` that is assumed to be a decimal fraction, although its point could be a thousands
+        /// separator.
         var assumedFraction: CellExample?
 
-        /// The reason why the column is text, if it was probably meant to hold numbers.
+        /// The reason why the column is read as text even though it was probably meant to hold numbers.
         var doubt: Doubt?
     }
 
@@ -23,12 +24,12 @@ package final class TableSchema: Sendable {
         ///
         /// `type` is the type of the other cells.
         case outliers(first: CellExample, loss: CellClass.Loss, count: Int64, total: Int64, type: CSVCellType)
-        /// The cell is a number only if the decimal separator is known.
+        /// The cell can be read as a number only if the decimal separator is known.
         case unknownSeparator(CellExample)
         case bothSeparators(point: CellExample, comma: CellExample)
     }
 
-    /// A class of cells, with the type that they have in the style of their files.
+    /// A class of cells, together with their type under their file's number format.
     private struct Reading {
         let entry: ColumnEvidence.Entry
         let type: CSVCellType
@@ -38,10 +39,10 @@ package final class TableSchema: Sendable {
 
     let columns: [String: Column]
 
-    /// The number styles found in the columns, by the field separator of their files.
+    /// The number formats found in the columns, keyed by the field separator of their files.
     private let tableStyles: [UInt8: Set<CSVNumberStyle>]
 
-    /// Derives the types.
+    /// Infers the column types from the given statistics.
     ///
     /// `decimal` is the decimal separator, if the program specifies one.
     package init(_ evidence: TableEvidence, decimal: UInt8?) {
@@ -83,7 +84,8 @@ package final class TableSchema: Sendable {
         self.columns[name]?.styles[separator] ?? Self.style(own: [], table: self.tableStyles[separator] ?? [])
     }
 
-    /// Returns a column's own style or, if all its numbers are valid in both styles, the style of the other columns.
+    /// Returns the number format that a column requires or, if its numbers are valid in either format, the format of
+    /// the other columns.
     private static func style(own: Set<CSVNumberStyle>, table: Set<CSVNumberStyle>) -> CSVNumberStyle {
         if own.count > 1 { return .plain }
         return own.first ?? (table.count > 1 ? .unclear : table.first ?? .plain)

@@ -1,7 +1,7 @@
 package import FluentSyntax
 
-/// An error in compiling a checked program, such as an exceeded bytecode limit, an invalid regex or an unsupported
-/// value.
+/// An error that occurred while compiling a checked program, such as an exceeded bytecode limit, an invalid regex or an
+/// unsupported value.
 package struct CompilationError: Error, Hashable, Sendable {
     package let diagnostic: Diagnostic
 

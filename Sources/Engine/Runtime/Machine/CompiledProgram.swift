@@ -25,13 +25,13 @@ package final class CompiledProgram: Sendable {
         package let codeCount: Int
         /// The source form, which is serialised when the function is sent to another process.
         package let lambda: Lambda?
-        /// For each element of `lambda.captured`, whether closure objects hold its value.
+        /// For each element of `lambda.captured`, whether its value is stored in the closure object.
         ///
-        /// They hold the values in that order.
+        /// A closure object stores its values in the same order.
         package let capturedInObject: [Bool]
-        /// The values of the other captured variables.
+        /// The values of the captured variables that are compile-time constants.
         ///
-        /// An element is also nil if the function captured itself.
+        /// An element is nil for any other variable, and for the function's reference to itself.
         package let capturedConstants: [Constant?]
     }
 
@@ -56,9 +56,10 @@ package final class CompiledProgram: Sendable {
 
     /// The lookup tables that the functions use.
     ///
-    /// Each is represented by a handle that holds its index.
+    /// At run time, each table is represented by a handle that holds its index.
     ///
-    /// The calls for the ``references`` follow them, because jobs can also look up distributed maps.
+    /// The tables are followed by the constructor calls for ``references``, because jobs can also look up distributed
+    /// maps.
     package let tables: [ConnectorCall]
 
     /// The distributed collections that the functions refer to, which are also represented by handles.
@@ -66,11 +67,13 @@ package final class CompiledProgram: Sendable {
     package let globalNames: [String]
     /// The slot of each global, by name.
     let globalSlots: [String: Int]
-    /// The names of the globals as values.
+    /// The names of the globals, as runtime values.
     let globalTexts: [Value]
-    /// The globals that have no slot, and that messages and states may refer to by name.
+    /// The globals that have no slot and that actor messages and states can refer to by name.
     let namedFunctions: [String: Value]
-    /// Whether the functions are deterministic, which they are if they never request the time or a new unique name.
+    /// Whether the functions are deterministic.
+    ///
+    /// They are unless they use `now`, `uuid` or eventually consistent data.
     package let isRepeatable: Bool
 
     /// The compiled function for each higher-order builtin, which runs when the builtin is called as a value.
@@ -155,16 +158,16 @@ final class PermanentMemory: Sendable {
     }
 }
 
-/// The record in a program's memory to which a regex value points.
+/// The descriptor that a regex value points to, stored in the program's memory.
 @safe
 struct RegexRecord: BitwiseCopyable {
     /// The index in the program's table of regexes.
     let index: Int
     let pattern: UnsafePointer<UInt8>
     let patternCount: Int
-    /// The members of the class if the pattern is a single byte class, and otherwise nil.
+    /// The set of matching bytes if the pattern is a single character class, and otherwise nil.
     let byteClass: UnsafePointer<weir_byte_class>?
-    /// Whether the class is followed by `+`.
+    /// Whether the character class is followed by `+`.
     let isRepeated: Bool
 }
 

@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// A builder for the code of one function during compilation.
+/// A builder that accumulates the bytecode of one function.
 struct FunctionBuilder {
     /// The location of a variable's value.
     enum Location {
@@ -76,7 +76,7 @@ struct FunctionBuilder {
         self.emit(Instruction(.jumpBack, wide: target - self.code.count - 1), range)
     }
 
-    /// Ends an iteration of a loop over the pieces of a split.
+    /// Emits the instruction that ends an iteration of a loop over the tokens of a split string.
     ///
     /// `target` is the start of the loop body.
     mutating func splitAgain(state: Int, element: Int, to target: Int, _ range: SourceRange) {

@@ -1,6 +1,6 @@
 package import FluentSyntax
 
-/// The parts of `param`, `println` and `uuid` that the top level of a program and actors have in common.
+/// The implementations of `param`, `println` and `uuid` that are shared by actors and the top level of a program.
 package enum HostFunctions {
     /// Returns the value of `(param name [default])` or `(param request name)`.
     package static func parameter(

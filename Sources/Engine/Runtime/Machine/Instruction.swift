@@ -5,10 +5,10 @@
 /// one.
 @frozen
 package struct Instruction: BitwiseCopyable, Sendable {
-    /// The opcode, `extra`, `a`, `b` and `c`, starting from the lowest byte.
+    /// The opcode, `extra`, `a`, `b` and `c`, packed starting from the lowest byte.
     ///
-    /// A single word lets each instruction extract only what it needs. Separate fields would all be loaded before
-    /// dispatch, and reassembled for a call.
+    /// With a single word, each instruction extracts only the operands that it needs. Separate fields would all be
+    /// loaded before dispatch, and reassembled for a call.
     private var bits: UInt64
 
     init(_ opcode: Opcode, extra: UInt8 = 0, a: Int = 0, b: Int = 0, c: Int = 0) {
@@ -71,7 +71,7 @@ package enum Opcode: UInt8, Sendable {
     /// global slot `wide` ← a
     case storeGlobal
     case jump
-    /// Jumps backwards, after counting a step and possibly collecting garbage.
+    /// Jumps backwards, after counting a step against the budget and possibly collecting garbage.
     case jumpBack
     case jumpIfFalse
     case jumpIfTrue
@@ -118,7 +118,7 @@ package enum Opcode: UInt8, Sendable {
     case builderBegin
     /// Appends b to the list builder a.
     case builderAppend
-    /// Appends all elements of list b.
+    /// Appends all elements of list b to the list builder a.
     case builderAppendAll
     /// Converts the list builder a to a list.
     case builderFinish
@@ -128,17 +128,17 @@ package enum Opcode: UInt8, Sendable {
     case iterateBegin
     /// b ← next element of iteration a.
     ///
-    /// Jumps by c at the end.
+    /// Jumps by c if no elements remain.
     case iterateNext
     /// Registers a … a + 3 ← state of splitting text b at separator c.
     case splitBegin
-    /// b ← next piece of split a.
+    /// b ← next token of the string split in a.
     ///
-    /// Jumps by c at the end.
+    /// Jumps by c if no tokens remain.
     case splitNext
-    /// Ends an iteration over a split, counting a step like ``jumpBack``.
+    /// Ends an iteration over a split string, counting a step like ``jumpBack``.
     ///
-    /// If split a has another piece, stores it in b and jumps by c.
+    /// If split a has another token, stores it in b and jumps by c.
     case splitAgain
     /// Registers a … a + 2 ← state of a range whose start, end and step are in b … b + 2.
     case rangeBegin
@@ -179,6 +179,6 @@ package enum Opcode: UInt8, Sendable {
     ///
     /// If it did not, it must be retried.
     case endTransaction
-    /// a ← whether the transaction must be retried, although it failed with the pending error number b.
+    /// a ← whether the transaction must be retried after failing with pending error number b.
     case failTransaction
 }

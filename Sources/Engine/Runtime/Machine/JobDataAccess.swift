@@ -1,6 +1,6 @@
 package import FluentSyntax
 
-/// An evaluator for the calls on distributed data in a job's functions, used by one machine.
+/// A per-machine evaluator for the operations that a job's functions perform on distributed data.
 package protocol JobDataCalls: AnyObject {
     /// Performs a call, or returns nil if the machine's host must handle it.
     func perform(
@@ -11,9 +11,9 @@ package protocol JobDataCalls: AnyObject {
     ) throws(EvaluationError) -> Value?
 }
 
-/// The distributed data that a job's functions may use, regardless of their host.
+/// A factory that gives a job's functions access to distributed data, independently of their host.
 ///
-/// All instances are equal, so that they do not affect the comparison of limits.
+/// All instances compare equal, so that they do not affect the equality of ``MachineLimits``.
 package struct JobDataAccess: Hashable, Sendable {
     let makeCalls: @Sendable ([DataReference]) -> any JobDataCalls
 

@@ -12,12 +12,12 @@ extension Machine where Host: ~Copyable {
             list.count == list.builderCapacity ? try self.makeCapacity(in: list).appended(value) : list.appended(value)
     }
 
-    /// The minimum length of a list that is handed to the host.
+    /// The minimum length of a list that is spilled to the host.
     ///
-    /// Elements can be large, but then few fit in a record anyway.
+    /// Shorter lists are never spilled, even if their elements are large.
     private static var keptCountMinimum: Int { 1_024 }
 
-    /// The in-memory capacity of a list whose other elements are held by the host.
+    /// The in-memory capacity of a list whose other elements have been spilled to the host.
     private static var keptCapacity: Int { 4_096 }
 
     @inline(never)
@@ -55,7 +55,7 @@ extension Machine where Host: ~Copyable {
         }
     }
 
-    /// Returns the list that a loop has built, or a stream if the host holds its elements.
+    /// Returns the list that a loop has built, or a stream if its elements were spilled to the host.
     mutating func finished(_ list: Value) throws(Code) -> Value {
         guard let stream = list.builderStream else { return list.finishedBuilder }
         _ = try self.keep(list.elements, in: stream)

@@ -2,8 +2,9 @@ package import FluentSyntax
 
 /// Support for callbacks, which a program passes to its host to be called when an event occurs.
 extension Machine where Host: ~Copyable {
-    /// Retains the last argument, a function or a map of functions, and appends its number to the arguments for the
-    /// host.
+    /// Registers the last argument (a function or a map of functions) as a callback.
+    ///
+    /// Returns the arguments with the callback's index appended.
     mutating func hold(_ arguments: Elements) throws(Code) -> Elements {
         let extended = try self.workspace.makeElements(arguments.count + 1)
         for index in 0..<arguments.count { extended[index] = arguments[index] }
@@ -79,7 +80,7 @@ extension Workspace {
 }
 
 extension Value {
-    /// Returns the value of a map for a keyword or string key.
+    /// Returns this map's value for the keyword or string key with the given name.
     package func member(_ name: String) -> Value? {
         (0..<self.count).first { index in
             let key = self.pairs[2 * index]

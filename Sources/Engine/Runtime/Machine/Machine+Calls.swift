@@ -90,7 +90,9 @@ extension Machine where Host: ~Copyable {
         }
     }
 
-    /// Packs the arguments into one list for a function that `fnil` returned, and fails for any other function.
+    /// Packs the arguments into one list if the function was created by `fnil`.
+    ///
+    /// Throws an argument count error for any other function.
     @inline(never)
     private mutating func packArguments(for function: Int, at first: Int, _ count: Int) throws(Code) {
         let called = self.program.functions[function]

@@ -3,8 +3,8 @@ internal import FluentSyntax
 /// Garbage collection, which copies everything reachable from registers and globals to a new arena.
 ///
 /// The caller of a function may keep using all of its existing values, because they are pinned when the call starts.
-/// Only values that the call creates are moved, and no code outside the machine has those before the call returns. A
-/// host that receives a value during a call must copy anything that it retains.
+/// Only values that the call creates are moved, and no code outside the machine refers to them before the call returns.
+/// A host that receives a value during a call must copy anything that it retains.
 extension Machine where Host: ~Copyable {
     @inline(never)
     mutating func collectGarbage() throws(Code) {
@@ -47,7 +47,7 @@ extension Machine where Host: ~Copyable {
             Swift.min(usedBytes * 2, (usedBytes + limitBytes) / 2)
         )
         guard self.workspace.limits.isStressed else { return }
-        // With much live data, moving it at every opportunity would take too long.
+        // If there is a lot of live data, moving it at every opportunity would take too long.
         self.collectionThreshold = movedBytes < Self.stressedBytes ? self.firstThreshold : usedBytes + movedBytes / 8
     }
 

@@ -2,7 +2,7 @@ internal import FluentSyntax
 
 /// Error handling for failed instructions.
 extension Machine where Host: ~Copyable {
-    /// Continues at the innermost `try`, or throws the error if there is none.
+    /// Transfers control to the innermost `try`, or throws the error if there is none.
     mutating func recover(from code: Code) throws(EvaluationError) {
         guard !self.host.isSuspending(after: code), !self.workspace.isPreempted else {
             let range = self.failingRange()
@@ -37,7 +37,7 @@ extension Machine where Host: ~Copyable {
         }
     }
 
-    /// Pops and returns the innermost handler that accepts the error, discarding the handlers inside it.
+    /// Pops and returns the innermost handler that accepts the error, discarding any handlers nested inside it.
     private mutating func takeRecovery(from code: Code) -> Recovery? {
         while let recovery = unsafe self.recoveries.popLast() {
             if unsafe code.isCatchable || recovery.takesAll { return unsafe recovery }
@@ -109,7 +109,8 @@ extension Machine where Host: ~Copyable {
 extension EvaluationError.Code {
     /// Whether a program can catch the error.
     ///
-    /// Cancellation and exceeded record limits are uncatchable, because the handler would keep running.
+    /// Cancellation and exceeded resource limits cannot be caught, because a handler would let the program keep
+    /// running.
     var isCatchable: Bool {
         switch self {
         case .stepLimit, .memoryLimit, .callDepthLimit, .cancelled, .lookupFailed: false

@@ -18,7 +18,7 @@ extension Machine where Host: ~Copyable {
 
     /// Returns the globals that a function refers to, directly or indirectly.
     ///
-    /// In a large program these are only a few.
+    /// These are usually a small subset of a large program's globals.
     private func globals(reachedFrom closure: Closure, at range: SourceRange) -> [String: Constant] {
         var globals: [String: Constant] = [:]
         var seen: Set<String> = []
@@ -93,9 +93,9 @@ extension Machine where Host: ~Copyable {
         return stride(from: 0, to: constants.count, by: 2).map { ConstantEntry(constants[$0], constants[$0 + 1]) }
     }
 
-    /// Exports a closure without globals.
+    /// Exports a closure without its globals.
     ///
-    /// They are added once, to the outermost closure, where nested closures find them.
+    /// The globals are added only to the outermost closure, and nested closures look them up there.
     private func closure(_ value: Value, at range: SourceRange, depth: Int) throws(EvaluationError) -> Closure {
         let function = self.program.functions[value.closureFunction]
         guard let lambda = function.lambda else {

@@ -17,7 +17,7 @@ extension Machine where Host: ~Copyable {
         unsafe self.globals[slot] = value
     }
 
-    /// Resolves a function that is only a name.
+    /// Resolves a by-name function reference.
     ///
     /// Returns nil if this program has no function of that name.
     func function(calledLike other: Value) -> Value? {

@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// Instructions that run once per call or loop, and builtins.
+/// The implementation of builtin calls, and of infrequent instructions that run once per call or loop.
 extension Machine where Host: ~Copyable {
     @inline(never)
     mutating func performRarely(_ i: Instruction, _ registers: Registers) throws(Code) {
@@ -60,7 +60,7 @@ extension Machine where Host: ~Copyable {
         }
     }
 
-    /// Performs the occasional work at the end of a loop iteration: refilling steps and collecting garbage.
+    /// Performs periodic housekeeping at the end of a loop iteration: refilling the step budget and collecting garbage.
     @inline(never)
     mutating func finishRound() throws(Code) {
         if self.workspace.stepsLeft < 0 { try self.workspace.refillOrPreempt() }
@@ -131,9 +131,9 @@ extension Machine where Host: ~Copyable {
     }
 }
 
-/// The handler for a builtin call.
+/// The component that handles a builtin call.
 ///
-/// It condenses the table of builtins to one byte per row for the inner loop.
+/// It condenses the builtin table to one byte per builtin for the interpreter loop.
 private enum BuiltinRoute {
     case workspace
     case machine

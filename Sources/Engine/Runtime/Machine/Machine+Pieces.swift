@@ -1,10 +1,11 @@
-/// A fast path for loops that only emit the pieces of a split.
+/// A fast path for loops that only emit the tokens of a split string.
 extension Machine where Host: ~Copyable {
-    /// Runs iterations of a loop that splits at a byte class and emits each piece with one scalar, without executing
-    /// instructions.
+    /// Runs a tokenise-and-emit loop natively, bypassing the interpreter.
     ///
-    /// The machine is at the loop's `splitAgain` both before and after the call, with fewer pieces left. The regular
-    /// instructions handle long or empty pieces, the end of the text, a full buffer and an exhausted step budget.
+    /// The loop must split at a byte class and emit each token with the same scalar.
+    ///
+    /// The machine is at the loop's `splitAgain` both before and after the call, with fewer tokens left. The regular
+    /// instructions handle long or empty tokens, the end of the text, a full buffer and an exhausted step budget.
     @inline(never)
     mutating func emitPieces(_ i: Instruction, _ value: Value, _ registers: Registers) {
         let separator = registers[i.a, 2]

@@ -4,7 +4,7 @@ internal import FluentSyntax
 extension Machine where Host: ~Copyable {
     /// Runs until the outermost call returns.
     ///
-    /// Errors go to the innermost `try`.
+    /// Errors are passed to the innermost `try`.
     mutating func runToEnd() throws(EvaluationError) -> Value {
         while true {
             do throws(Code) {
@@ -173,7 +173,9 @@ extension Machine where Host: ~Copyable {
         }
     }
 
-    /// Emits a pair and, if the enclosing loop only emits the pieces of a split, runs its next iterations.
+    /// Emits a pair.
+    ///
+    /// If the enclosing loop only emits the tokens of a split string, also runs further iterations on the fast path.
     ///
     /// If the pair does not fit in the buffer, it is passed to the host.
     @inline(__always)
@@ -224,10 +226,12 @@ extension Machine where Host: ~Copyable {
         }
     }
 
-    /// Executes the next instruction if it is a `splitAgain` whose piece is ready, and returns whether `pc` is now at
-    /// the start of the loop.
+    /// Executes the next instruction inline if it is a `splitAgain` whose token is ready.
     ///
-    /// Many loops end with an `emit`, and dispatching through the switch costs as much as finding the piece.
+    /// Returns whether `pc` is now at the start of the loop.
+    ///
+    /// This helps because many loops end with an `emit`, and dispatching through the switch costs as much as finding
+    /// the token.
     @inline(__always)
     private mutating func splitAgain(_ pc: inout UnsafePointer<Instruction>, _ registers: Registers) -> Bool {
         let i = unsafe pc.pointee
@@ -249,9 +253,9 @@ extension Machine where Host: ~Copyable {
         }
     }
 
-    /// Loads the next piece of a split.
+    /// Loads the next token of a split string.
     ///
-    /// Returns false if there is none.
+    /// Returns false if no tokens remain.
     @inline(__always)
     private mutating func nextPiece(
         _ i: Instruction,

@@ -61,7 +61,8 @@ extension Machine where Host: ~Copyable {
     @inline(__always)
     private mutating func pullNext(_ stream: Int) throws(Code) -> Value? {
         do throws(EvaluationError) {
-            // The end also advances the position, so that a finished stream is rewound before it is read again.
+            // Reaching the end also advances the position, so that a finished stream is rewound before it is read
+            // again.
             self.streamPositions[stream] &+= 1
             return try self.host.next(of: stream, in: &self.workspace.arena)
         } catch {
@@ -81,13 +82,13 @@ extension Machine where Host: ~Copyable {
         return list.finishedBuilder
     }
 
-    /// Returns a value that can be stored, compared and passed on, by converting a stream to a list.
+    /// Materialises the given value as a list if it is a stream, so that it can be stored, compared or passed on.
     @inline(__always)
     mutating func settled(_ value: Value) throws(Code) -> Value {
         value.has(.stream) ? try self.materialise(value) : value
     }
 
-    /// Converts the streams in some registers to lists, in place.
+    /// Converts any streams in the given registers to lists, in place.
     mutating func settle(_ registers: Elements) throws(Code) -> Elements {
         for index in 0..<registers.count where registers[index].has(.stream) {
             registers[index] = try self.materialise(registers[index])
@@ -173,7 +174,7 @@ extension Machine where Host: ~Copyable {
         }
     }
 
-    /// The size of the distinct keys above which the host is asked to spill them.
+    /// The memory threshold in bytes above which distinct keys are spilled to the host.
     private var distinctBytesLimit: Int { Swift.min(4 << 20, self.workspace.limits.memoryBytes / 2) }
 
     @inline(never)

@@ -2,11 +2,11 @@ package import FluentSyntax
 
 /// A virtual machine that runs the functions of a ``CompiledProgram``.
 ///
-/// Each thread needs its own.
+/// Each thread needs its own machine.
 ///
-/// A call's result is stored in the machine's arena, in the program or in the caller's memory, like the values that the
-/// caller already had. None of them moves until the next ``beginRecord()``. A value that a call emits or passes to the
-/// host is valid only until the host returns.
+/// A call's result is stored in the machine's arena, in the program or in the caller's memory. Neither the result nor
+/// the caller's existing values move until the next ``beginRecord()``. A value that a call emits or passes to the host
+/// is valid only until the host returns.
 @safe
 package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
     typealias Code = EvaluationError.Code
@@ -20,7 +20,7 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
         let destination: Int
     }
 
-    /// A `try` that is being evaluated.
+    /// The error handler of an active `try` form.
     @unsafe
     struct Recovery: BitwiseCopyable {
         let target: UnsafePointer<Instruction>
@@ -46,9 +46,9 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
     /// `extent` is their end.
     var base = 1
     var extent = 1
-    /// The address after the running instruction.
+    /// The address of the instruction after the running one.
     ///
-    /// It is kept current only for instructions that can fail.
+    /// It is updated only for instructions that can fail.
     var next: UnsafePointer<Instruction>
     var recoveries: [Recovery] = unsafe []
     var pendingErrors: [EvaluationError] = []
@@ -61,9 +61,9 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
     var held: [Value] = []
     /// The number of values that each stream has delivered since it was rewound.
     var streamPositions: [Int] = []
-    /// The arena usage in bytes above which garbage is collected.
+    /// The arena usage in bytes that triggers garbage collection.
     var collectionThreshold: Int
-    /// The collection threshold at the start of a record.
+    /// The initial garbage collection threshold for each record.
     let firstThreshold: Int
 
     package var host: Host
@@ -72,9 +72,9 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
     /// data.
     let jobData: (any JobDataCalls)?
 
-    /// The host's cursor, or `noPairs` if it has none.
+    /// The host's cursor for appending emitted pairs directly, or `noPairs` if the host has none.
     private(set) var pairCursor: UnsafeMutablePointer<PairCursor>
-    /// A cursor that accepts no pairs.
+    /// A placeholder cursor that rejects all pairs.
     private let noPairs: UnsafeMutablePointer<PairCursor>
 
     static var collectionBytesMinimum: Int { 1 << 20 }
@@ -123,7 +123,9 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
         self.beginCalls()
     }
 
-    /// Resets the limits without freeing values, for a record whose values have just been created.
+    /// Resets the resource limits without freeing values.
+    ///
+    /// Use this if the record's values have already been created in the arena.
     @inline(__always)
     mutating func beginCalls() {
         self.workspace.allStepsLeft = self.workspace.limits.steps

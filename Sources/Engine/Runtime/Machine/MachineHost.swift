@@ -5,15 +5,15 @@ package import FluentSyntax
 /// A machine is generic over its host, so that `emit` in a job's lambda compiles to a direct call. Values passed to the
 /// host are valid only until the call returns, so the host must copy anything that it retains.
 package protocol MachineHost: ~Copyable {
-    /// A cursor through which the machine may append pairs of short text and scalars directly, or nil if
-    /// ``emit(key:value:)`` receives all pairs.
+    /// A cursor through which the machine may directly append pairs with a short text key and a scalar value, or nil if
+    /// ``emit(key:value:)`` must receive all pairs.
     ///
-    /// It is read once, and must remain valid for the lifetime of the host.
+    /// The property is read once, and the cursor must remain valid for the lifetime of the host.
     var pairCursor: PairCursorReference? { get }
 
-    /// Returns whether the host's last failure only suspends the machine.
+    /// Returns whether the host's last error is a request to suspend the machine rather than a real failure.
     ///
-    /// If so, ``Machine/runToEnd()`` later repeats that instruction.
+    /// If so, ``Machine/runToEnd()`` later retries the interrupted instruction.
     mutating func isSuspending(after code: EvaluationError.Code) -> Bool
 
     /// Receives one emitted pair.
@@ -24,12 +24,14 @@ package protocol MachineHost: ~Copyable {
     /// Text and elements are built in `arena`.
     mutating func next(of stream: Int, in arena: inout Arena) throws(EvaluationError) -> Value?
 
-    /// Returns to a stream's first value, because a lambda may traverse `values` more than once.
+    /// Rewinds a stream to its first value.
+    ///
+    /// This is needed because a lambda may traverse `values` more than once.
     mutating func rewind(_ stream: Int) throws(EvaluationError)
 
-    /// Spills distinct keys of a stream to free memory, or returns false if the host cannot store them.
+    /// Spills the distinct keys of a stream to free memory, or returns false if the host cannot store them.
     ///
-    /// `isFirst` starts a new count.
+    /// `isFirst` is true for the first spill of a `count-distinct`.
     mutating func spill(distinct keys: borrowing EncodedKeySet, isFirst: Bool) throws(EvaluationError) -> Bool
 
     /// Returns the number of distinct keys that ``spill(distinct:isFirst:)`` has received since the count started.
@@ -37,8 +39,8 @@ package protocol MachineHost: ~Copyable {
 
     /// Spills elements of a list to free memory, appending them to `stream`, or to a new stream if that is nil.
     ///
-    /// After ``rewind(_:)``, the stream delivers all of them. Returns the stream's number, which is above 0. Returns
-    /// nil and takes nothing if the host cannot store them.
+    /// After ``rewind(_:)``, the stream delivers all of them. Returns the stream's number, which is positive. Returns
+    /// nil and stores nothing if the host cannot store them.
     mutating func keep(_ elements: Elements, in stream: Int?) throws(EvaluationError) -> Int?
 
     /// Performs a builtin that interacts with the outside world: `println`, logging, `alert`, `now`, `uuid`, `param`
@@ -52,7 +54,7 @@ package protocol MachineHost: ~Copyable {
 
     /// Returns the result of `get` on a handle if it is available immediately.
     ///
-    /// Nil leaves the call to ``perform(_:_:at:in:)``.
+    /// If this returns nil, the machine calls ``perform(_:_:at:in:)`` instead.
     mutating func localValue(of key: Value, in handle: Value, arena: inout Arena) -> Value?
 
     /// Creates a `.handle` for the source or sink that an expression describes.
@@ -66,10 +68,9 @@ package protocol MachineHost: ~Copyable {
     /// sent.
     func constant(ofHandle handle: Int) -> Constant?
 
-    /// Starts a transaction, which makes the following operations on the store atomic.
+    /// Starts a transaction, which makes subsequent store operations atomic.
     ///
-    /// `limit` is the time for which it may be retried, in milliseconds or as a duration. It may also be a distributed
-    /// map or nil.
+    /// `limit` is the retry timeout, in milliseconds or as a duration. It may also be a distributed map or nil.
     mutating func beginTransaction(_ limit: Value, for builtin: Builtin, at range: SourceRange) throws(EvaluationError)
 
     /// Commits the transaction.

@@ -1,27 +1,30 @@
-/// The resources that one record may use before its evaluation is stopped.
+/// The resource limits for evaluating one record.
 package struct MachineLimits: Hashable, Sendable {
-    /// The maximum number of steps, which are loop iterations, calls, and elements that builtins process.
+    /// The maximum number of evaluation steps.
+    ///
+    /// Each loop iteration, call and element processed by a builtin counts as a step.
     package var steps: Int
-    /// The maximum size in bytes of the live values, plus some garbage.
+    /// The memory limit in bytes, which covers live values and any garbage that has not been collected yet.
     package var memoryBytes: Int
     package var callDepth: Int
-    /// The only time zones that functions can use.
+    /// The time zones that are available to functions.
     ///
-    /// They are fixed so that all parts of a job see the same definitions.
+    /// They are fixed so that all subtasks of a job use the same definitions.
     package var timeZones = TimeZones()
 
-    /// The access to distributed data, which is nil except for the functions of a job.
+    /// The accessor for distributed data, or nil unless the machine runs a job's functions.
     package var jobData: JobDataAccess?
 
-    /// The receiver of warnings about the data, which is nil except for the functions of a job.
+    /// The collector for data warnings, or nil unless the machine runs a job's functions.
     package var warnings: DataWarnings?
 
     /// Whether garbage is collected at every opportunity and freed memory is overwritten.
     ///
-    /// Tests use this.
+    /// This mode is for tests.
     package var isStressed = false
 
-    /// The maximum size of the globals that actors receive only because a message might name a function that uses them.
+    /// The size limit in bytes for globals that are sent to actors only in case a message names a function that uses
+    /// them.
     static let namedFunctionBytes = 256 << 10
 
     package init(steps: Int = 100_000_000, memoryBytes: Int = 256 << 20, callDepth: Int = 10_000) {

@@ -18,7 +18,7 @@ struct PairCursor {
 }
 
 extension UnsafeMutablePointer<PairCursor> {
-    /// Appends a pair of short text and a scalar.
+    /// Appends a pair with a short text key and a scalar value.
     ///
     /// Returns false and appends nothing for any other pair, or if the limit is reached.
     @inline(__always)

@@ -11,7 +11,7 @@ extension ProgramCompiler {
 
     /// Compiles a condition, and returns the jumps that the caller must patch.
     ///
-    /// They are taken if the condition is false when `unless` is set, and if it is true otherwise.
+    /// If `unless` is set, the jumps are taken when the condition is false. Otherwise they are taken when it is true.
     mutating func compileBranch(
         _ condition: Expression,
         unless: Bool,
@@ -84,7 +84,8 @@ extension ProgramCompiler {
         builder.land(ends)
     }
 
-    /// Compiles a pattern test of a register, and returns the jumps that are taken if it fails.
+    /// Compiles a match of the given register against a pattern, and returns the jumps that are taken if the match
+    /// fails.
     private mutating func compilePattern(
         _ pattern: Pattern,
         of value: Int,

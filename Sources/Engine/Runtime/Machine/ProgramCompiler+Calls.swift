@@ -17,7 +17,7 @@ extension ProgramCompiler {
         return first
     }
 
-    /// Returns the constant numbers of a lambda's captured variables, if all of them are constant.
+    /// Returns the constant pool indices of a lambda's captured variables, or nil if any of them is not constant.
     func constantCaptures(of lambda: Lambda, in builder: FunctionBuilder) -> [Int]? {
         var result: [Int] = []
         for variable in lambda.captured {
@@ -27,7 +27,7 @@ extension ProgramCompiler {
         return result
     }
 
-    /// Adds a constant for a closure that needs no object at run time, and returns its number.
+    /// Adds a closure that needs no run-time allocation to the constant pool, and returns its index.
     mutating func constantLambda(
         _ lambda: Lambda,
         captured: [Int],
@@ -56,7 +56,7 @@ extension ProgramCompiler {
         try self.makeClosure(lambda, selfVariable: nil, to: register, in: &builder)
     }
 
-    /// Emits a closure object.
+    /// Emits code that creates a closure object.
     ///
     /// Captured variables that are not bound yet are patched later.
     private mutating func makeClosure(
@@ -102,7 +102,7 @@ extension ProgramCompiler {
         builder.emit(instruction, lambda.range)
     }
 
-    /// Binds functions that may call each other.
+    /// Binds a group of possibly mutually recursive functions.
     mutating func bind(
         _ bindings: [FunctionBinding],
         in builder: inout FunctionBuilder,
@@ -162,7 +162,7 @@ extension ProgramCompiler {
         }
     }
 
-    /// Returns whether a call in tail position is a call of the current function to itself.
+    /// Returns whether a tail call is a self-recursive call.
     func callsItself(_ function: Expression, _ argumentCount: Int, in builder: FunctionBuilder) -> Bool {
         guard argumentCount == builder.parameterCount else { return false }
         switch function.kind {
@@ -215,7 +215,7 @@ extension ProgramCompiler {
         builder.emit(Instruction(.callValue, extra: UInt8(arguments.count), a: register, b: callee), range)
     }
 
-    /// Returns the number of the compiled function if a location holds a constant closure.
+    /// Returns the index of the compiled function if the given location holds a constant closure.
     func constantFunction(_ location: FunctionBuilder.Location?) -> Int? {
         guard case .constant(let index) = location else { return nil }
         return self.constantFunctions[index]
@@ -254,8 +254,9 @@ extension ProgramCompiler {
     }
 }
 
-/// The code for the operation that an instruction names in an error, which is a builtin's number or one of these
-/// constants.
+/// The codes that identify an instruction's operation in error messages.
+///
+/// A code is either a builtin's number or one of the constants below.
 enum OperationCode {
     static let call: UInt8 = 254
     static let `for`: UInt8 = 255

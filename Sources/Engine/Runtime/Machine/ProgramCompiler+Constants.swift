@@ -12,7 +12,7 @@ extension ProgramCompiler {
         at: FunctionBuilder.nowhere
     )
 
-    /// Returns the number of a constant, adding the constant if necessary.
+    /// Returns the constant pool index of the given constant, adding it if necessary.
     mutating func constant(_ constant: Constant, scope: Int, at range: SourceRange) throws(CompilationError) -> Int {
         if let known = self.constantIndexes[constant] { return known }
         if case .builtin(let builtin) = constant, Self.variesByCall(builtin) { self.parts.isRepeatable = false }
@@ -37,9 +37,10 @@ extension ProgramCompiler {
         return self.parts.constants.count - 1
     }
 
-    /// Returns whether equal constants may share a number.
+    /// Returns whether equal constants may share a pool entry.
     ///
-    /// Zero and minus zero compare equal but differ, as may closures of different scopes.
+    /// Zero and negative zero may not, because they compare equal but are distinct. The same can be true of closures
+    /// from different scopes.
     private static func isShareable(_ constant: Constant) -> Bool {
         switch constant {
         case .nil, .boolean, .integer, .longInteger, .string, .symbol, .keyword, .regex, .builtin: true
@@ -75,7 +76,7 @@ extension ProgramCompiler {
         return made
     }
 
-    /// Returns the number of a global's constant, or nil if no `define` for it is known.
+    /// Returns the constant pool index of the named global, or nil if its definition is unknown at compile time.
     mutating func global(_ name: String, scope: Int, at range: SourceRange) throws(CompilationError) -> Int? {
         var current: Int? = scope
         while let index = current {
@@ -111,7 +112,7 @@ extension ProgramCompiler {
 
     /// Returns the name under which a function without captures was defined.
     ///
-    /// It keeps that name inside other values and under aliases.
+    /// The function keeps that name when it is nested in another value or bound to an alias.
     private func name(of closure: Closure) -> String? {
         closure.captured.isEmpty ? self.functionNames[closure.lambda.range] : nil
     }
@@ -180,9 +181,9 @@ extension ProgramCompiler {
         }
     }
 
-    /// Returns the number of a table.
+    /// Returns the index of the given lookup table, adding it if necessary.
     ///
-    /// Equal tables share a number.
+    /// Equal tables share an index.
     private mutating func table(_ call: ConnectorCall) -> Int {
         if let known = self.parts.tables.firstIndex(of: call) { return known }
         self.parts.tables.append(call)

@@ -224,7 +224,9 @@ extension ProgramCompiler {
         builder.land(end)
     }
 
-    /// Compiles `and` or `or`, whose result is the value that decides it.
+    /// Compiles `and` or `or`.
+    ///
+    /// The result is the value of the last operand evaluated.
     private mutating func compileChain(
         _ expressions: [Expression],
         stopsOn opcode: Opcode,
@@ -247,7 +249,7 @@ extension ProgramCompiler {
         builder.land(exits)
     }
 
-    /// Binds one name of a `let`.
+    /// Compiles one binding of a `let`.
     mutating func bind(_ binding: Binding, in builder: inout FunctionBuilder) throws(CompilationError) {
         switch binding.value.kind {
         case .constant(let constant):

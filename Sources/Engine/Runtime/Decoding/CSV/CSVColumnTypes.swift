@@ -1,6 +1,6 @@
 internal import JobPlan
 
-/// The types of a resource's columns, by position, and how their numbers are written.
+/// The type and number format of each column of a CSV resource, indexed by position.
 struct CSVColumnTypes {
     private let types: [CSVCellType]
     private let styles: [CSVNumberStyle]
@@ -89,7 +89,8 @@ struct CSVColumnTypes {
         )
     }
 
-    /// Parses a long number, or a fraction that follows integers in input that could not be scanned in advance.
+    /// Parses a long number, or a fractional number in a column that was inferred to be integer because the input could
+    /// not be scanned in advance.
     private func number(_ cell: Bytes, _ cellClass: CellClass, column: Int) -> Value? {
         guard cellClass.loss == .nothing else { return nil }
         var style = self.styles[column]
@@ -137,7 +138,7 @@ struct CSVColumnTypes {
                 + "it as text"
         case .outliers(let first, let loss, let count, let total, let type):
             let share = "this affects \(count) of its \(total) cells"
-            // Named types end all warnings, so the advice covers the other columns that have the same problem.
+            // Declaring types suppresses all warnings, so the advice also covers other columns with the same problem.
             let asNumbers = self.suggestion(
                 column,
                 as: type,
@@ -157,7 +158,8 @@ struct CSVColumnTypes {
         }
     }
 
-    /// The `:decimal` options that keep the other columns numeric, or nil if there is none.
+    /// Advice that lists the `:decimal` settings under which the other columns stay numeric, or nil if there is no such
+    /// setting.
     private var decimalAdvice: String? {
         let floats = self.names.indices.filter { self.types[$0] == .float && self.isWanted(self.names[$0]) }
         let used = Set(floats.map { self.styles[$0] })
@@ -165,7 +167,8 @@ struct CSVColumnTypes {
         return marks.isEmpty ? nil : "set " + marks.map { ":decimal \"\($0)\"" }.joined(separator: " or ")
     }
 
-    /// The numeric types of the columns that are text only because a few of their cells are not numbers.
+    /// Returns the numeric types of the columns that are read as text only because a few of their cells are not
+    /// numbers.
     private static func mostlyNumeric(_ schema: TableSchema) -> [String: CSVCellType] {
         schema.columns.compactMapValues { column in
             if case .outliers(_, .nothing, _, _, let type) = column.doubt { type } else { nil }
@@ -176,7 +179,8 @@ struct CSVColumnTypes {
         self.wanted?.contains { CSVHeader.trimmed($0.name) == name } ?? true
     }
 
-    /// Returns the option that sets the type of one column and of those in `changed`, and keeps the other types.
+    /// Returns a suggested `:types` option that changes the types of the given column and of those in `changed`, and
+    /// preserves the other types.
     private func suggestion(_ column: Int, as type: CSVCellType, others changed: [String: CSVCellType] = [:]) -> String
     {
         let types = zip(self.names, self.types).map { changed[$0] ?? $1 }

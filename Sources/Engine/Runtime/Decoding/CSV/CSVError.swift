@@ -10,7 +10,7 @@ package enum CSVError: Error, Hashable, Sendable {
     case textAfterQuote(offset: Int64, isEscaped: Bool)
     /// The resource ends inside a quoted field of the record that starts at `offset`.
     case unclosedQuote(offset: Int64)
-    /// A record has a different number of fields from the header.
+    /// A record has a different number of fields than the header.
     ///
     /// `headerLine` is set if the real header seems to be on another line.
     case fieldCount(expected: Int, actual: Int, headerLine: Int?)
@@ -19,11 +19,11 @@ package enum CSVError: Error, Hashable, Sendable {
     case lineTooLong(limitBytes: Int)
     /// The header lacks a column that the program reads.
     case missingColumn(String, names: [String], nearest: String?, likelySeparator: UInt8?)
-    /// A column for which a type is declared is not in the header.
+    /// The program declares a type for a column that is not in the header.
     case untypedColumn(String, names: [String])
     /// A column name contains a carriage return, because some lines end in a carriage return and others in a newline.
     case bareCarriageReturn(offset: Int64)
-    /// The header of a resource that is read in parts does not fit in its first block.
+    /// The header does not fit in the first block of a resource that is divided into splits.
     case headerTooLong(limitBytes: Int)
     /// A cell does not have the type of its column, which may have been inferred from earlier records.
     case cell(String, column: String, type: CSVCellType, isInferred: Bool, advice: String)

@@ -5,7 +5,7 @@ internal import JobPlan
 package struct CSVColumn: Sendable {
     package let name: String
 
-    /// Whether a resource that lacks the column is an error.
+    /// Whether it is an error for the input to lack this column.
     package let isRequired: Bool
 
     package init(_ name: String, isRequired: Bool = true) {

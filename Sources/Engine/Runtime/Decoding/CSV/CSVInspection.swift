@@ -2,15 +2,14 @@ package import ConnectorKit
 package import JobPlan
 package import WireFormat
 
-/// The settings for scanning the files of a source with `:types 'infer` in advance, to collect evidence for the column
-/// types.
+/// The settings for the preliminary scan that infers column types for a source with `:types 'infer`.
 package struct CSVInspection: Hashable, Sendable {
-    /// The job's dialect without types.
+    /// The job's CSV dialect, with all columns read as text.
     ///
-    /// It requires the same columns as the job, so that both find the same header.
+    /// It requires the same columns as the job, so that the scan and the job detect the same header.
     private var dialect: CSVDialect
 
-    /// Returns nil unless the step infers types.
+    /// Creates the settings for the given decode step, or returns nil if the step does not infer CSV types.
     package init?(_ step: DecodeStep) {
         guard case .csv(var dialect) = step.format, dialect.types == .inferred else { return nil }
         dialect.types = .text
@@ -49,7 +48,7 @@ package struct CSVInspection: Hashable, Sendable {
         self.dialect = dialect
     }
 
-    /// A collector of the evidence in the blocks of one split.
+    /// A collector of column type statistics from the blocks of one split.
     ///
     /// Unreadable records and files are skipped, because the job reports them when it reads them.
     package struct Collector: ~Copyable {
@@ -77,7 +76,7 @@ package struct CSVInspection: Hashable, Sendable {
             return !self.hasFailed
         }
 
-        /// Returns the evidence.
+        /// Returns the collected column type statistics.
         ///
         /// `isAtEnd` indicates whether the last block of the split was added.
         package mutating func finish(isAtEnd: Bool) -> TableEvidence {

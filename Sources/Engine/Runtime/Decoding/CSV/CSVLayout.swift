@@ -1,8 +1,8 @@
 internal import JobPlan
 
-/// The format of one resource, as detected from its first bytes.
+/// The format of a CSV resource, as detected from its first bytes.
 ///
-/// It is the same for every reader of a part of the resource.
+/// All splits of the resource detect the same format.
 package struct CSVLayout: Hashable, Sendable {
     /// The number of bytes that are inspected at the start of a resource.
     package static let headBytes = 64 << 10
@@ -21,10 +21,10 @@ package struct CSVLayout: Hashable, Sendable {
     /// The 1-based number of the line that probably holds the column names, if the first line does not seem to.
     private(set) var likelyHeaderLine: Int?
 
-    /// A separator that fits the first records as well as the one that was guessed.
+    /// An alternative separator that fits the first records as well as the detected one does, if there is any.
     private(set) var otherSeparator: UInt8?
 
-    /// The position of the first record whose quoted field seems to have swallowed other records.
+    /// The position of the first record in which an unbalanced quote seems to have absorbed subsequent records.
     private(set) var swallowingRecord: Int?
 
     private static let separators = Array(",;\t|".utf8)
@@ -83,7 +83,7 @@ package struct CSVLayout: Hashable, Sendable {
 
     /// Returns whether every separator is followed by a space.
     ///
-    /// One column whose text starts with spaces is not sufficient.
+    /// It is not sufficient that the values of a single column start with spaces.
     private func findsSpaces(in head: Bytes, _ survey: CSVSurvey) -> Bool {
         let records = survey.records.filter { $0.start >= self.start && $0.fieldCount > 1 }
         guard self.syntax.separator != UInt8(ascii: " "), records.count > 1 else { return false }
@@ -110,7 +110,7 @@ package struct CSVLayout: Hashable, Sendable {
         CSVSurvey(head, from: self.start, self.syntax, isWhole: isWhole, limit: limit)
     }
 
-    /// Detects the carriage-return line endings of old programs: there is a carriage return outside quotes, and no
+    /// Detects legacy CR-only line endings, which are assumed if there is a carriage return outside quotes and no
     /// newline.
     private mutating func findLineEnd(in head: Bytes) {
         let newline = UInt8(ascii: "\n")
@@ -213,9 +213,9 @@ package struct CSVLayout: Hashable, Sendable {
         }
     }
 
-    /// The maximum number of title lines that have as many fields as the header.
+    /// The maximum number of leading lines to search for the header by column name.
     ///
-    /// Spreadsheets pad every line with separators.
+    /// The field count cannot always identify title lines, because spreadsheets pad every line with separators.
     private static let titleLimit = 20
 
     private func headerBelowTitles(in head: Bytes, _ records: [CSVSurvey.Record], _ names: [String]) -> Int? {

@@ -1,13 +1,14 @@
 /// The format of the numbers in a column.
 enum CSVNumberStyle: Hashable {
-    /// The format `1234.5`, as programs write numbers.
+    /// The format `1234.5`, without thousands separators.
     case plain
     /// The format `1,234.5`.
     case point
     /// The format `1.234,5`.
     case comma
-    /// Some columns use a decimal point and others a decimal comma, so only text with the same value in both formats is
-    /// a number.
+    /// An ambiguous format, because some columns use a decimal point and others a decimal comma.
+    ///
+    /// Text is accepted as a number only if it has the same value in both formats.
     case unclear
 
     init(decimal: UInt8) { self = decimal == UInt8(ascii: ",") ? .comma : .point }

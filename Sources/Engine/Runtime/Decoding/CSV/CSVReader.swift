@@ -14,7 +14,7 @@ package struct CSVReader: ~Copyable {
     /// The maximum size of one record in bytes.
     package static let recordLimitBytes = 16 << 20
 
-    /// The number of bytes that are kept of an oversized line.
+    /// The number of leading bytes that are retained from an oversized line.
     private static let excerptBytes = 1 << 10
 
     private let dialect: CSVDialect
@@ -29,7 +29,9 @@ package struct CSVReader: ~Copyable {
     private var header = RepeatedHeader()
     private var total = TotalLine()
 
-    /// The context, which the caller sets before the first block of a resource.
+    /// The resource name, schema and warning destination.
+    ///
+    /// The caller sets them before the first block of a resource.
     var context = CSVContext()
 
     private var block: Bytes
@@ -40,7 +42,9 @@ package struct CSVReader: ~Copyable {
     private var isMessage = false
     private var isBegun = false
 
-    /// The part of the current record from earlier blocks, or the whole of a record that spanned blocks.
+    /// A buffer for a record that spans blocks.
+    ///
+    /// It holds the bytes from earlier blocks, and then the complete record.
     private var carry: ByteBuffer
     private var isCarryUsed = false
 
@@ -80,9 +84,10 @@ package struct CSVReader: ~Copyable {
     /// Whether only selected columns are read, with ``value(ofColumn:in:)``, instead of whole records.
     package var isProjected: Bool { self.columns != nil }
 
-    /// Starts a resource.
+    /// Starts reading a new resource.
     ///
-    /// If `isMessage` is set, it is too small for its format to be detected, so the dialect is used as given.
+    /// If `isMessage` is set, the resource is a single message. A message is too small for format detection, so the
+    /// dialect is used as given.
     package mutating func beginResource(isMessage: Bool = false) {
         self.carry.removeAll()
         self.isCarryUsed = false
@@ -135,7 +140,7 @@ package struct CSVReader: ~Copyable {
         if isHead, self.dialect.hasHeader { try self.readHeader() }
     }
 
-    /// Reads the header of a resource whose records are read from the middle.
+    /// Reads only the header, for a split that starts in the middle of the resource.
     private mutating func readHeader() throws(CSVError) {
         while self.index < self.block.count, !self.table.hasNames {
             guard try self.findRecord() else { break }
@@ -226,7 +231,7 @@ package struct CSVReader: ~Copyable {
         return true
     }
 
-    /// Discards a piece of an oversized line, keeping only the start of the line.
+    /// Discards a chunk of an oversized line, keeping only the start of the line.
     ///
     /// Throws if the record spans several lines, because an unclosed quote may have joined any number of records.
     @inline(never)
@@ -320,7 +325,7 @@ package struct CSVReader: ~Copyable {
         try self.table.value(ofColumn: number, of: self.found, self.fields, in: &arena)
     }
 
-    /// Adds the cells of the record to the evidence of their columns.
+    /// Adds the current record's cells to the type statistics of their columns.
     func addCells(to columns: inout [ColumnEvidence], of resource: String) {
         columns.add(self.record, self.fields, at: self.recordOffset, of: resource)
     }

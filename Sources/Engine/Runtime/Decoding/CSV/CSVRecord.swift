@@ -35,7 +35,8 @@ struct CSVRecord {
 
     /// Unescapes a field.
     ///
-    /// A doubled quote becomes one, and the escape character is dropped only before a quote or another escape.
+    /// A doubled quote is reduced to one quote, and the escape character is dropped only before a quote or another
+    /// escape.
     @inline(__always)
     private func unescape(_ text: Bytes, _ append: (UInt8) -> Void) {
         var index = 0

@@ -13,7 +13,7 @@ struct CSVRecordScan {
     private let hasQuotes: Bool
     private let distrustsQuotes: Bool
 
-    /// The offset of the 64 bytes that ``stops`` describes.
+    /// The offset of the 64-byte window that ``stops`` describes.
     private var window = 0
     /// A bit mask of the separators, line terminators and quotes after ``next``.
     private var stops: UInt64 = 0
@@ -52,8 +52,8 @@ struct CSVRecordScan {
             self.stops &= self.stops &- 1
             let byte = block[stop]
             if byte == CSVDialect.quote {
-                // A quote that may follow only spaces needs the slow path. After anything else, it is an ordinary
-                // character.
+                // A quote that might be preceded only by spaces needs the slow path. After anything else, it is an
+                // ordinary character.
                 guard stop == fieldStart, self.hasQuotes else {
                     if block[fieldStart] == UInt8(ascii: " ") { return nil }
                     continue

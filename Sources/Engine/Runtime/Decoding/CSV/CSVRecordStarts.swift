@@ -1,8 +1,7 @@
 internal import CKernels
 internal import JobPlan
 
-/// A scanner that finds where records start in the middle of a resource, given that a quoted line terminator does not
-/// end a record.
+/// A scanner that finds record boundaries in the middle of a CSV resource, skipping line terminators inside quotes.
 ///
 /// It reads the preceding data once and searches only for quotes, so it is many times faster than reading records.
 ///
@@ -12,9 +11,11 @@ package struct CSVRecordStarts {
     private enum State {
         case unquoted
         case quoted
-        /// After a quote in a quoted field, which either closes the field or is the first of a doubled quote.
+        /// The previous byte was a quote inside a quoted field.
+        ///
+        /// It either closed the field or started a doubled quote.
         case quoteSeen
-        /// After an escape character in a quoted field.
+        /// The previous byte was an escape character inside a quoted field.
         case escaped
         case comment
     }
@@ -22,9 +23,9 @@ package struct CSVRecordStarts {
     private let syntax: CSVSyntax
     private var state = State.unquoted
 
-    /// The last byte that is not a space.
+    /// The most recent non-space byte.
     ///
-    /// If it is a separator or line terminator, a quote opens a field.
+    /// If it is a separator or line terminator, a following quote opens a quoted field.
     private var last: UInt8
 
     /// Whether the next byte starts a record.
@@ -92,8 +93,8 @@ package struct CSVRecordStarts {
         return nil
     }
 
-    /// Returns the index of the first quote from `start` on, or of the first line terminator from `target` on if that
-    /// is earlier.
+    /// Returns the index of the first quote at or after `start`, or of the first line terminator at or after `target`,
+    /// whichever comes first.
     private func stop(in block: Bytes, from start: Int, target: Int) -> Int {
         var index = start
         if index < target {

@@ -1,8 +1,8 @@
 internal import JobPlan
 
-/// The type evidence in the first records of a resource, for input that is not scanned in advance.
+/// Column type statistics from the first records of a resource, for input that is not scanned in advance.
 struct CSVSample {
-    /// The evidence for each column, by position.
+    /// The type statistics for each column, indexed by position.
     private var columns: [ColumnEvidence] = []
 
     init(_ block: Bytes, of layout: CSVLayout, hasHeader: Bool, resource: String) {
@@ -16,7 +16,7 @@ struct CSVSample {
             fields.removeAll()
             scanner.beginRecord()
             let end = scanner.scan(head, from: start, position: -start, into: &fields)
-            // A truncated cell could have another class than the whole one.
+            // A truncated cell could be classified differently from the complete one.
             if end == nil, head.count == CSVLayout.headBytes { break }
             if end == nil { scanner.finish(at: head.count - start, into: &fields) }
             index = end ?? head.count
@@ -41,7 +41,7 @@ struct CSVSample {
 }
 
 extension [ColumnEvidence] {
-    /// Adds the cells of a record by position.
+    /// Adds each cell of a record to the statistics of its column.
     ///
     /// One column beyond the limit is kept, so that exceeding the limit can be detected.
     mutating func add(_ record: Bytes, _ fields: borrowing CSVFieldList, at offset: Int64, of resource: String) {

@@ -22,13 +22,15 @@ struct CSVScanner {
         case fieldStart
         case unquoted
         case quoted
-        /// After an escape character in a quoted field.
+        /// The previous byte was an escape character inside a quoted field.
         case escaped
-        /// After a quote in a quoted field, which either closes the field or is the first of a doubled quote.
+        /// The previous byte was a quote inside a quoted field.
+        ///
+        /// It either closed the field or started a doubled quote.
         case quoteSeen
-        /// After spaces that follow a closing quote.
+        /// The scanner has read a closing quote followed by spaces.
         case closed
-        /// After a carriage return that follows a closing quote.
+        /// The scanner has read a closing quote followed by a carriage return.
         case returnSeen
         case comment
     }
@@ -112,7 +114,7 @@ struct CSVScanner {
         _ = self.endField(self.syntax.lineEnd, at: position, into: &fields)
     }
 
-    /// Marks the record as too long, which replaces an earlier fault.
+    /// Marks the record as too long, replacing any earlier error.
     mutating func markOversized() { self.fault = Fault(kind: .oversized, position: 0) }
 
     private mutating func beginField(at position: Int) {

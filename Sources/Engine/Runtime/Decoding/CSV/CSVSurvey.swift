@@ -36,16 +36,17 @@ struct CSVSurvey {
         }
     }
 
-    /// The number of fields that all records have, or nil if they differ or have only one field.
+    /// The field count that all records share, or nil if the counts differ or the records have only one field.
     var columnCount: Int? {
         guard let first = self.records.first, first.fieldCount > 1 else { return nil }
         return self.records.allSatisfy { $0.fieldCount == first.fieldCount } ? first.fieldCount : nil
     }
 
-    /// The index of the first record in the trailing run of records with the same number of fields, which must be more
-    /// than one.
+    /// The index of the table's first record.
     ///
-    /// It is nil if that run has only one record.
+    /// The table is the trailing run of records with equal field counts.
+    ///
+    /// The value is nil if that run has only one record, or if its records have only one field.
     var firstOfTable: Int? {
         guard let last = self.records.last, last.fieldCount > 1 else { return nil }
         let other = self.records.lastIndex { $0.fieldCount != last.fieldCount }

@@ -1,13 +1,13 @@
 internal import CKernels
 internal import JobPlan
 
-/// A detector for a header that occurs again, as it does in the output of `cat *.csv`.
+/// A detector for repeated header lines, such as those in the output of `cat *.csv`.
 struct RepeatedHeader {
     enum Match {
         case other
         /// The record is a header and not data.
         case repeated
-        /// The record has the names of the header, but in another order or as its only field, so it may be data.
+        /// The record contains the header's column names, but reordered or as a single field, so it may be data.
         case similar
     }
 
@@ -15,19 +15,21 @@ struct RepeatedHeader {
 
     private var bytes: [UInt8] = []
 
-    /// The length of the header.
+    /// The length of the header in bytes.
     ///
-    /// Until there is a header, it is a value that no record's length comes close to.
+    /// Until a header is read, this is a large negative sentinel that cannot match any record.
     private var length = Int.min / 2
 
-    /// A bit set of the bytes with which a name may start, with one bit for each pair of ASCII characters.
+    /// A bit set of the first bytes of the column names.
+    ///
+    /// Each bit covers two adjacent ASCII codes.
     private var firstBytes: UInt64 = 0
     private var byteSum = 0
     private var fieldCount = 0
 
-    /// Whether a name is a number, as pandas writes by default.
+    /// Whether any column name is a number, as in the default output of pandas.
     ///
-    /// A data record can then equal the header.
+    /// If so, a data record can be identical to the header.
     private var hasNumericName = false
 
     init() {}
@@ -45,7 +47,9 @@ struct RepeatedHeader {
         }
     }
 
-    /// Performs a preliminary test that is cheap enough for every record.
+    /// Returns whether the record could be a repeated header.
+    ///
+    /// This test is cheap enough to run on every record.
     ///
     /// The record must not be empty.
     @inline(__always)
@@ -92,7 +96,7 @@ extension CSVSyntax {
 
 /// A detector for the line of totals at the end of many spreadsheet exports.
 struct TotalLine {
-    /// The last line so far, if it looks like a total.
+    /// The last line read so far, if it looks like a totals row.
     private(set) var text: String?
 
     /// The maximum length of a line that is examined.
@@ -105,7 +109,7 @@ struct TotalLine {
 
     /// Examines the last line of a block.
     ///
-    /// `carried` is the start of a line that the previous block left unfinished.
+    /// `carried` is the partial line that was carried over from the previous block.
     mutating func examine(_ block: Bytes, after carried: Bytes, isFirst: Bool, _ syntax: CSVSyntax) {
         let lowest = max(block.count - Self.byteLimit, 0)
         var end = block.count

@@ -16,14 +16,14 @@ package struct CSVSyntax: Hashable, Sendable {
     /// Whether a quote can enclose a field.
     package var hasQuotes = true
 
-    /// Whether every quoted field is checked for lines that look like records.
+    /// Whether every quoted field is checked for embedded lines that look like records.
     ///
-    /// Files separated by tabs or bars often use no quoting.
+    /// This is useful for tab-separated and pipe-separated files, which often do not use quoting.
     var distrustsQuotes = false
 
     package init() {}
 
-    /// Creates the syntax from the program's options, with defaults for those that it omits.
+    /// Creates the syntax from the program's options, using defaults for any that are omitted.
     init(_ dialect: CSVDialect) {
         self.separator = dialect.separator ?? CSVDialect.standardSeparator
         self.comment = dialect.comment ?? 0

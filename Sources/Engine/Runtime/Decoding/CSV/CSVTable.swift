@@ -1,6 +1,6 @@
 internal import JobPlan
 
-/// The columns of one resource, with their names and types and the selection to read.
+/// The columns of a CSV resource: their names, their types, and which of them are read.
 struct CSVTable: ~Copyable {
     private let dialect: CSVDialect
     private let wanted: [CSVColumn]?
@@ -16,15 +16,16 @@ struct CSVTable: ~Copyable {
     private var types: CSVColumnTypes
     private var hasTypes = false
 
-    /// The fields that the path of the resource provides, and that its header may therefore lack.
+    /// The names of the fields that are derived from the resource's path, and that may therefore be missing from its
+    /// header.
     private let placeNames: [String]
 
     /// A sample of the first records, which is kept until the column names are known.
     private var sample: CSVSample?
 
-    /// The bytes of the names.
+    /// The storage for the column names.
     ///
-    /// The keys of maps point into them until the next header is read.
+    /// The keys of record maps point into it until the next header is read.
     private var text = ByteBuffer()
     private var keys: [Value] = []
 
@@ -46,9 +47,9 @@ struct CSVTable: ~Copyable {
 
     var hasNames: Bool { !self.keys.isEmpty }
 
-    /// Starts a resource with its first block.
+    /// Starts a resource, given its first block.
     ///
-    /// If `isMessage` is set, the resource is too small for its format to be detected.
+    /// If `isMessage` is set, the resource is a single message, which is too small to sample.
     mutating func begin(_ layout: CSVLayout, of block: Bytes, isMessage: Bool, _ context: CSVContext) {
         self.layout = layout
         self.keys.removeAll()
@@ -131,7 +132,7 @@ struct CSVTable: ~Copyable {
         case wrong(CSVError)
     }
 
-    /// Classifies a record whose number of fields differs from the header's, or that has no header to compare with.
+    /// Classifies a record whose field count differs from the header's, or any record in a file without a header.
     mutating func judge(_ record: CSVRecord, _ fields: borrowing CSVFieldList) -> Judgement {
         guard self.dialect.hasHeader, fields.count != self.fieldCount else {
             // Without a header, a record may have any number of fields, but most have as many as the previous one.

@@ -1,12 +1,12 @@
 package import ConnectorKit
 internal import JobPlan
 
-/// A finder of record boundaries for a CSV file that is read in parts.
+/// A scanner that finds record boundaries in a CSV file that is divided into splits.
 package struct TableParts: Sendable {
     private let dialect: CSVDialect
     private let required: [String]
 
-    /// Returns nil if the format is not CSV.
+    /// Creates an instance for the given decode step, or returns nil if the format is not CSV.
     init?(_ step: DecodeStep) {
         guard case .csv(let dialect) = step.format else { return nil }
         let fields = dialect.hasHeader ? step.fields ?? [] : []
@@ -18,9 +18,9 @@ package struct TableParts: Sendable {
         self.required = required
     }
 
-    /// Returns the splits, with the end removed from each that covers a whole resource.
+    /// Returns the given splits, removing the end offset from any split that covers a whole resource.
     ///
-    /// The content may be longer than the file, as it is if the file is compressed.
+    /// This is needed because the content of a compressed file can be longer than the file itself.
     package static func withWholeTables(_ splits: [Split]) -> [Split] {
         var counts: [String: Int] = [:]
         for split in splits { counts[split.resource, default: 0] += 1 }
@@ -42,7 +42,7 @@ package struct TableParts: Sendable {
 
         /// The offset of the first record, or nil if the header does not end in the first block.
         ///
-        /// In that case the resource cannot be read in parts.
+        /// In that case the resource cannot be divided into splits.
         package let firstRecord: Int64?
     }
 
