@@ -177,7 +177,7 @@ package struct DataWork: Sendable {
         guard self.changes.count - self.base.changeCount <= DataLimits.entries,
             self.changes.byteCount - self.base.byteCount <= DataLimits.writtenBytes
         else {
-            let most = "\(DataLimits.entries) writes with a total of \(DataLimits.writtenBytes >> 20) MiB"
+            let most = "\(DataLimits.entries) writes totalling \(DataLimits.writtenBytes >> 20) MiB"
             throw .host(message: "a transaction may make at most \(most): split it into smaller transactions")
         }
     }

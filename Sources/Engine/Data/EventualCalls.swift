@@ -139,7 +139,10 @@ package struct EventualCalls: ~Copyable {
         let amountIndex = handle.kind == .map ? 2 : 1
         guard arguments.count == amountIndex || arguments.count == amountIndex + 1 else {
             let usage = handle.kind == .map ? "map key [amount]" : "counter [amount]"
-            throw .invalidArgument(operation: builtin.name, reason: "write (\(builtin.name) \(usage))")
+            throw .invalidArgument(
+                operation: builtin.name,
+                reason: "wrong number of arguments; use (\(builtin.name) \(usage))"
+            )
         }
         let amount = arguments.count > amountIndex ? arguments[amountIndex] : Value(Int64(1))
         guard amount.has(.integer) else {

@@ -114,7 +114,7 @@ package struct ServiceCaller {
             let parts = try self.name(arguments[0], for: .remoteCall).utf8
                 .split(separator: UInt8(ascii: "/"), maxSplits: 1).map { String(Substring($0)) }
             guard parts.count == 2 || (parts.count == 1 && arguments.count > 1 && arguments[1].isText) else {
-                let reason = "it needs a service and an operation, as in (remote-call \"payment-api/charge\" order)"
+                let reason = "expected a service and an operation, as in (remote-call \"payment-api/charge\" order)"
                 throw .invalidArgument(operation: Builtin.remoteCall.name, reason: reason)
             }
             service = parts[0]

@@ -13,8 +13,8 @@ extension TransientHost {
     @inline(never)
     private static func overload(at range: SourceRange) -> EvaluationError {
         let message =
-            "overloaded: \(ActorLimits.waitingBytes >> 20) MiB of messages are queued on this node; send no faster "
-            + "than the actors can process: periodically send one of them a request and await the reply"
+            "overloaded: \(ActorLimits.waitingBytes >> 20) MiB of messages are queued on this node; slow the sender "
+            + "down, for example by periodically sending a request to a receiving actor and awaiting the reply"
         return EvaluationError(.host(message: message), at: range)
     }
 

@@ -12,7 +12,9 @@ extension KernelRunner {
                 isInBlock: true
             )
         case .bound(let number):
-            guard case .text(let reference) = self.bindings[number] else { preconditionFailure("bound as text") }
+            guard case .text(let reference) = self.bindings[number] else {
+                preconditionFailure("the variable must be bound to text")
+            }
             return reference
         case .constant(let bytes): return self.constant(bytes, selection)
         case .lower(let inner): return self.changeCase(self.text(inner, selection), selection, isUpper: false)
@@ -28,7 +30,9 @@ extension KernelRunner {
         switch integer {
         case .constant(let value): return self.integers(selection) { _ in value }
         case .bound(let number):
-            guard case .integer(let reference) = self.bindings[number] else { preconditionFailure("bound as integer") }
+            guard case .integer(let reference) = self.bindings[number] else {
+                preconditionFailure("the variable must be bound to an integer")
+            }
             return reference
         case .count(let text):
             let text = self.text(text, selection)

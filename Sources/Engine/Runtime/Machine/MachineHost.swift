@@ -177,7 +177,9 @@ extension EvaluationError {
         }
         // The planner substitutes the parameters whose names and defaults are constants.
         guard arguments.count == 1 else {
-            let message = "the default of param must be a constant inside a job's function; define it at the top level"
+            let message =
+                "inside a job's function, the default value of param must be a constant; define the parameter at the "
+                + "top level"
             return EvaluationError(.host(message: message), at: range)
         }
         return EvaluationError(.unsetParameter(name: name.text.string), at: range)
