@@ -20,7 +20,8 @@ extension TransientHost {
             let place = self.transaction.depth > 0 ? "in a transaction" : "in a simulation"
             throw EvaluationError(.host(message: "\(builtin.name) cannot be used \(place)"), at: range)
         }
-        // A clause that runs in a brief round may be restarted, so it must not have had an effect by then.
+        // A clause in a brief round (one on a thread that must not block) may be restarted, so it must not have any
+        // effects yet.
         guard !self.world.isBrief || self.task != nil else { throw EvaluationError(.cancelled, at: range) }
         guard builtin.handler == .services else {
             let list = try Self.locate(at: range) { () throws(EvaluationError.Code) in try arena.list(arguments) }
@@ -105,7 +106,7 @@ extension TransientHost {
             return .rows(map, prefix: prefix.map { ValueCodec.encoding(ofText: $0.text.string) } ?? [], hasValues: true)
         case .watchMap:
             guard let watches = self.task?.stream?.watches, watches.count < Self.watchLimit else {
-                let reason = "a handler may call it only inside (events …), for at most \(Self.watchLimit) maps"
+                let reason = "allowed only inside (events …), and for at most \(Self.watchLimit) maps"
                 throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
             }
             return .changes(maps: [], after: .max, eventual: [])
