@@ -26,9 +26,9 @@ package enum ChannelSnapshot {
         static let tick: UInt8 = 5
     }
 
-    /// Returns the chunks of an element.
+    /// Encodes a stream element as checkpoint chunks.
     ///
-    /// Barriers and end markers are not stored and have none.
+    /// Barriers and end markers are not stored, so they produce no chunks.
     package static func chunks(of element: StreamElement, channel: Int) -> [[UInt8]] {
         guard case .tables(let tables) = element else {
             return self.chunk(of: element, channel: channel).map { [$0] } ?? []
@@ -36,7 +36,9 @@ package enum ChannelSnapshot {
         return tables.elements.flatMap { self.chunks(of: $0, channel: channel) }
     }
 
-    /// Returns the chunk of an element that has at most one.
+    /// Encodes a stream element that fits in a single chunk.
+    ///
+    /// Returns nil for tables, barriers and end markers.
     static func chunk(of element: StreamElement, channel: Int) -> [UInt8]? {
         switch element {
         case .slice(let start, let batch): self.chunk(channel, Kind.slice, start, self.rows(of: batch, from: 0))
@@ -48,7 +50,7 @@ package enum ChannelSnapshot {
         }
     }
 
-    /// Returns the chunk for the individual records of a batch, starting at an offset.
+    /// Encodes the records of a batch as a chunk, starting at the given offset.
     static func chunk(ofRecords batch: RecordBatch, from offset: Int, channel: Int) -> [UInt8] {
         self.chunk(channel, Kind.timed, 0, self.rows(of: batch, from: offset))
     }
@@ -71,7 +73,7 @@ package enum ChannelSnapshot {
 
     /// Decodes a chunk.
     ///
-    /// Throws if it is malformed or its channel is not below `channelCount`.
+    /// Throws if the chunk is malformed or its channel index is not less than `channelCount`.
     package static func element(
         _ chunk: [UInt8],
         channelCount: Int

@@ -2,7 +2,7 @@ package import ConnectorKit
 internal import FluentSyntax
 internal import JobPlan
 
-/// The keyed stage that the subtasks of a stream run.
+/// The concrete type of the keyed stage that a stream's subtasks run.
 package typealias KeyedStage = ProcessStage<TieredStateStore>
 
 /// A compiled stage of a stream plan.
@@ -45,7 +45,9 @@ struct CompiledStage: Sendable {
 }
 
 extension Closure {
-    /// This `on-timer` function adapted to take two parameters: the time and the timer's name, which it may ignore.
+    /// A version of this `on-timer` function that takes two parameters: the time and the timer's name.
+    ///
+    /// If the function has only one parameter, the name is ignored.
     fileprivate var takingTimerName: Closure {
         guard self.lambda.parameters.count == 1 else { return self }
         return self.addingUnusedParameter(named: "name")
@@ -92,7 +94,7 @@ extension CompiledStream {
     /// Otherwise each upstream subtask feeds the subtask with the same index.
     package func isKeyed(_ stage: Int) -> Bool { stage >= self.plan.stages.count || self.plan.stages[stage].isKeyed }
 
-    /// Returns the ID of a stage in checkpoints, or nil if the stage is stateless.
+    /// Returns the operator ID that identifies the given stage in checkpoints, or nil if the stage is stateless.
     package func operatorID(of stage: Int) -> String? {
         stage < self.plan.stages.count ? self.plan.stages[stage].operatorID : Self.windowOperatorID
     }
@@ -113,7 +115,7 @@ extension CompiledStream {
         }
     }
 
-    /// The state shapes of the keyed stages, by operator ID.
+    /// The state schema of each keyed stage, keyed by operator ID.
     var stageShapes: [String: String] {
         var shapes: [String: String] = [:]
         for stage in self.plan.stages {
@@ -164,9 +166,9 @@ extension CompiledStream {
         )
     }
 
-    /// Creates the map stage that follows a keyed stage and feeds the next one.
+    /// Creates the map stage between the given keyed stage and the next stage.
     ///
-    /// It shares the keyed stage's dead letters.
+    /// It writes to the same dead-letter buffer as the keyed stage.
     package func makeMapStage(
         after stage: Int,
         tables: [LookupTable] = [],
@@ -193,9 +195,9 @@ extension CompiledStream {
         return map
     }
 
-    /// Creates the last stage of a stream without a window.
+    /// Creates the final stage of a stream that has no window.
     ///
-    /// It shares the dead letters of the preceding keyed stage.
+    /// It writes to the same dead-letter buffer as the preceding keyed stage.
     package func makeSinkStage(
         form: OutputForm,
         tables: [LookupTable] = [],

@@ -3,7 +3,7 @@ package import FluentSyntax
 internal import CoreTypes
 package import JobPlan
 
-/// A stream plan with compiled functions, which creates the stages that its subtasks run.
+/// A compiled stream plan, which creates the stages that the stream's subtasks run.
 ///
 /// Isolation: immutable; any thread may create stages.
 package final class CompiledStream: Sendable {
@@ -36,11 +36,10 @@ package final class CompiledStream: Sendable {
 
     /// Compiles the functions of a plan.
     ///
-    /// `parallelism` must be in 1…``keyGroupCount``. `memoryBytes` is the memory budget for all tables together.
+    /// `parallelism` must be in 1…``keyGroupCount``. `memoryBytes` is the combined memory budget for all tables.
     /// `outOfOrdernessBound` is the source's default bound in milliseconds; `order` and the bound in the stream's
-    /// definition take precedence over it. `tableBytes`, if set, is the size that a subtask's windows or keyed state
-    /// may
-    /// reach before they spill to disk. If `kernelsEnabled` is false, the virtual machine runs every function.
+    /// definition take precedence over it. `tableBytes`, if set, is the size at which a subtask's windows or keyed
+    /// state spill to disk. If `kernelsEnabled` is false, the virtual machine runs every function.
     ///
     /// - Throws: An error if a function cannot be compiled.
     package init(
@@ -131,7 +130,7 @@ package final class CompiledStream: Sendable {
     /// The kind of content that the stream passes to its sink.
     package var sinkContent: SinkContent { PairFormatter(format: self.plan.definition.settings.sinkFormat).content }
 
-    /// The lookup tables that the stream's functions use, in index order.
+    /// The lookup tables used by the stream's functions, in index order.
     package var tables: [ConnectorCall] { self.program.tables }
 
     /// The default size limit of each lookup table, which is a quarter of the memory budget.
@@ -140,13 +139,16 @@ package final class CompiledStream: Sendable {
     /// Returns the kind of content that is passed to the sink of a side output.
     package func sideContent(_ side: SideOutput) -> SinkContent { PairFormatter(format: side.format).content }
 
-    /// The number of milliseconds without records after which a split is idle and no longer holds back the watermark.
+    /// The idle timeout in milliseconds.
+    ///
+    /// A split that produces no records for this long no longer holds back the watermark.
     package var idleAfter: Int64 { self.plan.definition.settings.idleAfter }
 
-    /// The number of milliseconds by which a split may be ahead of the slowest split, or nil for no limit.
+    /// The maximum event-time drift of a split ahead of the slowest split, in milliseconds, or nil for no limit.
     package var driftLimit: Int64? { self.plan.definition.settings.driftLimit }
 
-    /// The number of milliseconds by which a record may be ahead of the wall clock and still advance event time.
+    /// The maximum number of milliseconds that a record's timestamp may be ahead of the wall clock and still advance
+    /// event time.
     package var futureLimit: Int64 { self.plan.definition.settings.futureLimit }
 
     /// The interval in milliseconds between early firings of windows, or nil if there are no early firings.
@@ -157,7 +159,7 @@ package final class CompiledStream: Sendable {
 
     /// A description of each stateful operator's state.
     ///
-    /// Two states are compatible exactly if their descriptions are equal.
+    /// Two states are compatible if and only if their descriptions are equal.
     package var operatorShapes: [String: String] {
         var shapes = self.stageShapes
         guard let windows = self.windows else { return shapes }
@@ -184,13 +186,13 @@ package final class CompiledStream: Sendable {
         }
     }
 
-    /// Creates the block that collects a stage's dead letters, or returns nil if there is no dead-letter sink.
+    /// Creates a buffer for a stage's dead letters, or returns nil if there is no dead-letter sink.
     func makeDeadLetters() -> OutputBlock? {
         if case .deadLetter = self.plan.definition.settings.onError { return OutputBlock() }
         return nil
     }
 
-    /// The divisor of the memory budget that gives the share for the pre-aggregation tables of all subtasks.
+    /// The fraction of the memory budget, given as a divisor, that all subtasks share for their pre-aggregation tables.
     private static let mapShare: Int64 = 8
 
     /// Creates the source stage.
@@ -242,7 +244,7 @@ package final class CompiledStream: Sendable {
         )
     }
 
-    /// The number of bytes of window or keyed state that a subtask keeps in memory if it can spill to disk.
+    /// The memory limit for a subtask's window or keyed state, in bytes, if spilling to disk is available.
     ///
     /// Half of the memory budget is divided among the subtasks of all stateful stages.
     var stateBytesLimit: Int {

@@ -2,7 +2,9 @@ package import ConnectorKit
 internal import FluentSyntax
 internal import JobPlan
 
-/// The last stage of a stream without a window, which runs the final map function and formats its output for the sink.
+/// The final stage of a stream that has no window.
+///
+/// It runs the last map function and formats the output for the sink.
 package struct SinkStage: ~Copyable {
     private var machine: Machine<SinkHost>
     private let function: FunctionIndex
@@ -41,7 +43,7 @@ package struct SinkStage: ~Copyable {
 
     package var flow: StepFlow { self.probe.flow(received: self.receivedCount, passed: self.writtenCount) }
 
-    /// Maps and formats all of the records.
+    /// Applies the map function to the given records and formats the results for the sink.
     package mutating func write(_ records: EmittedRecords) throws(EngineError) {
         self.probe.refill(afterRecords: records.count)
         self.receivedCount += records.count
@@ -90,17 +92,19 @@ package struct SinkStage: ~Copyable {
     }
 }
 
-/// The host of the final map function of a stream without a window.
+/// The virtual machine host for the final map function of a stream that has no window.
 struct SinkHost: ~Copyable, RecordHost {
     let output = OutputBlock()
     private var formatter: MessageFormatter
     var source: MessageMetadata?
     var time: Int64 = 0
 
-    /// The key from the stage that emitted the record, which is used by sinks that support keys.
+    /// The record's key in the preceding keyed stage.
+    ///
+    /// It is passed to sinks that support keys.
     var groupKey = Value.nil
 
-    /// The context that functions can access in addition to the record.
+    /// The per-record context, such as lookup tables, that user functions can access.
     let context: RecordContext
 
     init(formatter: consuming MessageFormatter, context: RecordContext) {

@@ -1,6 +1,6 @@
 internal import ConnectorKit
 
-/// The dead letter for an item that a stage after the first rejected, written as a JSON object on one line.
+/// A dead letter for a record, timer or window rejected downstream of the source stage, written as one JSON line.
 ///
 /// | field                        | content                                                          |
 /// | ---------------------------- | ---------------------------------------------------------------- |

@@ -19,7 +19,9 @@ package enum StreamElement: @unchecked Sendable {
     /// Any record that follows with this time or an earlier one is late.
     case watermark(Int64)
 
-    /// A notice that the sender does not hold back event time until it sends its next watermark.
+    /// An idleness marker.
+    ///
+    /// The sender no longer holds back event time until it sends its next watermark.
     case idle
 
     /// The sender's wall-clock time in milliseconds, sent after all earlier data and only if a trigger depends on it.
@@ -43,7 +45,7 @@ package enum StreamElement: @unchecked Sendable {
     }
 }
 
-/// An element with its destination.
+/// A stream element together with its destination subtask.
 package struct RoutedElement {
     /// The destination subtask in the next stage, or nil to broadcast to all of them.
     package let destination: Int?

@@ -10,7 +10,7 @@ package struct StreamWindows: Sendable {
         case count(count: Int64, slide: Int64)
         /// A global window with early firings.
         ///
-        /// Without them it is a single slice; see ``SliceGrid/everything``.
+        /// A global window without early firings is a single slice instead; see ``SliceGrid/everything``.
         case global
     }
 
@@ -22,9 +22,9 @@ package struct StreamWindows: Sendable {
     package let allowedLateness: Int64
     package let trigger: TriggerSpecification
 
-    /// Whether records are pre-aggregated by slice and key instead of being sent individually.
+    /// Whether records are pre-aggregated by time slice and key instead of being sent individually.
     ///
-    /// A trigger that fires after a number of records needs to see each record.
+    /// This is false with a count trigger, which must receive each record.
     var isAggregated: Bool {
         if case .sliced = self.kind { return self.trigger.earlyCount == nil }
         return false
@@ -64,7 +64,7 @@ package struct StreamWindows: Sendable {
     }
 }
 
-/// The limits of a stream subtask.
+/// The out-of-orderness and size limits of a stream subtask.
 package struct StreamLimits: Sendable {
     /// The assumed ordering of event times within a split.
     package let order: TimeOrder
@@ -82,7 +82,7 @@ package struct StreamLimits: Sendable {
 
 /// The compiled functions of a stream that are called for each record.
 struct StreamFunctions: Sendable {
-    /// Whether the functions use any context other than their record.
+    /// Whether the functions access any context besides the record itself.
     let usesRecordContext: Bool
     let map: MapCall
     let mapFieldCount: Int
@@ -91,7 +91,7 @@ struct StreamFunctions: Sendable {
     let emission: FieldEmission?
     let time: StreamTimeCall?
 
-    /// The options for which parts of source messages the stream's output preserves.
+    /// The options that control which parts of source messages are preserved in the stream's output.
     var output = MessageOptions()
     var probe = ProbeFunctions()
 
@@ -146,7 +146,8 @@ struct StreamFunctions: Sendable {
 
 /// The compiled `:time` function.
 struct StreamTimeCall: Sendable {
-    /// The variant that takes individual fields, with their count, or nil if the function needs the whole record.
+    /// A variant of the function that takes individual fields, and the number of those fields, or nil if it needs the
+    /// whole record.
     let overFields: (function: FunctionIndex, count: Int)?
     let whole: FunctionIndex
 

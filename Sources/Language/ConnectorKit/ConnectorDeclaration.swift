@@ -15,10 +15,11 @@ public struct ConnectorDeclaration: Sendable {
     public let arguments: ArgumentsDeclaration
     public let options: [OptionDeclaration]
 
-    /// The required settings that may come either from the call or from the user who runs the program.
+    /// The required settings, which may be given in the call or as defaults by the user who runs the program.
     public let needs: [SettingNeed]
 
-    /// Whether the connector's records have their own event times, so that a stream that reads them needs no `:time`.
+    /// Whether the connector's records carry their own event times, so that a stream that reads them does not need
+    /// `:time`.
     public let givesTime: Bool
 
     public init(
@@ -47,7 +48,7 @@ public struct ConnectorDeclaration: Sendable {
     /// The sorted names of the options that programs may use.
     public var optionNames: [String] { self.options.filter { !$0.rule.isRefusal }.map(\.name) }
 
-    /// Returns the problems in the known parts of a call, at most one for each location.
+    /// Validates the parts of a call that are known so far, and returns at most one problem for each location.
     public func problems(with call: KnownSettings) -> [SettingProblem] {
         var problems = self.arguments.problems(with: call)
         for (name, value) in call.options.sorted(by: { $0.key < $1.key }) {
@@ -90,7 +91,7 @@ public struct ArgumentsDeclaration: Sendable {
     /// A validator that returns nil for a valid string, and otherwise a phrase with advice, such as `is empty; …`.
     public typealias TextCheck = @Sendable (_ text: String, _ call: KnownSettings) -> String?
 
-    /// The description of one argument, such as `a path`.
+    /// A noun phrase that describes one argument in error messages, such as `a path`.
     public let noun: String
     public let count: ClosedRange<Int>
     private let check: TextCheck?
@@ -152,12 +153,14 @@ public struct OptionDeclaration: Sendable {
         self.isRequired = isRequired
     }
 
-    /// The option that sorts output by key, which the engine implements.
+    /// The option that sorts the output by key.
+    ///
+    /// It is implemented by the engine, not by the connector.
     public static let sorted = OptionDeclaration("sorted", .boolean)
 
-    /// Returns the problem with a value, or nil if it is valid.
+    /// Validates the given value, and returns the problem or nil if it is valid.
     ///
-    /// A nil `value` means that it is not known yet.
+    /// A nil `value` means that the value is not known yet.
     fileprivate func problem(with value: SettingValue?) -> SettingProblem? {
         if case .refused(let predicate) = self.rule {
             return SettingProblem(

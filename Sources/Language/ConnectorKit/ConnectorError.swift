@@ -5,13 +5,14 @@
 public struct ConnectorError: Error, Sendable, CustomStringConvertible {
     /// The party that can fix the failure.
     public enum Domain: String, Sendable {
-        /// The job's author, for example for an invalid setting, a missing file or a record that cannot be parsed.
+        /// The job's author must fix the failure, such as an invalid setting, a missing file or a record that cannot be
+        /// parsed.
         case user
-        /// The operator of the external system, for example for a full disk or an unavailable broker.
+        /// The operator of the external system must fix the failure, such as a full disk or an unavailable broker.
         case external
         /// No action is needed, because the consumer of the output has closed it and wants no more data.
         case reader
-        /// The developers of Weir, because the failure is a bug.
+        /// The failure is a bug in Weir, which its developers must fix.
         case `internal`
     }
 
@@ -19,7 +20,7 @@ public struct ConnectorError: Error, Sendable, CustomStringConvertible {
     public enum Retry: Hashable, Sendable {
         /// Fail the job, because the same call would fail again.
         case never
-        /// Retry after at least this delay.
+        /// Retry after at least the given delay.
         case after(Duration)
     }
 

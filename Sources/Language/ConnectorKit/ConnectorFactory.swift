@@ -63,7 +63,7 @@ public struct ConnectorSettings: Hashable, Sendable {
     }
 }
 
-/// The parts of a source or sink call that are known before it is evaluated.
+/// The parts of a source or sink call that are known statically, before the call is evaluated.
 public struct KnownSettings: Sendable {
     public let name: String
 
@@ -98,7 +98,9 @@ public indirect enum SettingValue: Hashable, Sendable {
     case map([String: SettingValue])
     /// A nested call, such as the format `(csv :header true)`.
     case call(String)
-    /// A value that no connector can use, with its description for error messages, such as `a function`.
+    /// A value of a type that connectors do not accept.
+    ///
+    /// The string describes it for error messages, such as `a function`.
     case other(String)
 }
 

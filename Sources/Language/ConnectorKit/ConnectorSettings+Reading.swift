@@ -40,7 +40,7 @@ public enum NearestName {
     /// Longer input is unlikely to be a misspelling.
     private static let lengthLimit = 64
 
-    /// Returns the closest of `names`, or nil if none is close enough.
+    /// Returns the element of `names` that is closest to `name`, or nil if none is close enough.
     ///
     /// The edit distance may be up to a third of the name's length, and a distance of 1 is always accepted.
     public static func of(_ name: String, among names: [String]) -> String? {

@@ -1,9 +1,9 @@
 /// A stream reader whose splits are growing files.
 package protocol FileStreamReader: StreamReader {
-    /// Returns the name under which a checkpoint stores a split, which includes the file's current fingerprint.
+    /// Returns the name that identifies a split in a checkpoint.
     ///
-    /// The next run receives that name through ``StreamSource/recall(_:)``. The position may be in the middle of the
-    /// last block.
+    /// The name includes the file's current fingerprint, and the next run receives it through
+    /// ``StreamSource/recall(_:)``. The position may be in the middle of the last block.
     func checkpointName(of split: Int, at position: Int64) -> String
 
     func place(of split: Int) -> SplitPlace
@@ -14,6 +14,8 @@ package protocol FileStreamReader: StreamReader {
 
 /// A source that can report warnings while the stream runs, for example about lost input.
 package protocol WarningSource: StreamSource {
-    /// Sets the function that logs warnings, which may be called from any thread.
+    /// Sets the callback that logs warnings.
+    ///
+    /// The callback may be called from any thread.
     func logWarnings(to log: @escaping @Sendable (String) -> Void)
 }

@@ -1,4 +1,6 @@
-/// The source and sink options that specify the record format, which the engine implements.
+/// The source and sink options that specify the record format.
+///
+/// They are implemented by the engine, not by the connector.
 extension OptionDeclaration {
     /// The names of the record formats.
     public static let formats = ["text", "json", "csv", "bytes"]
@@ -14,7 +16,9 @@ extension OptionDeclaration {
     /// The options for writing records.
     public static let writtenFormat = [OptionDeclaration("format", .format(Self.formats))] + Self.csvWritten
 
-    /// The options for writing records from a stream, whose files have no header line.
+    /// The options for writing a stream's records.
+    ///
+    /// Files written by a stream have no header line.
     public static let writtenStreamFormat = [OptionDeclaration("format", .format(Self.formats))] + Self.csvStreamed
 
     static let csvStreamed = [

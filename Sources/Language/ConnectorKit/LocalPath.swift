@@ -1,4 +1,4 @@
-/// The resolution and validation of paths that appear in programs and on command lines.
+/// Resolves and validates the paths that appear in programs and on command lines.
 ///
 /// | path                          | meaning                                                         |
 /// | ----------------------------- | --------------------------------------------------------------- |
@@ -66,7 +66,7 @@ public enum LocalPath {
         self.isLetter(byte) || (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) || "+-.".utf8.contains(byte)
     }
 
-    /// Returns advice on how to access data with this URL scheme.
+    /// Returns advice on how to access data that uses the given URL scheme.
     private static func advice(for scheme: String, _ text: String) -> String {
         switch scheme {
         case "s3", "s3a", "s3n":
@@ -84,7 +84,8 @@ public enum LocalPath {
         }
     }
 
-    /// Returns an error for a Windows path, which would otherwise be treated as a file name with unusual characters.
+    /// Returns an error message if the text is a Windows path, which would otherwise be treated as an unusual file
+    /// name.
     private static func windowsProblem(_ text: String) -> String? {
         let bytes = Array(text.utf8.prefix(3))
         if bytes.starts(with: #"\\"#.utf8) {

@@ -1,4 +1,4 @@
-/// A required setting, which may come either from the call or from the user who runs the program.
+/// A required setting, which may be given in the call or as a default by the user who runs the program.
 public struct SettingNeed: Sendable {
     /// The name of the option in the call, without the colon.
     public let option: String
@@ -31,7 +31,7 @@ public struct SettingNeed: Sendable {
         self.isNeeded = isNeeded
     }
 
-    /// Returns whether a call requires the setting and neither the call nor these defaults provide it.
+    /// Returns whether the call requires this setting and neither the call nor the given defaults provide it.
     func isUnmet(by call: KnownSettings, defaults: Set<String>) -> Bool {
         call.options[self.option] == nil && self.isNeeded(call) && !self.defaults.contains(where: defaults.contains)
     }

@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// The compilation of loops: `for`, and the builtins that call a function for each element.
+/// Compiles loops: `for`, and the builtins that call a function for each element.
 extension ProgramCompiler {
     /// A function that a loop calls.
     enum Callee {
@@ -32,7 +32,9 @@ extension ProgramCompiler {
         builder.move(list, to: destination, range)
     }
 
-    /// Compiles a `for` loop that appends the body's values to the list builder, if there is one.
+    /// Compiles a `for` loop.
+    ///
+    /// If `list` is not nil, each value of the body is appended to the list builder in that register.
     private mutating func compileFor(
         _ variable: Variable,
         _ sequence: Expression,
@@ -62,9 +64,9 @@ extension ProgramCompiler {
         }
     }
 
-    /// Compiles a loop.
+    /// Compiles a loop over the given sequence.
     ///
-    /// `body` receives the register of the element.
+    /// `body` emits the loop body, and is passed the register that holds the current element.
     mutating func compileLoop(
         over sequence: Expression,
         operation: UInt8,
@@ -172,7 +174,7 @@ extension ProgramCompiler {
         builder.emit(Instruction(.checkFunction, extra: builtin.code, a: register), range)
     }
 
-    /// Compiles a call of a function with the values of these registers.
+    /// Compiles a call to `callee`, taking the arguments from the given registers.
     mutating func compileCall(
         of callee: Callee,
         with arguments: [Int],

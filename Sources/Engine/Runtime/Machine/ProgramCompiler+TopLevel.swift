@@ -4,11 +4,13 @@ package import FluentSyntax
 ///
 /// The forms are evaluated in order.
 package enum TopLevelForm: Sendable {
-    /// A function without parameters that evaluates the form.
+    /// An expression, compiled to a parameterless function.
     ///
     /// A `define` stores its value in the machine's globals.
     case expression(FunctionIndex, isDefinition: Bool, SourceRange)
-    /// A job, with a function without parameters that computes the value of each option.
+    /// A job definition.
+    ///
+    /// Each option is compiled to a parameterless function that computes its value.
     case job(JobForm, options: [JobOption], SourceRange)
 
     package struct JobOption: Sendable {
@@ -19,9 +21,9 @@ package enum TopLevelForm: Sendable {
 }
 
 extension ProgramCompiler {
-    /// Adds the forms of a program.
+    /// Compiles a program's top-level forms.
     ///
-    /// Its globals become slots of the machine that evaluates them.
+    /// The program's global variables are stored in slots of the machine that evaluates the forms.
     package mutating func add(_ program: Program) throws(CompilationError) -> [TopLevelForm] {
         let scope = self.makeScope(nil)
         try self.compilePending()

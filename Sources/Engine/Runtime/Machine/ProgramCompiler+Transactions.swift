@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// The compilation of builtins whose functions are retried until their reads are still valid at commit.
+/// Compiles the transactional builtins, which retry a function until its transaction commits without a conflict.
 extension ProgramCompiler {
     /// Compiles `distributed-transaction`, which takes a limit and a function.
     mutating func compileTransaction(
@@ -41,7 +41,7 @@ extension ProgramCompiler {
             let lookUp = Instruction(.builtin, extra: 2, a: registers[0], b: entry, c: Int(Builtin.get.rawValue))
             builder.emit(lookUp, range)
             try compiler.compileCall(of: callee, with: registers, to: entry + 2, in: &builder, at: range)
-            // For the host, this builtin is only the final store.
+            // The host implements only the final store of this builtin.
             let store = Instruction(.builtin, extra: 3, a: result, b: entry, c: Int(Builtin.updateEntry.rawValue))
             builder.emit(store, range)
             builder.move(entry + 2, to: result, range)

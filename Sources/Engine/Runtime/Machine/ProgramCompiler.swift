@@ -17,8 +17,8 @@ package struct ProgramCompiler {
     struct Pending {
         let function: Int
         let lambda: Lambda
-        /// For each element of `lambda.captured`, the number of a constant, or nil if the closure object holds the
-        /// value.
+        /// For each element of `lambda.captured`, its index in the constant table, or nil if the value is stored in the
+        /// closure object.
         let captured: [Int?]
         let scope: Int
         let selfVariable: Int?
@@ -28,20 +28,20 @@ package struct ProgramCompiler {
     var parts = ProgramParts(memory: PermanentMemory())
     var scopes: [Scope] = []
     var pending: [Pending] = []
-    /// The source of each constant, if it is known.
+    /// The `Constant` that each entry of the constant table was compiled from, if available.
     var constantSources: [Constant?] = []
     var constantIndexes: [Constant: Int] = [:]
-    /// The function number of each constant closure.
+    /// A map from the index of each constant closure to its function number.
     var constantFunctions: [Int: Int] = [:]
     var globalSlots: [String: Int] = [:]
-    /// The name that `define` gives to the lambda at each source range.
+    /// The names that `define` assigns to lambdas, keyed by the lambda's source range.
     var functionNames: [SourceRange: String] = [:]
 
     package init() {
         self.addStubs()
     }
 
-    /// Adds a lambda and its captured values.
+    /// Compiles a closure, including its captured values, and returns its function index.
     package mutating func add(_ closure: Closure) throws(CompilationError) -> FunctionIndex {
         let index = try self.constant(
             .function(closure),
@@ -55,7 +55,9 @@ package struct ProgramCompiler {
         return FunctionIndex(rawValue: function)
     }
 
-    /// Adds a lambda, or a wrapper that calls a builtin with `argumentCount` arguments.
+    /// Compiles the given function and returns its index.
+    ///
+    /// A builtin is wrapped in a lambda that takes `argumentCount` arguments.
     package mutating func add(
         function: Constant,
         argumentCount: Int,

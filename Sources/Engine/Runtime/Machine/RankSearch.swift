@@ -1,14 +1,15 @@
 internal import FluentSyntax
 
-/// An exact search for the number of a given rank, which makes several passes over the input and uses constant memory.
+/// An exact selection algorithm that finds the k-th smallest number in constant memory by making several passes over
+/// the input.
 ///
-/// Each pass must supply all numbers in the same order. A small input is kept and sorted. For a large input, the first
-/// pass builds a histogram of the leading bits, and later passes examine only the numbers with the same prefix as the
-/// target. The last pass locates the target, so that among equal numbers the result is the one that a stable sort would
-/// put at that rank.
+/// Each pass must supply all numbers in the same order. A small input is buffered and sorted. For a large input, the
+/// first pass builds a histogram of the leading bits, and later passes examine only the numbers with the same prefix as
+/// the target. The last pass locates the target, so that among equal numbers the result is the one that a stable sort
+/// would put at that rank.
 struct RankSearch: ~Copyable {
     private enum Step {
-        /// The search is narrowing down the numbers that have the known prefix.
+        /// The search is narrowing down the candidates, which are the numbers whose sort keys start with `prefix`.
         case narrowing
         /// The search is looking for a number with this sort key, after skipping `rank` equal ones.
         case finding(UInt128)
@@ -23,14 +24,14 @@ struct RankSearch: ~Copyable {
     private var rank = 0
     private var share: Double?
 
-    /// The bits above `unknownBits`, which all candidates share.
+    /// The leading bits that the sort keys of all candidates share, excluding the low `unknownBits` bits.
     private var prefix: UInt128 = 0
     private var unknownBits = 128
 
     private var kept: [UInt128] = []
-    /// The number of candidates for each value of the next bits.
+    /// A histogram of the candidates by the next `digitBits` bits of their sort keys.
     ///
-    /// It is empty while all candidates are kept.
+    /// It is empty as long as all candidates fit in memory.
     private var counts: [Int] = []
     private var least = UInt128.max
     private var greatest: UInt128 = 0
@@ -38,7 +39,7 @@ struct RankSearch: ~Copyable {
     private let keptLimit: Int
     private static let digitBits = 16
 
-    /// The maximum number of values kept in memory, which amounts to 4 MiB.
+    /// The default maximum number of values buffered in memory (4 MiB in total).
     static let standardKeptLimit = 1 << 18
 
     init(keptLimit: Int = Self.standardKeptLimit) {
@@ -47,7 +48,7 @@ struct RankSearch: ~Copyable {
 
     var isDone: Bool { if case .done = self.step { true } else { false } }
 
-    /// Adds the next number of a pass.
+    /// Processes the next input number in the current pass.
     mutating func add(_ number: Value) {
         let order = number.numberOrder
         switch self.step {
@@ -70,7 +71,7 @@ struct RankSearch: ~Copyable {
         }
     }
 
-    /// Returns the zero-based nearest rank.
+    /// Returns the zero-based index of the given quantile among `count` sorted values, using the nearest-rank method.
     static func rank(of share: Double, among count: Int) -> Int {
         min(max(Int((share * Double(count)).rounded(.up)), 1), count) - 1
     }
@@ -114,7 +115,7 @@ struct RankSearch: ~Copyable {
         }
     }
 
-    /// Restricts the candidates to those that have the same next bits as the target.
+    /// Discards all candidates except those in the histogram bucket that contains the target.
     private mutating func narrow() {
         var digit = 0
         while self.rank >= self.counts[digit] {
@@ -132,8 +133,8 @@ struct RankSearch: ~Copyable {
 extension Value {
     /// A sort key that orders numbers as `sort` does, and is identical for equal numbers.
     ///
-    /// The high word encodes the largest float that is not greater than the number. The low word holds an integer's
-    /// excess over that float, which is less than 1,024.
+    /// The high word encodes the largest float that is not greater than the number. For an integer, the low word holds
+    /// the difference from that float, which is less than 1,024.
     fileprivate var numberOrder: UInt128 {
         var float = self.float
         var rest: UInt64 = 0

@@ -1,7 +1,8 @@
-/// A regex that is a single class of ASCII bytes, such as `\s+`, `[^a-z]+` or `,`, and so needs no regex engine.
+/// A regex that consists of a single ASCII character class, such as `\s+`, `[^a-z]+` or `,`, and so needs no regex
+/// engine.
 ///
-/// In PCRE2, a negated class matches whole scalars. Splitting byte by byte gives the same pieces only if the class is
-/// repeated, so other negated classes are not recognised.
+/// In PCRE2, a negated class matches whole Unicode scalars. Splitting byte by byte gives the same result only if the
+/// class is repeated, so other negated classes are not recognised.
 struct RegexByteClass {
     private(set) var members = ByteClass()
     private(set) var isRepeated = false

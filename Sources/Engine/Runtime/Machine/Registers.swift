@@ -20,7 +20,7 @@ struct Registers {
         nonmutating set { unsafe self.start[Int(index) &+ offset] = newValue }
     }
 
-    /// Replaces the bits of a register and keeps its tag.
+    /// Replaces the payload of a register without changing its type tag.
     @inline(__always)
     func setBits(_ index: UInt16, _ offset: Int, _ bits: UInt64) {
         unsafe self.start[Int(index) &+ offset].bits = bits

@@ -1,13 +1,13 @@
 internal import FluentSyntax
 
-/// An aggregate over values that arrive one at a time.
+/// The running state of an aggregate function that receives its values one at a time.
 struct Aggregate: ~Copyable {
     let builtin: Builtin
     var count: Int64 = 0
     var sum = NumberSum()
     /// The smallest or largest value so far.
     ///
-    /// The caller must keep it alive.
+    /// The caller must protect it from garbage collection.
     var kept = Value.nil
     var distinct = EncodedKeySet()
     /// Whether earlier keys have been spilled to the host, or nil if the host cannot spill.
@@ -20,7 +20,7 @@ struct Aggregate: ~Copyable {
 
 /// A sum whose printed digits do not depend on the order of its terms.
 ///
-/// Integers are summed in 128 bits, and floats in double-double.
+/// Integers are summed in 128 bits, and floats with double-double arithmetic.
 package struct NumberSum: Hashable, Sendable {
     package private(set) var integers: Int128 = 0
     package private(set) var high = 0.0
@@ -78,7 +78,7 @@ package struct NumberSum: Hashable, Sendable {
         self.addToPair(other.low)
     }
 
-    /// Adds a float with Knuth's two-sum, and renormalises the pair.
+    /// Adds a float using Knuth's two-sum algorithm, and renormalises `high` and `low`.
     private mutating func addToPair(_ float: Double) {
         let sum = self.high + float
         let part = sum - self.high
@@ -106,7 +106,7 @@ package struct NumberSum: Hashable, Sendable {
     }
 }
 
-/// Aggregates of sequences.
+/// The builtins that aggregate a sequence.
 extension Workspace {
     mutating func performAggregate(_ builtin: Builtin, _ arguments: Elements) throws(Code) -> Value {
         if builtin == .quantile || builtin == .median { return try self.quantile(builtin, arguments) }

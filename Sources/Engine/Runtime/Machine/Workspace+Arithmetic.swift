@@ -1,7 +1,7 @@
 internal import CKernels
 internal import FluentSyntax
 
-/// Arithmetic and comparison.
+/// The arithmetic and comparison builtins.
 extension Workspace {
     mutating func performArithmetic(_ builtin: Builtin, _ arguments: Elements) throws(Code) -> Value {
         switch builtin {

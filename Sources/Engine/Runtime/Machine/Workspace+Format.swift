@@ -136,7 +136,7 @@ extension Workspace {
     }
 }
 
-/// The formatting of floats with a given number of digits, rounded half to even from their exact value.
+/// Formats floats to a given number of digits, rounding their exact value half to even.
 enum DecimalText {
     /// Formats a number like `%.2f` in C.
     static func fixed(_ number: Double, digits: Int) -> String {
@@ -171,7 +171,7 @@ enum DecimalText {
         return sign + text.prefix(1) + (digits > 0 ? "." + text.dropFirst() : "") + "e" + power
     }
 
-    /// Returns a number exactly, as an integer and the count of its digits that are fractional.
+    /// Returns the exact decimal value of a float as an unscaled integer and a scale (the number of fractional digits).
     private static func exact(_ magnitude: Double) -> (BigDecimal, Int) {
         guard magnitude > 0 else { return (BigDecimal(0), 0) }
         let significand = magnitude.significandBitPattern | (magnitude.isNormal ? 1 << 52 : 0)

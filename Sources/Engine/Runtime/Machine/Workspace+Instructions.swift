@@ -25,9 +25,9 @@ extension Workspace {
         }
     }
 
-    /// Charges steps for comparing a long string.
+    /// Charges the cost of comparing a long string to the step budget.
     ///
-    /// Comparing a short one is free.
+    /// Comparing short strings is free.
     @inline(__always)
     mutating func countComparison(_ left: Value) throws(Code) {
         if left.count >= Self.countedComparisonBytes, left.isText { try self.count(bytes: left.count) }
@@ -53,7 +53,7 @@ extension Workspace {
         return closure
     }
 
-    /// Replaces the key in register a with its value.
+    /// Looks up the key in register `a` in the map in register `b`, and stores the value in register `a`.
     ///
     /// Returns false if the map does not contain the key.
     mutating func matchKey(_ i: Instruction, _ registers: Registers) throws(Code) -> Bool {
@@ -120,7 +120,7 @@ extension Workspace {
 
     // MARK: Ranges
 
-    /// Stores the next number, the end and the step in registers a … a + 2.
+    /// Starts iterating over a range by storing its start, end and step in registers `a` to `a + 2`.
     mutating func beginRange(_ i: Instruction, _ registers: Registers) throws(Code) {
         let range = try self.range(registers.slice(i.b, Int(i.extra)))
         registers[i.a] = Value(range.start)
@@ -176,9 +176,9 @@ extension Value {
         }
     }
 
-    /// Returns the builder with one more value.
+    /// Returns the list builder with the given value appended.
     ///
-    /// The capacity must be sufficient.
+    /// The builder must have spare capacity.
     @inline(__always)
     func appended(_ value: Value) -> Value {
         unsafe self.elements.start[self.count] = value

@@ -1,8 +1,9 @@
 internal import FluentSyntax
 
-/// Exact arithmetic in which an operand is an integer wider than 64 bits.
+/// Exact arithmetic on integers wider than 64 bits.
 extension Workspace {
-    /// Performs `+`, `-`, `*`, `/`, `quot`, `rem` or `mod` on two integers, at least one of which is long.
+    /// Performs `+`, `-`, `*`, `/`, `quot`, `rem` or `mod` on two integers, at least one of which is wider than 64
+    /// bits.
     @inline(never)
     mutating func computeLong(_ builtin: Builtin, _ left: Value, _ right: Value) throws(Code) -> Value {
         let a = try self.wide(left, builtin)

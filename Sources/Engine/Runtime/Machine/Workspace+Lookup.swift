@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// Maps and sets.
+/// The builtins that operate on maps and sets.
 extension Workspace {
     mutating func performLookup(_ builtin: Builtin, _ arguments: Elements) throws(Code) -> Value {
         switch builtin {
@@ -95,9 +95,9 @@ extension Workspace {
         return map
     }
 
-    /// Returns a copy of a map with one entry set.
+    /// Returns a copy of the map with `key` set to `value`.
     ///
-    /// If the key is new and the map was the last allocation, it is extended in place.
+    /// If the key is new and the map is the most recent allocation, the map is extended in place.
     private mutating func storing(
         _ value: Value,
         at key: Value,
@@ -132,7 +132,7 @@ extension Workspace {
         return copy
     }
 
-    /// Performs the parts of `update` before and after the call: a lookup with two arguments, or a store with three.
+    /// Performs the lookup (two arguments) or the store (three arguments) that surround the function call in `update`.
     private mutating func update(_ arguments: Elements) throws(Code) -> Value {
         guard arguments.count == 2 else {
             let map = try self.map(arguments[0], .update)
@@ -186,7 +186,7 @@ extension Workspace {
         return Value(.set, of: elements.slice(0, count))
     }
 
-    /// Inserts a key, and returns its index and whether it is new.
+    /// Inserts a key into the table, and returns the key's index and whether it is new.
     ///
     /// The table's size is subject to the memory limit.
     mutating func insert(
@@ -255,8 +255,9 @@ extension Workspace {
 }
 
 extension Value {
-    /// Returns whether a map has a field that is spelled like the symbol, ignoring a trailing quote: `'user'` is read
-    /// as `user'`.
+    /// Returns whether this map has a field with the same name as the given symbol.
+    ///
+    /// A trailing quote is ignored, because `'user'` is parsed as the symbol `user'`.
     fileprivate func hasField(calledLike symbol: Value) -> Bool {
         var name = symbol.text
         if name.count > 1, name[name.count - 1] == UInt8(ascii: "'") { name = name.slice(0, name.count - 1) }

@@ -1,7 +1,7 @@
 internal import FluentSyntax
 internal import RegularExpressions
 
-/// Builtins with regexes.
+/// The regular expression builtins.
 extension Workspace {
     mutating func performMatching(_ builtin: Builtin, _ arguments: Elements) throws(Code) -> Value {
         switch builtin {

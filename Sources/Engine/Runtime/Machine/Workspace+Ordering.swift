@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// Sorting and grouping.
+/// The sorting and grouping builtins.
 extension Workspace {
     mutating func performOrdering(_ builtin: Builtin, _ arguments: Elements) throws(Code) -> Value {
         switch builtin {

@@ -1,8 +1,9 @@
 internal import FluentSyntax
 
-/// The builtins that need only their arguments and memory.
+/// The builtins that need only their arguments and the ability to allocate memory.
 ///
-/// The arguments are evaluated values of the current record. None is a stream, and their number has been checked.
+/// The arguments have already been evaluated for the current record, and their count has been checked. No argument is a
+/// stream.
 extension Workspace {
     mutating func perform(_ builtin: Builtin, _ arguments: Elements) throws(Code) -> Value {
         switch builtin {
@@ -34,10 +35,11 @@ extension Workspace {
             try self.performTime(builtin, arguments)
         case .addTime, .truncateTime:
             try self.performCalendar(builtin, arguments)
-        // Calls are lowered to closures, but a stored function from another version of the program can have this name.
+        // Direct calls are lowered to closures, but a function stored by another version of the program can refer to
+        // this builtin.
         case .fnil:
             throw .invalidArgument(operation: builtin.name, reason: "it can only be called directly by name")
-        // The compiler expands builtins that call functions, and the machine routes those with effects.
+        // The compiler expands higher-order builtins, and the machine dispatches builtins that have side effects.
         default:
             preconditionFailure("\(builtin.name) is not performed here")
         }

@@ -4,9 +4,9 @@ internal import FluentSyntax
 ///
 /// Halves are rounded away from zero.
 extension Workspace {
-    /// The limit on the digit count.
+    /// The maximum number of decimal places to round to.
     ///
-    /// No number has a digit this far from the decimal point, so larger counts have the same effect.
+    /// No number has a digit this far from the decimal point, so larger values have the same effect.
     private static let roundedDigitLimit: Int64 = 1 << 40
 
     mutating func round(_ number: Value, digits: Value) throws(Code) -> Value {
@@ -45,10 +45,12 @@ extension Workspace {
 }
 
 extension Double {
-    /// The powers of ten that a float represents exactly.
+    /// The powers of ten that a `Double` can represent exactly.
     private static let powersOfTen = Array(sequence(first: 1.0) { $0 * 10 }.prefix(23))
 
-    /// Rounds a finite, non-negative number as it is printed, so that 2.675 becomes 2.68 although it is stored as less.
+    /// Rounds a finite, non-negative number based on its printed form.
+    ///
+    /// For example, 2.675 becomes 2.68, although its binary value is slightly less than 2.675.
     fileprivate func rounded(decimalDigits digits: Int) -> Double {
         guard abs(digits) < Self.powersOfTen.count else { return self.roundedAsText(digits) }
         let power = Self.powersOfTen[abs(digits)]
@@ -60,7 +62,9 @@ extension Double {
         return unscaled(self >= unscaled(lower + 0.5) ? lower + 1 : lower)
     }
 
-    /// Handles results of more than 14 digits and extreme exponents.
+    /// Rounds using the decimal string.
+    ///
+    /// This is the slow path for extreme exponents and results of more than 14 digits.
     @inline(never)
     private func roundedAsText(_ digits: Int) -> Double {
         let parts = self.description.utf8.split(separator: UInt8(ascii: "e"))

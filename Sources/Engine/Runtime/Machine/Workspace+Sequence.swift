@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// Sequences.
+/// The builtins that operate on sequences.
 extension Workspace {
     mutating func performSequence(_ builtin: Builtin, _ arguments: Elements) throws(Code) -> Value {
         switch builtin {
@@ -61,7 +61,7 @@ extension Workspace {
 
     private mutating func element(_ builtin: Builtin, _ arguments: Elements) throws(Code) -> Value {
         let sequence = arguments[0]
-        // Accessing one element of a list is not charged by the list's length.
+        // The step cost of accessing one element does not depend on the list's length.
         let elements = sequence.has(.list) ? sequence.elements : try self.elements(sequence, builtin)
         switch builtin {
         case .first: return elements.count > 0 ? elements[0] : .nil

@@ -2,11 +2,12 @@ internal import CKernels
 internal import FluentSyntax
 internal import RegularExpressions
 
-/// The incremental splitting of text.
+/// The incremental implementation of `split`.
 ///
-/// The state is four registers: the text, the offset of the next piece (past the end if there is none), the separator,
-/// and a lookahead. The separator is a string, a regex, or, for a regex that is one byte class, an integer that holds
-/// the address of its record and whose count indicates whether the class is repeated.
+/// The state occupies four registers: the text, the offset of the next substring (past the end if there is none), the
+/// separator, and a lookahead. The separator is a string or a regex. A regex that is a single byte class is stored as
+/// an integer instead: its bits are the address of the regex record, and its count indicates whether the class is
+/// repeated.
 ///
 /// Only a byte class uses the lookahead. Its bits mark the unconsumed separators in a 64-byte window, and its count is
 /// the offset of that window. The end of the text acts as a separator.
@@ -46,7 +47,9 @@ extension Workspace {
         return !record.contains(0x80) || text.isASCII || text.isUTF8
     }
 
-    /// Loads the next piece of a split by a string, or by a regex that is not a byte class.
+    /// Loads the next substring into register `b` if the separator is a string or a general regex.
+    ///
+    /// Returns false if no substring remains.
     @inline(never)
     mutating func nextPiece(_ i: Instruction, _ registers: Registers) throws(Code) -> Bool {
         let text = registers[i.a].text
@@ -95,7 +98,7 @@ extension Workspace {
 
     /// Returns the next match that acts as a separator.
     ///
-    /// An empty match at the start of a piece or at the end of the text does not.
+    /// Empty matches at the start of a substring or at the end of the text are ignored.
     private mutating func separator(
         _ regex: Value,
         in text: Bytes,
@@ -112,7 +115,7 @@ extension Workspace {
 
     /// Returns the next match of a regex.
     ///
-    /// The matcher holds its groups until the next search.
+    /// The capture groups remain available from the matcher until the next search.
     mutating func find(_ regex: Value, in text: Bytes, from start: Int) throws(Code) -> Range<Int>? {
         let expression = self.regexes[regex.regexRecord.index]
         switch unsafe self.matcher.findNext(expression, in: text.buffer, from: start) {
@@ -122,7 +125,7 @@ extension Workspace {
         }
     }
 
-    /// Returns all pieces as a list.
+    /// Splits a string and returns all substrings as a list.
     mutating func split(_ arguments: Elements) throws(Code) -> Value {
         let state = try self.makeElements(7)
         state[5] = arguments[0]
@@ -141,9 +144,9 @@ extension Workspace {
 }
 
 extension Registers {
-    /// Loads the next piece of a split at a byte class, if the piece is not empty and its end is already known.
+    /// Loads the next substring of a byte-class split, if it is not empty and the lookahead already contains its end.
     ///
-    /// Returns false and changes nothing if the next piece must be searched for.
+    /// Otherwise, returns false and changes nothing, and the caller must search for the substring.
     @inline(__always)
     static func takePiece(_ i: Instruction, _ registers: Registers) -> Bool {
         // Only a byte class has a lookahead.
@@ -158,7 +161,9 @@ extension Registers {
         return true
     }
 
-    /// Loads the next piece of a split at a byte class.
+    /// Loads the next substring into register `b` if the separator is a byte class.
+    ///
+    /// Returns false if no substring remains.
     @inline(never)
     static func nextPieceByClass(_ i: Instruction, _ registers: Registers) -> Bool {
         let text = registers[i.a].text
@@ -186,8 +191,9 @@ extension Registers {
         }
     }
 
-    /// Returns a mask of the class members among the 64 bytes at `offset`, with a bit for the end of the text if it is
-    /// in that window.
+    /// Returns a bit mask of the separators in the 64-byte window at `offset`.
+    ///
+    /// The end of the text is also marked if it falls within the window.
     @inline(__always)
     static func separators(of record: RegexRecord, in text: Bytes, at offset: Int) -> UInt64 {
         let left = text.count &- offset
@@ -210,7 +216,7 @@ extension RegexRecord {
 }
 
 extension Bytes {
-    /// Whether all bytes are part of well-formed scalars.
+    /// Whether the bytes are valid UTF-8.
     var isUTF8: Bool {
         var offset = 0
         while offset < self.count {

@@ -50,7 +50,7 @@ extension Workspace {
         return try self.takeScratch()
     }
 
-    /// Returns the bytes of a string argument, and charges the steps for reading all of them.
+    /// Returns the bytes of a string argument, and charges the cost of reading them to the step budget.
     @inline(__always)
     mutating func countedText(_ value: Value, _ builtin: Builtin) throws(Code) -> Bytes {
         let text = try self.text(value, builtin)
@@ -67,7 +67,7 @@ extension Workspace {
         return self.scratch.bytes
     }
 
-    /// Appends a value to the scratch buffer, formatted as `str` does.
+    /// Formats a value as `str` does and appends it to the scratch buffer.
     mutating func show(_ value: Value, _ builtin: Builtin) throws(Code) {
         var text = ValueText(byteLimit: self.limits.memoryBytes, walk: ValueWalk(stepsLeft: self.allStepsLeft))
         do throws(ValueWalkError) {

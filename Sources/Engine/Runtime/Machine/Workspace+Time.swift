@@ -52,7 +52,7 @@ extension Workspace {
         let zone = try self.clock(arguments.count > unitIndex + 1 ? arguments[unitIndex + 1] : .nil, builtin)
         var clock = zone ?? TimeCache.universalClock
         let result = if let amount { clock.adding(amount, unit, to: time) } else { clock.truncating(time, to: unit) }
-        // The clock has cached the period, which the next record probably needs too.
+        // Retain the clock's cached period, because the next record probably falls in the same one.
         if zone != nil { self.times.clock = clock }
         guard let result else {
             throw .invalidArgument(operation: builtin.name, reason: "the year is outside the range 0 to 9999")
@@ -91,7 +91,9 @@ extension Workspace {
         return pattern
     }
 
-    /// Returns the clock for a time zone argument, or nil, meaning UTC, if the argument is nil.
+    /// Returns the clock for a time zone argument.
+    ///
+    /// Returns nil, which means UTC, if the argument is nil.
     private mutating func clock(_ value: Value, _ builtin: Builtin) throws(Code) -> ZoneClock? {
         if value.has(.nil) { return nil }
         let text = try self.text(value, builtin)
@@ -114,7 +116,7 @@ struct TimeCache {
     var patternReader = Builtin.formatTime
     var clock: ZoneClock?
     var clockText: [UInt8] = []
-    /// The units that have been used, by name.
+    /// A cache of calendar units, keyed by name.
     ///
     /// Each unit has two spellings.
     var units: [(name: [UInt8], unit: CalendarUnit)] = []

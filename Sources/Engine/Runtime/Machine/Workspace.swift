@@ -8,19 +8,19 @@ package struct Workspace: ~Copyable {
 
     package var arena: Arena
     package let limits: MachineLimits
-    /// The steps left in the current slice.
+    /// The number of steps remaining in the current slice of the step budget.
     ///
     /// If it is negative, ``refill()`` starts the next slice or throws.
     package private(set) var stepsLeft = 0
-    /// The steps that the record has left after the current slice.
+    /// The step budget that remains for the record after the current slice.
     private var stepsAfterSlice = 0
-    /// The number of remaining steps at which the function is preempted, or 0 if it runs to completion.
+    /// The remaining step count at which the running function is preempted, or 0 if it runs to completion.
     private var preemptionMark = 0
-    /// Whether the last failure only stopped the machine at the end of a time slice.
+    /// Whether the last error was a preemption at the end of a time slice rather than a real failure.
     var isPreempted = false
-    /// A test for cancellation.
+    /// A callback that checks for cancellation.
     ///
-    /// It is called once per slice, so that a long-running lambda can be interrupted.
+    /// It is called once per slice of steps, so that a long-running lambda can be interrupted.
     var isCancelled: (@Sendable () -> Bool)?
     var scratch = ByteBuffer()
     var matcher = RegularExpressionMatcher()
@@ -42,10 +42,12 @@ package struct Workspace: ~Copyable {
         if self.stepsLeft < 0 { try self.refill() }
     }
 
-    /// The number of steps between two calls of ``isCancelled``, which is a few milliseconds for most lambdas.
+    /// The number of steps between calls to ``isCancelled``.
+    ///
+    /// Most lambdas execute this many steps in a few milliseconds.
     private static let sliceSteps = 1 << 16
 
-    /// The total number of steps that the record may still take, including the current slice.
+    /// The remaining step budget for the current record, including the current slice.
     var allStepsLeft: Int {
         get { self.stepsLeft &+ self.stepsAfterSlice }
         set {
@@ -54,7 +56,7 @@ package struct Workspace: ~Copyable {
         }
     }
 
-    /// Counts steps without checking the limit.
+    /// Deducts steps from the budget without checking the limit.
     @inline(__always)
     mutating func countUnchecked(_ steps: Int = 1) { self.stepsLeft &-= steps }
 
@@ -68,9 +70,9 @@ package struct Workspace: ~Copyable {
         self.allStepsLeft = left
     }
 
-    /// Refills, or stops the machine if the time slice is over.
+    /// Replenishes the current slice of steps, or preempts the machine if its time slice has expired.
     ///
-    /// Only an instruction that has not changed anything yet may call it, because that instruction is executed again.
+    /// The calling instruction is executed again on resumption, so it must not have changed any state yet.
     @inline(never)
     mutating func refillOrPreempt() throws(Code) {
         try self.refill()
@@ -79,9 +81,10 @@ package struct Workspace: ~Copyable {
         throw .cancelled
     }
 
-    /// Preempts the running function at the first call or loop iteration after `steps` steps.
+    /// Schedules preemption of the running function at the first call or loop iteration after the given number of
+    /// steps.
     ///
-    /// Nil disables preemption.
+    /// Pass nil to disable preemption.
     @inline(__always)
     mutating func setTimeSlice(steps: Int?) {
         let left = self.allStepsLeft
@@ -89,7 +92,7 @@ package struct Workspace: ~Copyable {
         self.allStepsLeft = left
     }
 
-    /// Charges steps for the bytes of text that a builtin reads or produces.
+    /// Charges the step budget for the given number of bytes that a builtin reads or produces.
     @inline(__always)
     mutating func count(bytes: Int) throws(Code) {
         try self.count(bytes / Self.bytesPerStep)
@@ -101,7 +104,7 @@ package struct Workspace: ~Copyable {
 
     var memoryLimit: Code { .memoryLimit(bytes: Int64(self.limits.memoryBytes)) }
 
-    /// Runs a traversal of values, and charges its steps to this record.
+    /// Runs a traversal of values, and charges its steps to the current record's budget.
     @inline(__always)
     mutating func walk<Result>(
         _ builtin: Builtin,

@@ -1,12 +1,12 @@
 internal import FluentSyntax
 
-/// Calendar arithmetic on the clock of a zone.
+/// Calendar arithmetic in a time zone.
 ///
 /// Times are milliseconds since 1970. Both functions return nil for a time outside the years 0 to 9999.
 extension ZoneClock {
-    /// Adds an amount of a unit to a time.
+    /// Adds the given number of calendar units to a time.
     ///
-    /// Units up to an hour add elapsed time, and larger units keep the local time of day.
+    /// Units up to an hour add elapsed time, and larger units preserve the local time of day.
     ///
     /// If the target month is too short, the result is its last day.
     mutating func adding(_ amount: Int64, _ unit: CalendarUnit, to time: Int64) -> Int64? {
@@ -34,7 +34,7 @@ extension ZoneClock {
         return self.date(at: result) == nil ? nil : result
     }
 
-    /// Returns the start of the unit that contains a time.
+    /// Truncates a time to the start of the given calendar unit.
     ///
     /// Weeks start on Monday.
     mutating func truncating(_ time: Int64, to unit: CalendarUnit) -> Int64? {

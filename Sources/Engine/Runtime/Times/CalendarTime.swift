@@ -65,7 +65,7 @@ struct CalendarTime: Hashable {
         return Int64(era * 146_097 + dayOfEra - 719_468)
     }
 
-    /// Returns the day that contains a time, counted from 1970-01-01.
+    /// Returns the day number of the given time, counted from 1970-01-01.
     static func day(of milliseconds: Int64) -> Int64 {
         milliseconds >= 0
             ? milliseconds / self.millisecondsPerDay : -((-(milliseconds + 1)) / self.millisecondsPerDay) - 1

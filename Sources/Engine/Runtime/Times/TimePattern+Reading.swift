@@ -1,7 +1,7 @@
 internal import FluentSyntax
 
 extension TimePattern {
-    /// Parses text that matches the pattern, and returns nil for any other text.
+    /// Parses a time with this pattern, or returns nil if the text does not match.
     ///
     /// The text may contain the name of `zone`.
     func reading(of text: Bytes, in zone: TimeZoneRules?) -> TimeReading? {
@@ -20,7 +20,7 @@ private struct PatternReader {
     private var cursor: TimeCursor
     private let zone: TimeZoneRules?
     private var time = CalendarTime()
-    /// One bit for each component that has been read.
+    /// A bit mask of the date and time components that have been parsed.
     private var seen: UInt8 = 0
     private var offset: Int?
     private var abbreviation: TimeWord?
@@ -34,7 +34,7 @@ private struct PatternReader {
         self.zone = zone
     }
 
-    /// Returns nil if text is left over, or if the components do not form a valid time.
+    /// Returns the parsed time, or nil if unparsed text remains or the components do not form a valid time.
     mutating func finish() -> TimeReading? {
         if let hour = self.halfDayHour {
             guard (1...12).contains(hour), self.set(.hour, to: hour % 12 + (self.isAfternoon == true ? 12 : 0)) else {
@@ -117,7 +117,7 @@ private struct PatternReader {
 }
 
 extension Optional where Wrapped: Equatable {
-    /// Stores the first value, and returns whether a later one equals it.
+    /// Stores the given value if this optional is nil, and returns whether the stored value equals it.
     fileprivate mutating func agree(on value: Wrapped) -> Bool {
         if self == nil { self = value }
         return self == value
@@ -154,7 +154,8 @@ extension CalendarTime {
 extension TimeCursor {
     /// Consumes one or more spaces.
     ///
-    /// Consecutive spaces in a pattern act as one, because old programs pad days with them, as in `Feb  9`.
+    /// Consecutive spaces in a pattern are treated as one, because legacy programs pad the day with a space, as in `Feb
+    /// 9`.
     fileprivate mutating func takeSpaces() -> Bool {
         let start = self.offset
         self.skipSpaces()
@@ -175,9 +176,9 @@ extension TimeCursor {
         return true
     }
 
-    /// Reads a name and returns its index.
+    /// Reads a month or weekday name and returns its index in `names`.
     ///
-    /// It reads only the form that the pattern specifies, because other letters may follow.
+    /// Only the form that the pattern specifies (full or abbreviated) is accepted, because other letters may follow.
     fileprivate mutating func name(_ isFull: Bool, in names: [(short: TimeWord, full: TimeWord)]) -> Int? {
         for (index, name) in names.enumerated() where self.take(isFull ? name.full : name.short) { return index }
         return nil

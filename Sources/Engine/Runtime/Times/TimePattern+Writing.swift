@@ -1,9 +1,10 @@
 internal import FluentSyntax
 
 extension TimePattern {
-    /// Appends a local time of the zone of `clock`, or of UTC if that is nil.
+    /// Formats a local time and appends it to the buffer.
     ///
-    /// `day` is the time's local day, counted from 1970-01-01.
+    /// The time is in the zone of `clock`, or in UTC if `clock` is nil. `day` is the local day number, counted from
+    /// 1970-01-01.
     func append(_ time: CalendarTime, day: Int64, clock: ZoneClock?, to buffer: inout ByteBuffer) {
         for field in self.fields {
             switch field {
@@ -49,9 +50,9 @@ extension ByteBuffer {
         NumberText.append(magnitude: UInt64(number), to: &self)
     }
 
-    /// Appends a fraction of a second.
+    /// Appends fractional seconds.
     ///
-    /// Digits below a millisecond are zeros.
+    /// Digits beyond millisecond precision are written as zeros.
     fileprivate mutating func append(milliseconds: Int, digits count: Int) {
         self.append(milliseconds / (count == 1 ? 100 : count == 2 ? 10 : 1), digits: min(count, 3))
         for _ in 3..<max(count, 3) { self.append(0x30) }

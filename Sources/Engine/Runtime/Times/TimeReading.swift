@@ -1,6 +1,6 @@
 /// The result of parsing a time, before its zone is resolved.
 struct TimeReading {
-    /// The local time, in milliseconds since the local start of 1970.
+    /// The local time, in milliseconds since 1970-01-01 00:00 local time.
     var local: Int64
     /// The offset from UTC in seconds, or nil if the text has none.
     var offset: Int?
@@ -30,9 +30,9 @@ struct TimeReading {
         return moment
     }
 
-    /// Resolves an abbreviation.
+    /// Returns the UTC offset for a time zone abbreviation.
     ///
-    /// The given zone takes precedence, because `PST` is UTC+8 in Manila and UTC-8 in California.
+    /// The given zone's own abbreviations take precedence, because `PST` is UTC+8 in Manila and UTC-8 in California.
     @inline(never)
     private func offset(of abbreviation: TimeWord, in zone: TimeZoneRules?) -> Int? {
         guard let zone else { return abbreviation.zoneOffset }
@@ -104,9 +104,9 @@ struct TimeCursor {
         self.digits(2, into: &number) || self.digits(1, into: &number)
     }
 
-    /// Reads a fraction, with any number of digits, of a unit of `unit` milliseconds.
+    /// Reads the digits of a decimal fraction and multiplies the fraction by `unit` milliseconds.
     ///
-    /// The result is truncated to whole milliseconds.
+    /// Any number of digits is accepted. The result is truncated to whole milliseconds.
     mutating func fraction(of unit: Int, into milliseconds: inout Int) -> Bool {
         guard self.isAtDigit else { return false }
         var numerator = 0
@@ -135,7 +135,7 @@ struct TimeCursor {
         return word.count > 0 ? word : nil
     }
 
-    /// Reads `+hh`, `+hhmm` or `+hh:mm`, optionally followed by the seconds that historical offsets have.
+    /// Reads `+hh`, `+hhmm` or `+hh:mm`, optionally followed by seconds, which occur in historical offsets.
     mutating func zoneOffset(into seconds: inout Int?) -> Bool {
         let isNegative = self.take(UInt8(ascii: "-"))
         guard isNegative || self.take(UInt8(ascii: "+")) else { return false }
@@ -192,7 +192,7 @@ struct TimeWord: Hashable {
     private static let universalNames = ["z", "utc", "gmt", "ut"].map { TimeWord($0) }
     private static let timeModifiers = ["am", "pm", "bc", "bce"].map { TimeWord($0) }
 
-    /// Whether the word means UTC in every zone.
+    /// Whether the word always denotes UTC, regardless of the time zone.
     var isUniversal: Bool { Self.universalNames.contains(self) }
 
     /// Whether the word can be a zone name.
@@ -200,9 +200,9 @@ struct TimeWord: Hashable {
     /// Words that change the meaning of a time must not be skipped as zone names.
     var mayBeZone: Bool { !Self.timeModifiers.contains(self) }
 
-    /// The usual offset of an abbreviation from UTC, in seconds.
+    /// The UTC offset, in seconds, that this abbreviation usually denotes.
     ///
-    /// It is nil for ambiguous ones such as CST and IST.
+    /// It is nil for ambiguous abbreviations such as CST and IST.
     var zoneOffset: Int? {
         if self == Self.zulu { return 0 }
         guard self.count >= 2, let hours = Self.zoneHours.first(where: { $0.name == self })?.hours else { return nil }

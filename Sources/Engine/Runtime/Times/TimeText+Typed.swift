@@ -1,6 +1,6 @@
-/// The parsing of year-first dates in the loose forms that users and spreadsheets write.
+/// Parses year-first dates in the informal formats that are typed by hand or exported from spreadsheets.
 extension TimeText {
-    /// Parses forms such as `2024-2-9 9:05`, `2024/2/9 2:30 PM`, and `2024:02:29 12:30:00` as cameras write it.
+    /// Parses formats such as `2024-2-9 9:05`, `2024/2/9 2:30 PM` and the camera timestamp `2024:02:29 12:30:00`.
     mutating func typed() -> TimeReading? {
         var date = CalendarTime()
         guard self.cursor.digits(4, into: &date.year) else { return nil }

@@ -1,4 +1,4 @@
-/// A parser for times without a pattern, which accepts the common formats that are unambiguous.
+/// A parser that recognises common, unambiguous time formats without a pattern.
 ///
 /// A numeric date must start with its year. `01/02/2024` is rejected, because it denotes different days in different
 /// countries.
@@ -11,7 +11,7 @@ struct TimeText {
     /// Whether an offset may still follow, as it may after the `GMT` of `GMT+0100`.
     private var mayHaveOffset = true
 
-    /// The maximum length of a time, including any comment about its zone.
+    /// The maximum length of a timestamp in bytes, including any time zone comment.
     private static let byteLimit = 128
 
     private init(_ text: Bytes) {
@@ -113,7 +113,8 @@ struct TimeText {
 
     /// Reads a time of day, with or without colons and at any precision, and returns the milliseconds since midnight.
     ///
-    /// Only ISO 8601 has fractions of hours and minutes. Elsewhere, `12.30` is more likely to mean 12:30 than 12:18.
+    /// Fractional hours and minutes are accepted only in ISO 8601. In other formats, `12.30` is more likely to mean
+    /// 12:30 than 12:18.
     @inline(__always)
     mutating func timeOfDay(isISO: Bool = false) -> Int? {
         var (hour, minute, second, fraction) = (0, 0, 0, 0)
@@ -187,7 +188,7 @@ struct TimeText {
         return true
     }
 
-    /// Skips a comment about a zone whose offset is already known.
+    /// Skips a time zone comment, such as `(CET)`, that follows an offset or a zone name.
     private mutating func comment(until end: UInt8) -> Bool {
         guard self.hasZoneName || self.offset != nil else { return false }
         while !self.cursor.isAtEnd {
@@ -202,7 +203,9 @@ struct TimeText {
 // MARK: Month names
 
 extension TimeText {
-    /// The parts of a date with a month name, which may appear in any order.
+    /// The components of a date that contains a month name.
+    ///
+    /// They may appear in any order.
     private struct NamedDate {
         var year: Int?
         var month: Int?
@@ -211,7 +214,7 @@ extension TimeText {
         var time: Int?
     }
 
-    /// Parses the formats of email, HTTP, web servers, `date`, git and C's `ctime`.
+    /// Parses the date formats used by email, HTTP, web server logs, `date`, git and C's `ctime`.
     private mutating func names() -> TimeReading? {
         var date = NamedDate()
         // Web servers put the time in brackets.

@@ -57,7 +57,7 @@ struct TimeZoneReader {
         self.position += count
     }
 
-    /// Reads the transitions, and the clock types that apply before, between and after them.
+    /// Reads the transition times and the local time types that apply before, between and after them.
     mutating func table(
         _ header: Header
     ) throws(Problem) -> (changes: [Int64], types: [TimeZoneRules.ClockType]) {

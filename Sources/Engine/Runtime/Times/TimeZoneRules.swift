@@ -9,7 +9,7 @@ package struct TimeZoneRules: Hashable, Sendable {
         let abbreviation: String
     }
 
-    /// The interval between two transitions, in seconds since 1970, and the clock type that applies in it.
+    /// The interval between two transitions, in seconds since 1970, together with its UTC offset and abbreviation.
     struct Period: Hashable, Sendable {
         var start: Int64
         /// The first second after the period.
@@ -17,26 +17,26 @@ package struct TimeZoneRules: Hashable, Sendable {
         var type: ClockType
     }
 
-    /// An error in reading a time zone file.
+    /// An error that occurred while reading a time zone file.
     package struct Problem: Error, Hashable, Sendable {
         package let message: String
     }
 
     package let name: String
     private var changes: [Int64] = []
-    /// The clock types.
+    /// The offset and abbreviation of each period.
     ///
-    /// There is one more than in ``changes``, and the first applies before all transitions.
+    /// This array has one more element than ``changes``, because the first element applies before the first transition.
     private var types: [ClockType] = []
     /// The rule that applies after the last transition.
     private var rule: YearlyClockRule?
 
-    /// The maximum size of a file.
+    /// The maximum size of a time zone file.
     ///
-    /// The largest real file is smaller than 4 KiB.
+    /// Real files are smaller than 4 KiB.
     package static let byteLimit = 64 << 10
 
-    /// The bounds of all times.
+    /// The earliest and latest supported times, in seconds.
     ///
     /// They still fit in 64 bits when converted to milliseconds.
     static let beginning: Int64 = -(1 << 50)
@@ -91,7 +91,8 @@ package struct TimeZoneRules: Hashable, Sendable {
         return (milliseconds - (rest < 0 ? rest + 1_000 : rest)) / 1_000
     }
 
-    /// Returns the offset of the period with this abbreviation that is nearest to a local time, within a year of it.
+    /// Returns the UTC offset that the abbreviation denoted closest to the given local time, searching one year in each
+    /// direction.
     ///
     /// The offset of an abbreviation can change: `MSK` was four hours ahead of UTC from 2011 to 2014.
     func offset(of abbreviation: TimeWord, nearLocal local: Int64) -> Int? {
@@ -118,15 +119,15 @@ package struct TimeZoneRules: Hashable, Sendable {
     /// The maximum number of periods to search, which is more than any zone has had in two years.
     private static let searchedPeriodLimit = 32
 
-    /// Returns whether the zone has ever used an abbreviation for a different offset.
+    /// Returns whether the zone has ever used the given abbreviation for an offset other than `offset`.
     func uses(_ abbreviation: TimeWord, forOtherOffsetThan offset: Int) -> Bool {
         self.types.contains { $0.offset != offset && TimeWord($0.abbreviation) == abbreviation }
     }
 }
 
-/// A zone's rules, with a cache of the most recently used period.
+/// A time zone's rules, with a cache of the most recently used period.
 ///
-/// Successive times are usually close together.
+/// The cache is effective because successive timestamps are usually close together.
 package struct ZoneClock: Sendable {
     package let rules: TimeZoneRules
     private var period: TimeZoneRules.Period
@@ -141,7 +142,7 @@ package struct ZoneClock: Sendable {
 
     var abbreviation: String { self.period.type.abbreviation }
 
-    /// Moves to a time in milliseconds since 1970, and returns the local time in the same unit.
+    /// Sets the clock to the given time in milliseconds since 1970, and returns the local time in the same unit.
     @inline(__always)
     package mutating func set(to milliseconds: Int64) -> Int64 {
         let second = TimeZoneRules.second(of: milliseconds)
@@ -149,9 +150,9 @@ package struct ZoneClock: Sendable {
         return milliseconds + Int64(self.period.type.offset) * 1_000
     }
 
-    /// Returns the first instant with the local time `local`.
+    /// Returns the first instant with the given local time.
     ///
-    /// A time that a transition skips is moved forward by the length of the gap.
+    /// A local time that falls in a daylight saving gap is moved forward by the length of the gap.
     package func moment(ofLocal local: Int64) -> Int64 {
         // No zone is more than 26 hours from UTC.
         var period = self.rules.period(at: TimeZoneRules.second(of: local) - 93_600)
@@ -170,7 +171,8 @@ package struct ZoneClock: Sendable {
     /// The start of the period that contains the time last passed to ``set(to:)``, in milliseconds.
     var periodStart: Int64 { self.period.start * 1_000 }
 
-    /// Converts a local time like ``moment(ofLocal:)``, but a repeated time keeps the current offset if possible.
+    /// Converts a local time to an instant like ``moment(ofLocal:)``, but prefers the current offset if the time is
+    /// ambiguous.
     func moment(ofLocalKeepingOffset local: Int64) -> Int64 {
         let moment = local - Int64(self.offset) * 1_000
         let second = TimeZoneRules.second(of: moment)

@@ -1,8 +1,10 @@
-/// The time zones that a program names, with their rules, so that its jobs use the same rules on every node.
+/// The rules of the time zones that a program refers to.
+///
+/// They accompany the program so that its jobs use the same rules on every node.
 package struct TimeZones: Hashable, Sendable {
-    /// The file contents from which the rules were read, by zone name.
+    /// The contents of the time zone files, keyed by zone name.
     ///
-    /// They are sent to other nodes in this form.
+    /// The rules are sent to other nodes in this form.
     package private(set) var data: [String: [UInt8]] = [:]
     private var rules: [String: TimeZoneRules] = [:]
 
@@ -12,9 +14,9 @@ package struct TimeZones: Hashable, Sendable {
 
     package init() {}
 
-    /// Parses the zones.
+    /// Parses the given time zone files.
     ///
-    /// Unreadable ones are skipped, because the code that loads them reports the error.
+    /// Invalid files are skipped, because the code that loads them reports the error.
     package init(data: [String: [UInt8]]) {
         for (name, bytes) in data {
             guard let rules = try? TimeZoneRules(name: name, data: bytes) else { continue }
@@ -30,7 +32,7 @@ package struct TimeZones: Hashable, Sendable {
         self.rules[name] ?? Self.offset(of: name).map { TimeZoneRules(name: name, offset: $0) }
     }
 
-    /// Returns the offset from UTC in seconds, for a name that is an offset or denotes UTC.
+    /// Returns the UTC offset in seconds if the name is a numeric offset or an alias of UTC, and nil otherwise.
     package static func offset(of name: String) -> Int? {
         if ["UTC", "GMT", "Z", "Etc/UTC", "Etc/GMT"].contains(name) { return 0 }
         var offset: Int?

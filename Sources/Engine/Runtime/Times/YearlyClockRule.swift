@@ -32,9 +32,9 @@ struct YearlyClockRule: Hashable, Sendable {
 
     // MARK: Periods
 
-    /// Returns the period that contains a time.
+    /// Returns the period that contains the given time.
     ///
-    /// The rule applies only from `start` on.
+    /// The rule takes effect at `start`.
     func period(at second: Int64, from start: Int64) -> TimeZoneRules.Period {
         let end = TimeZoneRules.end
         var period = TimeZoneRules.Period(start: start, end: end, type: self.standard)

@@ -1,4 +1,4 @@
-/// The creation of values in an arena.
+/// Creates values in an arena.
 ///
 /// Each function returns nil if the arena's limit is reached.
 extension Arena {

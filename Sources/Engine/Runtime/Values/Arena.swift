@@ -1,14 +1,14 @@
-/// A memory region for the values that one evaluation builds, which are all freed together.
+/// A memory region that holds the values created by one evaluation and frees them all together.
 ///
-/// Allocation bumps a pointer through chunks. ``reset()`` keeps the first chunk for the next record.
+/// It is a bump allocator over a list of chunks. ``reset()`` retains the first chunk for the next record.
 @safe
 package struct Arena: ~Copyable {
     /// The number of bytes allocated since the last reset.
     package private(set) var usedBytes = 0
 
-    /// The limit above which allocation fails.
+    /// The maximum number of bytes to allocate.
     ///
-    /// The machine reports that as its memory limit error.
+    /// The machine reports an allocation beyond it as a memory limit error.
     package let limitBytes: Int
 
     private var chunks: [UnsafeMutableRawBufferPointer]
@@ -19,18 +19,19 @@ package struct Arena: ~Copyable {
     /// Only that allocation can be extended.
     private var lastEnd: UnsafeMutableRawPointer?
 
-    /// The extent of the memory that ``pin()`` has pinned: this number of leading chunks, the last of them up to
-    /// `pinnedEnd`.
+    /// The number of leading chunks that ``pin()`` has pinned.
+    ///
+    /// The last of these chunks is pinned only up to `pinnedEnd`.
     private var pinnedChunkCount = 0
     private var pinnedEnd: UnsafeMutableRawPointer
     private(set) var pinnedBytes = 0
-    /// The chunks of earlier arenas that contain pinned values.
+    /// The chunks inherited from earlier arenas because they contain pinned values.
     ///
-    /// They are kept until the next ``reset()``.
+    /// They are retained until the next ``reset()``.
     private var keptChunks: [UnsafeMutableRawBufferPointer] = unsafe []
-    /// The freed chunks that have been overwritten for tests.
+    /// The freed chunks that have been poisoned for tests.
     ///
-    /// They are retained for a while, so that their memory is not reused.
+    /// They are quarantined so that their memory is not reused immediately.
     private var spoiledChunks: [UnsafeMutableRawBufferPointer] = unsafe []
 
     package static let chunkBytesInitial = 16 << 10
@@ -39,7 +40,7 @@ package struct Arena: ~Copyable {
 
     /// Creates an arena whose first chunk has `firstBytes` bytes.
     ///
-    /// Use a small size if most such arenas hold little.
+    /// Pass a small size if the arena is likely to stay nearly empty.
     package init(limitBytes: Int, firstBytes: Int = Self.chunkBytesInitial) {
         self.limitBytes = limitBytes
         let first = UnsafeMutableRawBufferPointer.allocate(byteCount: firstBytes, alignment: 16)
@@ -124,7 +125,7 @@ package struct Arena: ~Copyable {
         unsafe self.lastEnd = nil
     }
 
-    /// Lets the next garbage collection move all values, except those in chunks that earlier collections kept.
+    /// Allows the next garbage collection to move all values, except those in chunks retained by earlier collections.
     mutating func unpin() {
         self.pinnedChunkCount = 0
         unsafe self.pinnedEnd = self.chunks[0].baseAddress.unsafelyUnwrapped

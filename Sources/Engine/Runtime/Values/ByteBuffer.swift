@@ -90,9 +90,9 @@ package struct ByteBuffer: ~Copyable {
         self.count &+= size
     }
 
-    /// The address of the next byte.
+    /// The address just past the buffer's contents.
     ///
-    /// The caller may write there as many bytes as it has reserved with ``reserve(_:)``.
+    /// The caller may write up to the number of bytes reserved with ``reserve(_:)`` at this address.
     @inline(__always)
     var end: UnsafeMutablePointer<UInt8> { unsafe self.start + self.count }
 
@@ -100,7 +100,7 @@ package struct ByteBuffer: ~Copyable {
     @inline(__always)
     mutating func accept(upTo end: UnsafeMutablePointer<UInt8>) { self.count = unsafe end - self.start }
 
-    /// Overwrites four bytes that were appended before.
+    /// Overwrites four previously appended bytes at the given offset.
     package mutating func replace(at offset: Int, littleEndian number: UInt32) {
         precondition(offset >= 0 && offset + 4 <= self.count, "only bytes that were already appended can be replaced")
         unsafe UnsafeMutableRawPointer(self.start + offset)

@@ -1,6 +1,6 @@
 internal import CKernels
 
-/// A set of byte values, in the form that SIMD comparisons use.
+/// A set of byte values that can be converted to a lookup table for SIMD matching.
 @safe
 package struct ByteClass: Sendable, Hashable {
     /// The bit set, in which byte `b` is bit `b % 64` of word `b / 64`.

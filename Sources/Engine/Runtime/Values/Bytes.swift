@@ -174,7 +174,7 @@ extension Value {
         unsafe self.init(tag, text: UnsafeRawPointer(bytes.start), count: bytes.count)
     }
 
-    /// Creates a list or set from the elements, or a map from alternating keys and values.
+    /// Creates a list or set from the given elements, or a map from alternating keys and values.
     @inline(__always)
     package init(_ tag: Tag, of elements: Elements) {
         let count = tag == .map ? elements.count / 2 : elements.count
@@ -190,7 +190,7 @@ extension Value {
 
     /// Whether the value is a string or a keyword.
     ///
-    /// The two types are equal if their text is equal.
+    /// A string and a keyword are equal if they have the same text.
     @inline(__always)
     package var isTextKey: Bool { self.has(.string) || self.has(.keyword) }
 

@@ -1,20 +1,20 @@
 package import FluentSyntax
 
-/// A program's reference to a data structure in the store, created by a ``DataForm``.
+/// A program's reference to a distributed map, queue, lock, counter or set, created by a ``DataForm``.
 package struct DataReference: Hashable, Sendable {
     package let form: DataForm
     package let name: String
 
-    /// The timeout of each call.
+    /// The timeout for each operation on the data structure.
     package private(set) var timeoutMilliseconds = DataForm.timeoutMilliseconds
 
-    /// The time for which an idle holder keeps a lock.
+    /// The lease duration of a lock, after which an idle holder loses the lock.
     package private(set) var leaseMilliseconds = DataForm.timeoutMilliseconds
 
     /// The maximum number of times that a queue item is delivered.
     package private(set) var attemptLimit = DataForm.attempts
 
-    /// Whether this refers to the queue of failed items, which reached the attempt limit without being completed.
+    /// Whether this reference is to the queue's failed items, which reached the attempt limit without being completed.
     package private(set) var hasFailures = false
 
     /// Whether the structure is eventually consistent: a counter, a set, or a map with `:consistency 'eventual`.
@@ -52,9 +52,9 @@ package struct DataReference: Hashable, Sendable {
 }
 
 extension Value {
-    /// Creates the handle of a ``DataReference``.
+    /// Creates a handle value for a ``DataReference``.
     ///
-    /// The handle includes the form so that error messages can name it.
+    /// The handle records the kind of data structure so that error messages can name it.
     package init(_ form: DataForm, handle: Int) {
         let tag =
             switch form {
@@ -67,7 +67,7 @@ extension Value {
         self.init(.handle, bits: UInt64(handle), count: tag)
     }
 
-    /// The form of a data handle, or nil for any other handle or value.
+    /// The kind of distributed data structure that this handle refers to, or nil for any other handle or value.
     package var dataForm: DataForm? {
         switch self.has(.handle) ? self.count : 0 {
         case 1: .map

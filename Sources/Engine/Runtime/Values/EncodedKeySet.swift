@@ -21,7 +21,7 @@ package struct EncodedKeySet: ~Copyable {
         self.keys.slice(self.ends[index], self.ends[index + 1])
     }
 
-    /// Inserts a value's key and returns its index and whether it is new.
+    /// Inserts the given value as a key, and returns the key's index and whether it is new.
     mutating func insert(
         _ value: Value,
         walk: inout ValueWalk

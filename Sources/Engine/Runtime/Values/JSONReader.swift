@@ -1,8 +1,8 @@
-/// An error in parsing JSON.
+/// A JSON parsing error.
 package enum JSONError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The input at `offset` is not what the parser expected.
     case unexpected(offset: Int, expected: String)
-    /// More input follows a complete value.
+    /// The input has trailing characters after a complete value.
     case continues(offset: Int)
     /// The value is nested deeper than ``JSONReader/depthLimit``.
     case tooDeep(offset: Int)

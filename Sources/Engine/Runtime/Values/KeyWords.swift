@@ -10,8 +10,8 @@ internal import CKernels
 /// | `b`  |  0…6  | the rest, zero-padded                 | bytes 0…3: length, 4…6: more hash bits |
 /// | `b`  |     7 | ``KeyKind`` short, plus length        | ``KeyKind`` long                       |
 ///
-/// No key has `b == 0`, so a zeroed table slot is empty. Two short keys are equal exactly if their words are equal.
-/// Long keys with equal words must be compared byte by byte.
+/// No key has `b == 0`, so a zeroed table slot is empty. Two short keys are equal if and only if their words are
+/// equal. Long keys with equal words must be compared byte by byte.
 @frozen
 package struct KeyWords: BitwiseCopyable, Sendable {
     package var a: UInt64
@@ -65,7 +65,7 @@ extension KeyWords {
     @inline(__always)
     package var isText: Bool { self.kind & 0xF0 == KeyKind.shortText || self.kind == KeyKind.longText }
 
-    /// The number of bytes of the text or encoding.
+    /// The length of the key's text or encoding, in bytes.
     @inline(__always)
     package var count: Int {
         self.isLong
@@ -94,7 +94,9 @@ extension KeyWords {
         self.b = UInt64(UInt32(truncatingIfNeeded: count)) | rest | UInt64(kind) << 56
     }
 
-    /// Creates a key of any length, without reading past its end into another memory page.
+    /// Creates a key from bytes of any length.
+    ///
+    /// It never reads across a page boundary beyond the end of those bytes.
     @inline(__always)
     package init(_ address: UnsafeRawPointer, count: Int, isText: Bool) {
         if count <= Self.inlineLimit {
@@ -109,11 +111,11 @@ extension KeyWords {
         }
     }
 
-    /// Returns whether the 16 bytes at an address are in one memory page, so that all are readable if the first is.
+    /// Returns whether the 16 bytes at the given address lie within one memory page, which makes a 16-byte load safe.
     @inline(__always)
     static func canRead(_ address: UInt64) -> Bool { address & 4_095 <= 4_096 - 16 }
 
-    /// Creates the key of an integer, which is encoded as a tag and eight bytes.
+    /// Creates a key from an integer, encoded as a tag followed by eight bytes.
     @inline(__always)
     package init(integer: Int64) {
         let bits = UInt64(bitPattern: integer)

@@ -27,12 +27,13 @@ package enum LongInteger {
     @inline(never)
     static func float(_ digits: Bytes) -> Double { Double(digits.string) ?? .nan }
 
-    /// The maximum number of digits in an integer that is summed exactly.
+    /// The maximum number of digits that an integer may have and still be summed exactly.
     ///
-    /// It keeps the 128-bit sum from overflowing.
+    /// This limit prevents the 128-bit sum from overflowing.
     static let summandDigitLimit = 27
 
-    /// Returns the integer as an exact summand, or nil if it has more digits than ``summandDigitLimit``.
+    /// Converts the digits to an `Int128` for exact summation, or returns nil if there are more than
+    /// ``summandDigitLimit``.
     @inline(never)
     static func summand(_ digits: Bytes) -> Int128? {
         let first = digits[0] == UInt8(ascii: "-") ? 1 : 0
@@ -44,7 +45,8 @@ package enum LongInteger {
 
     /// Returns whether a long integer equals another value.
     ///
-    /// As a key it never equals a float, because the float would then have to be encoded as decimal digits.
+    /// When compared as keys, a long integer never equals a float, because the float's key would then have to be
+    /// encoded as decimal digits.
     @inline(never)
     static func areEqual(_ left: Value, _ right: Value, asKeys: Bool) -> Bool {
         if right.has(.longInteger) { return Bytes.areEqual(left.text, right.text) }
@@ -117,7 +119,7 @@ extension Value {
     @inline(__always)
     var isWholeNumber: Bool { self.has(.integer) || self.has(.longInteger) }
 
-    /// Whether the value is a string or a long integer, both of which consist only of out-of-line bytes.
+    /// Whether the value is a string or a long integer, both of which are stored out of line as plain bytes.
     @inline(__always)
     var isStringOrLongInteger: Bool { self.has(.string) || self.has(.longInteger) }
 }

@@ -1,7 +1,7 @@
 // This imports the normalisation that the standard library uses for string comparison; see docs/decisions/0044.
 @_spi(_Unicode) import Swift
 
-/// A Unicode normalisation form, in which canonically or compatibly equivalent strings have the same bytes.
+/// A Unicode normalisation form (NFC, NFD, NFKC or NFKD), which maps equivalent strings to the same bytes.
 enum NormalizationForm {
     case composed
     case decomposed

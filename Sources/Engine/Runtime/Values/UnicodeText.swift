@@ -1,8 +1,8 @@
-/// Access to possibly invalid UTF-8 as a sequence of units.
+/// Treats possibly invalid UTF-8 as a sequence of units.
 ///
-/// A unit is a well-formed scalar or a single invalid byte.
+/// A unit is either a well-formed Unicode scalar or a single invalid byte.
 extension Bytes {
-    /// Returns the length in bytes of the unit that starts at an offset.
+    /// Returns the length in bytes of the Unicode scalar at the given offset, or 1 if the byte there is invalid UTF-8.
     @inline(__always)
     func unitLength(at offset: Int) -> Int {
         let first = self[offset]
@@ -32,7 +32,9 @@ extension Bytes {
         return length
     }
 
-    /// The number of units in the text.
+    /// The number of Unicode scalars in the text.
+    ///
+    /// Each invalid byte counts as one scalar.
     var unitCount: Int {
         if self.isASCII { return self.count }
         var count = 0
@@ -44,7 +46,7 @@ extension Bytes {
         return count
     }
 
-    /// Returns the byte offset that is `index` units after `start`, clamped to the end of the text.
+    /// Returns the byte offset that is `index` Unicode scalars after `start`, clamped to the end of the text.
     func offset(ofUnit index: Int, from start: Int = 0) -> Int {
         var offset = start
         var left = index
@@ -55,7 +57,7 @@ extension Bytes {
         return offset
     }
 
-    /// Returns the scalar at an offset, or nil if the unit is an invalid byte.
+    /// Returns the Unicode scalar at the given offset, or nil if the byte there is invalid UTF-8.
     func scalar(at offset: Int, length: Int) -> Unicode.Scalar? {
         let first = UInt32(self[offset])
         if length == 1 { return first < 0x80 ? Unicode.Scalar(first) : nil }
@@ -90,7 +92,7 @@ enum LetterCase {
         }
     }
 
-    /// Appends text with each scalar converted independently.
+    /// Converts the case of each Unicode scalar independently and appends the result to the buffer.
     ///
     /// Invalid UTF-8 bytes are copied unchanged.
     func append(_ text: Bytes, to buffer: inout ByteBuffer) {

@@ -40,9 +40,10 @@ extension Value {
         self.has(.builtin) ? self.builtin.name : self.has(.function) ? self.closureName?.string : nil
     }
 
-    /// Allocates a closure whose captured values the caller fills in, or returns nil if the arena is full.
+    /// Allocates a closure, or returns nil if the arena is full.
     ///
-    /// `name` is either nil or a string that lives as long as the program.
+    /// The caller must initialise the captured values. `name` is either nil or a string that lives as long as the
+    /// program.
     @inline(__always)
     static func closure(
         of function: UInt32,
@@ -61,7 +62,7 @@ extension Value {
         return Value(.function, bits: UInt64(UInt(bitPattern: space)), count: count)
     }
 
-    /// Allocates a function that is only a reference by name, or returns nil if the arena is full.
+    /// Allocates a function value that refers to its function by name only, or returns nil if the arena is full.
     static func function(named name: Value, in arena: inout Arena) -> Value? {
         let function = self.closure(of: Self.noFunction, capturing: 1, in: &arena)
         function?.closureCaptures[0] = name

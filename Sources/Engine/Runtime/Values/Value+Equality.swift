@@ -1,5 +1,5 @@
 extension Value {
-    /// Returns whether two values are equal, either under `=` or as keys.
+    /// Returns whether two values are equal, using the semantics of `=` or, if `asKeys` is true, of map keys.
     ///
     /// Numbers are compared exactly. A keyword equals the string with the same text. Maps and sets are compared
     /// regardless of order. NaN equals itself only as a key.
@@ -133,7 +133,7 @@ extension Value {
         return true
     }
 
-    /// Returns the index of the map entry with this key.
+    /// Returns the index of the map entry with the given key, or nil if there is none.
     package func entryIndex(of key: Value, walk: inout ValueWalk, depth: Int = 0) throws(ValueWalkError) -> Int? {
         let pairs = self.pairs
         if key.isTextKey { return self.entryIndex(ofText: key.text, walk: &walk) }

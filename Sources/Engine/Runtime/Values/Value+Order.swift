@@ -37,7 +37,7 @@ extension Value {
         return left.float < right.float ? -1 : (left.float > right.float ? 1 : 0)
     }
 
-    /// Compares two numbers so that distinct keys never tie.
+    /// Compares two numbers such that distinct keys never compare as equal.
     ///
     /// A float sorts before the long integer with the same value.
     @inline(__always)

@@ -1,12 +1,12 @@
 internal import FluentSyntax
 
 extension Value {
-    /// The name of this value's type in error messages.
+    /// The name of this value's type, as shown in error messages.
     package var typeName: String { self.dataForm?.noun ?? self.tag.typeName }
 }
 
 extension Value.Tag {
-    /// The name of this type in error messages.
+    /// The name of this type, as shown in error messages.
     package var typeName: String {
         switch self {
         case .nil: TypeName.nil

@@ -35,17 +35,17 @@ package struct Value: BitwiseCopyable, Sendable {
         case set
         /// A closure.
         ///
-        /// `bits` is the address of a closure object of the virtual machine.
+        /// `bits` is the address of the virtual machine's closure object.
         case function
         /// A regular expression.
         ///
-        /// `bits` is the address of a ``RegexRecord`` of the program.
+        /// `bits` is the address of its ``RegexRecord`` in the compiled program.
         case regex
         /// A builtin function.
         ///
         /// `bits` is the raw value of a ``Builtin``.
         case builtin
-        /// A stream that the host supplies, containing the values of one key in a reduce.
+        /// A host-supplied stream of the values for one key in a reduce function.
         ///
         /// `bits` is the stream's number.
         case stream

@@ -1,6 +1,6 @@
 package import FluentSyntax
 
-/// Decoding from byte arrays that are not in an arena.
+/// Decodes values from byte arrays that are not stored in an arena.
 extension ValueCodec {
     /// Decodes a value that occupies the whole array.
     ///

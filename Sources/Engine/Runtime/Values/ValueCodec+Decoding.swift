@@ -1,9 +1,9 @@
-/// An error in decoding a value from bytes.
+/// An error that occurred while decoding a value from bytes.
 package enum ValueDecodingError: Error, Hashable, Sendable {
     /// The input ends in the middle of a value.
     case truncated(offset: Int)
     case unknownTag(UInt8, offset: Int)
-    /// More bytes follow the value.
+    /// The input has trailing bytes after the value.
     case trailingBytes(offset: Int)
     /// The value is nested deeper than ``ValueWalk/depthLimit``.
     case tooDeep(offset: Int)
@@ -45,7 +45,7 @@ private struct ValueDecoder {
     let bytes: Bytes
     let text: ValueCodec.TextStorage
     var offset = 0
-    /// The number of elements of enclosing collections that have not been decoded yet.
+    /// The number of elements that remain to be decoded in the enclosing collections.
     private var pendingElementCount = 0
 
     init(bytes: Bytes, text: ValueCodec.TextStorage) {
@@ -85,7 +85,7 @@ private struct ValueDecoder {
 
     /// Decodes the next value.
     ///
-    /// Everything except collections is decoded inline.
+    /// The code for all types except collections is inlined.
     @inline(__always)
     mutating func decode(in arena: inout Arena, depth: Int) throws(ValueDecodingError) -> Value {
         guard self.offset < self.bytes.count else { throw .truncated(offset: self.offset) }

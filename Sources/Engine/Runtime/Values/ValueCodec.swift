@@ -16,8 +16,9 @@
 /// | 0x0C | integer wider than 64 bits: its digits, like a string                |
 /// | 0x0D | function: its name, like a string; only in actor messages and state  |
 ///
-/// A *key* is the canonical encoding of a value: two keys have the same bytes exactly if the values are equal. Keywords
-/// become strings, integral floats become integers, NaN has a single bit pattern, and maps and sets are sorted.
+/// A *key* is the canonical encoding of a value: two keys have the same bytes if and only if the values are equal.
+/// Keywords become strings, integral floats become integers, NaN has a single bit pattern, and maps and sets are
+/// sorted.
 package enum ValueCodec {
     enum Mark {
         static let `nil`: UInt8 = 1
@@ -35,7 +36,7 @@ package enum ValueCodec {
         static let function: UInt8 = 13
     }
 
-    /// The maximum size of an encoding.
+    /// The maximum size of an encoded value in bytes.
     ///
     /// Larger values are rejected.
     package static let encodedBytesLimit = 1 << 30
@@ -148,7 +149,7 @@ struct ValueEncoder {
 
     /// Appends the elements of a collection.
     ///
-    /// Integers and text, the most common elements, are encoded inline.
+    /// Integers and text, the most common elements, take an inlined fast path.
     @inline(__always)
     private mutating func append(_ values: Elements, to buffer: inout ByteBuffer, depth: Int) throws(ValueWalkError) {
         for index in 0..<values.count {

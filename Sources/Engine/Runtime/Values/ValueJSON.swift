@@ -7,7 +7,9 @@ internal import FluentSyntax
 package struct ValueJSON {
     private var text: ValueText
 
-    /// Whether a named function is written as `{"function":"square"}`, for users who inspect actors.
+    /// Whether to write a named function as `{"function":"square"}` instead of failing.
+    ///
+    /// This is used when users inspect actors.
     package var namesFunctions = false
 
     package init(byteLimit: Int = .max, walk: ValueWalk = ValueWalk()) {
@@ -103,9 +105,9 @@ package struct ValueJSON {
         buffer.append(UInt8(ascii: "\""))
     }
 
-    /// Returns the number of bytes from `start` that need no escaping, checking eight at a time.
+    /// Returns the length of the run of bytes at `start` that need no escaping.
     ///
-    /// These are the ASCII characters other than control characters, `"` and `\`.
+    /// These are the ASCII characters other than control characters, `"` and `\`. Eight bytes are checked at a time.
     private static func plainCount(_ text: Bytes, from start: Int) -> Int {
         var offset = start
         while offset &+ 8 <= text.count {

@@ -94,7 +94,7 @@ package struct ValueText {
 
 /// Conversions between numbers and decimal text.
 package enum NumberText {
-    /// The maximum length in bytes of a 64-bit integer in decimal.
+    /// The maximum length of a 64-bit integer's decimal representation, in bytes.
     private static let byteLimit = 20
 
     package static func append(_ integer: Int64, to buffer: inout ByteBuffer) {
@@ -230,7 +230,7 @@ struct NumberScan {
         self.offset = offset
     }
 
-    /// Skips one number, or returns false if there is none.
+    /// Advances past a number, or returns false if there is no number at the current offset.
     mutating func skip(allowsPlus: Bool) -> Bool {
         if self.peek == UInt8(ascii: "-") || (allowsPlus && self.peek == UInt8(ascii: "+")) { self.offset += 1 }
         guard self.skipDigits() else { return false }

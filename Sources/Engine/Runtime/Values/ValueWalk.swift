@@ -1,6 +1,6 @@
 /// A cost budget for traversing nested values.
 ///
-/// It is needed because shared substructure can make a small heap represent an enormous tree.
+/// With structural sharing, a value that uses little memory can expand to an enormous tree.
 package struct ValueWalk: Sendable {
     /// The maximum nesting depth of values that can be compared, printed or encoded.
     package static let depthLimit = 512

@@ -1,10 +1,10 @@
-/// A multiple-precision integer for arithmetic.
+/// An arbitrary-precision integer.
 ///
 /// Each instance allocates memory, so this type is used only for values that do not fit in 64 bits.
 ///
 /// Source: Knuth, The Art of Computer Programming, volume 2, 4.3.1, algorithms A, S, M and D.
 struct WideInteger {
-    /// The maximum number of digits in an operand, which is about that of the largest floats.
+    /// The maximum number of digits in an operand, which roughly matches the range of `Double`.
     static let digitLimit = 300
 
     private static let base: UInt64 = 1_000_000_000
@@ -12,9 +12,9 @@ struct WideInteger {
 
     private var isNegative: Bool
 
-    /// The limbs, with nine decimal digits each and the least significant first.
+    /// The magnitude, as limbs of nine decimal digits each, least significant first.
     ///
-    /// The last limb is not zero.
+    /// The last limb is never zero.
     private var limbs: [UInt64]
 
     private init(isNegative: Bool, _ limbs: [UInt64]) {
@@ -54,7 +54,9 @@ struct WideInteger {
 
     var isZero: Bool { self.limbs.isEmpty }
 
-    /// Returns the number as an integer if it fits and as a long integer otherwise, or nil if the arena is full.
+    /// Converts the number to a `Value`, or returns nil if the arena is full.
+    ///
+    /// The result is a 64-bit integer if the number fits, and a long integer otherwise.
     func value(in arena: inout Arena) -> Value? {
         var buffer = ByteBuffer()
         self.append(to: &buffer)
@@ -224,8 +226,9 @@ extension WideInteger {
         return digit
     }
 
-    /// Subtracts `digit * divisor` from `rest` and returns whether it underflowed, so that `divisor` must be added
-    /// back.
+    /// Subtracts `digit * divisor` from `rest`.
+    ///
+    /// Returns true on underflow, in which case the caller must add `divisor` back.
     private static func subtract(
         _ digit: UInt64,
         times divisor: [UInt64],

@@ -1,7 +1,7 @@
 internal import FluentSyntax
 internal import JobPlan
 
-/// A fast path for a map function that only emits fields of its record, which bypasses the virtual machine.
+/// A fast path that bypasses the virtual machine for map functions that only emit fields of the input record.
 ///
 /// Records that the fast path cannot handle fall back to the virtual machine, which reports any errors.
 struct FieldEmission: Sendable {

@@ -2,14 +2,16 @@
 package struct GatheredMetrics: Hashable, Sendable {
     /// The number of keys.
     ///
-    /// A key that appears in several slices is counted once per slice.
+    /// A key that appears in several time slices is counted once per slice.
     package var keyCount = 0
     package var bytes = 0
 
     /// The end of the earliest window that contains any of this data.
     package var firstEnd: Int64?
 
-    /// The number of milliseconds by which a record must be later than the end of a window to close that window.
+    /// The out-of-orderness bound in milliseconds.
+    ///
+    /// A record must be this far past the end of a window to close the window.
     package var bound: Int64 = 0
 
     package init(keyCount: Int = 0, bytes: Int = 0) {

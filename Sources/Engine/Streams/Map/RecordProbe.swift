@@ -2,26 +2,27 @@ internal import ConnectorKit
 internal import FluentSyntax
 internal import JobPlan
 
-/// The number of records that have entered and left the steps of one subtask, with the results of sampling them.
+/// The input and output record counts of one subtask's processing steps, together with the results of sampling those
+/// records.
 package struct StepFlow: Hashable, Sendable {
     package var received: Int64 = 0
     package var passed: Int64 = 0
 
     /// The number of sampled records that are maps.
     ///
-    /// `seenFields` has a bit for each of ``StepProbe/fields`` found in one.
+    /// `seenFields` is a bit mask of the ``StepProbe/fields`` that were found in at least one of them.
     package var examined: Int64 = 0
     package var seenFields: UInt64 = 0
 
     /// The fields of the first sampled record, separated by commas.
     package var exampleFields = ""
 
-    /// A bit for each of ``StepProbe/steps`` that has dropped a sampled record.
+    /// A bit mask of the ``StepProbe/steps`` that have dropped a sampled record.
     package var droppingSteps: UInt64 = 0
 
     package init() {}
 
-    /// Adds the flow of another subtask.
+    /// Merges in the counts and sampling results of another subtask.
     package mutating func add(_ other: StepFlow) {
         self.received &+= other.received
         self.passed &+= other.passed
@@ -45,17 +46,18 @@ struct ProbeFunctions: Sendable {
     }
 }
 
-/// A sampler that examines records as long as an expected field has not been seen or no record has passed the steps.
+/// A sampler that inspects records until every expected field has been found and at least one record has passed all
+/// steps.
 ///
-/// A healthy stream stops sampling after its first records.
+/// A healthy stream stops sampling after its first few records.
 struct RecordProbe {
-    /// The number of records that are examined at the start.
+    /// The initial sampling budget, in records.
     ///
-    /// `refillBudget` is the number after each refill.
+    /// `refillBudget` is the budget after each refill.
     private static let initialBudget = 1_000
     private static let refillBudget = 32
 
-    /// The number of records after which an operator without clock ticks refills its budget.
+    /// The interval, in records, between budget refills in an operator that receives no clock ticks.
     private static let refillRecords = 16_384
     private static let exampleFieldLimit = 20
     private static let exampleNameBytesLimit = 40
@@ -81,7 +83,7 @@ struct RecordProbe {
 
     mutating func refill() { self.budget = max(self.budget, Self.refillBudget) }
 
-    /// Refills the budget often enough that all records of a slow stream are examined.
+    /// Refills the sampling budget often enough that every record of a low-volume stream is examined.
     mutating func refill(afterRecords count: Int) {
         self.recordsSinceRefill += count
         guard count < Self.refillBudget || self.recordsSinceRefill >= Self.refillRecords else { return }
@@ -120,7 +122,7 @@ struct RecordProbe {
         }
     }
 
-    /// Marks a field as seen whose value comes from outside the record's text, such as from a directory name.
+    /// Marks a field as present when its value comes from outside the record itself, such as from a directory name.
     mutating func noteField(named name: String) {
         for (index, field) in self.functions.fields.enumerated() where self.sample.seenFields & 1 << index == 0 {
             if field.elementsEqual(name.utf8) { self.noteSeen(index) }
@@ -142,9 +144,9 @@ struct RecordProbe {
 extension StreamMapStage {
     package var flow: StepFlow { self.probe.flow(received: self.metrics.records, passed: self.metrics.pairs) }
 
-    /// Allows more records to be examined.
+    /// Refills the sampling budget.
     ///
-    /// It is called on every clock tick.
+    /// This is called on every clock tick.
     package mutating func refillProbe() { self.probe.refill() }
 
     /// Processes up to `left` records one at a time while the probe is sampling, and decrements `left`.
@@ -166,7 +168,7 @@ extension StreamMapStage {
         return true
     }
 
-    /// Returns the complete record that was processed last, or nil for a tombstone or if only some columns were
+    /// Returns the most recently processed record in full, or nil if it was a tombstone or only some columns were
     /// decoded.
     private mutating func lastRecord() -> Value? {
         var box = self.messageDecoder

@@ -52,12 +52,12 @@ final class SplitDecoder {
     }
 }
 
-/// An error in determining the event time of a record.
+/// An error that occurred while determining a record's event time.
 enum RecordTimeError: Error, CustomStringConvertible {
     case missing
     case wrongType(String)
     case outOfRange(Int64)
-    /// The time is a float that cannot be taken as milliseconds, such as fractional seconds.
+    /// The time is a float that cannot be interpreted as milliseconds, such as a fractional number of seconds.
     case fraction(Double)
 
     /// Returns the time if it is in the supported range, and throws otherwise.

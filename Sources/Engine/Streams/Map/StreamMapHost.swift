@@ -1,6 +1,8 @@
 internal import FluentSyntax
 
-/// The host of a stream's map function, which collects the emitted pairs in one buffer per column.
+/// The virtual machine host for a stream's map function.
+///
+/// It collects the emitted key-value pairs in one buffer per column.
 struct StreamMapHost: ~Copyable, RecordHost {
     /// The keys and the values of the first column.
     var pairs: PairBuffer
@@ -9,10 +11,10 @@ struct StreamMapHost: ~Copyable, RecordHost {
     private(set) var columns: [ColumnBuffer] = []
     private var mark: PairBuffer.Mark
 
-    /// The number of pairs that are buffered before they are looked up as a batch.
+    /// The number of key-value pairs to buffer before they are aggregated as a batch.
     static let drainCount = 128
 
-    /// The context that functions can access in addition to the record.
+    /// The per-record context, such as lookup tables and side outputs, that user functions can access.
     let context: RecordContext
 
     /// The maximum number of bytes that one record may emit.
@@ -82,7 +84,7 @@ struct StreamMapHost: ~Copyable, RecordHost {
         }
     }
 
-    /// Emits fields of a record if all of them are simple values that cannot be rejected.
+    /// Emits the record's fields if they are all simple values that cannot cause an error.
     ///
     /// - Returns: False, without emitting anything, if ``emit(_:of:)`` or the virtual machine must process the record.
     @inline(__always)

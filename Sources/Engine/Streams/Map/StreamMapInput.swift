@@ -10,7 +10,9 @@ enum StreamMapInput {
 }
 
 extension RecordBatch {
-    /// Returns a compact copy if the batch is mostly empty, since there may be many slices with few records each.
+    /// Returns a compact copy if the batch is mostly empty, and the batch itself otherwise.
+    ///
+    /// This saves memory when there are many time slices with few records each.
     func fitted() -> RecordBatch {
         guard self.count < self.capacity / 8, self.count >= Self.headerBytes else { return self }
         let small = RecordBatch(form: self.form, capacity: self.count)
@@ -25,10 +27,10 @@ extension RecordBatch {
 }
 
 extension StreamMapStage {
-    /// Starts processing messages, which must remain unchanged until ``step()`` returns false.
+    /// Starts processing a block of messages, which must remain unchanged until ``step()`` returns false.
     ///
-    /// `numbers` maps each split of the reader to the index that ``addSplit(named:latest:origin:isOfMessages:)``
-    /// returned.
+    /// `numbers` maps each of the reader's splits to the index returned by
+    /// ``addSplit(named:latest:origin:isOfMessages:)``.
     package mutating func begin(_ messages: MessageBlock, of reader: any StreamReader, numbers: [Int]) {
         self.context.beginBlock(of: reader, numbers: numbers)
         self.input = .messages(messages, next: 0)

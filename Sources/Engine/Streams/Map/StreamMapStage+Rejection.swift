@@ -1,7 +1,7 @@
 internal import FluentSyntax
 internal import ConnectorKit
 
-/// The handling of records that cause errors.
+/// Error handling for individual records.
 extension StreamMapStage {
     /// Skips the record or throws, depending on the error policy.
     mutating func reject(_ box: SplitDecoder, _ error: any Error) throws(EngineError) {

@@ -1,8 +1,10 @@
 package import ConnectorKit
 
-/// The handling of event time.
+/// Event-time handling.
 extension StreamMapStage {
-    /// Sets the time after which records no longer advance event time.
+    /// Sets the latest acceptable timestamp.
+    ///
+    /// Records with later timestamps do not advance event time.
     package mutating func setHorizon(_ time: Int64) { self.clock.horizon = time }
 
     /// Marks a split as finished, after all of its messages have been processed.

@@ -3,11 +3,12 @@ internal import FluentSyntax
 internal import JobPlan
 internal import WireFormat
 
-/// The map stage of one stream subtask: decodes, timestamps, maps and pre-aggregates records by slice and key.
+/// The map stage of one stream subtask, which decodes, timestamps, maps and pre-aggregates records by time slice and
+/// key.
 ///
-/// Call `addSplit` for each split. Then, in any order, call `begin` with a block followed by `step` until it
-/// returns false, `endSplit` after a split's last block, and `advance`. `advance`, `barrier` and `end` may be
-/// called between two steps of a block. After each call, `takeReady` returns the elements to send, in order.
+/// Call `addSplit` for each split. To process a block, call `begin` and then call `step` until it returns false. Call
+/// `endSplit` after a split's last block. `advance`, `barrier` and `end` may be called between blocks or between two
+/// steps of a block. After each call, `takeReady` returns the elements to send, in order.
 package struct StreamMapStage: ~Copyable {
     var machine: Machine<StreamMapHost>
     let functions: StreamFunctions
@@ -16,7 +17,7 @@ package struct StreamMapStage: ~Copyable {
     let windows: StreamWindows
     private(set) var decoders: [SplitDecoder] = []
 
-    /// The decoder for messages, which arrive individually.
+    /// The decoder for message-based splits, whose records arrive one at a time.
     let messageDecoder: SplitDecoder
     var context: StageContext
     private var splitNames: [String] = []
@@ -26,9 +27,9 @@ package struct StreamMapStage: ~Copyable {
     private var tables: OpenTables
     private let tableBytesLimit: Int
 
-    /// The slice of the pairs that are buffered in the host.
+    /// The time slice that the buffered key-value pairs belong to.
     ///
-    /// `pairTimes` holds their times if the layout needs them.
+    /// `pairTimes` holds their event times if the aggregates need them.
     private(set) var span = SliceSpan.none
     var pairTimes: [Int64] = []
     private var rows: RowOutput
@@ -52,7 +53,7 @@ package struct StreamMapStage: ~Copyable {
     package let deadLetters: OutputBlock?
     private static let recordsPerStep = 64
 
-    /// The size limit for tables of slices that are held back because no window needs them yet.
+    /// The memory limit for pre-aggregated time slices that are held back because no window needs them yet.
     private static let heldBytesLimit = 256 << 20
     private static let fullBytes = 1 << 20
 
@@ -100,8 +101,9 @@ package struct StreamMapStage: ~Copyable {
 
     /// Adds a split and returns its index.
     ///
-    /// `latest` is the highest event time seen in the split, or the first time expected from it. `isOfMessages` means
-    /// that its records arrive individually. Such splits share one decoder, because there may be very many of them.
+    /// `latest` is the highest event time observed in the split, or the first time expected from it. `isOfMessages` is
+    /// true if its records arrive as individual messages. Such splits share one decoder, because they can be very
+    /// numerous.
     package mutating func addSplit(
         named name: String,
         latest: Int64,
@@ -119,15 +121,16 @@ package struct StreamMapStage: ~Copyable {
 
     package func splitName(_ number: Int) -> String { self.splitNames[number] }
 
-    /// Skips the records of a split before a position, because they have already been read.
+    /// Skips a split's records before the given position, because they have already been read.
     package mutating func skipRecords(before position: Int64, of split: Int) {
         self.decoders[split].firstOffset = position
     }
 
-    /// Returns a position after the start of the split's last processed record and not after the start of the next one.
+    /// Returns a resume position for the split, which lies after the start of the last processed record and no later
+    /// than the start of the next record.
     package func positionAfterLastRecord(of split: Int) -> Int64 { self.decoders[split].recordOffset + 1 }
 
-    /// Advances event time to its end, which fires every window.
+    /// Emits the final watermark, which fires every window.
     package mutating func endTime() {
         self.drain()
         self.sentWatermark = WatermarkTracker.end
@@ -139,7 +142,7 @@ package struct StreamMapStage: ~Copyable {
     /// If it was the final watermark, it will be sent again.
     package mutating func restore(sentWatermark: Int64) { self.sentWatermark = min(sentWatermark, .max - 1) }
 
-    /// Returns the offset of the next line to read in a split whose current block consists of lines.
+    /// Returns the offset of the next unread line in the given split, whose current block must be line-based.
     package func positionOfNextLine(of split: Int) -> Int64 { self.decoders[split].nextLineOffset }
 
     /// The number of messages processed in the current block, or 0 if there is no block of messages.
@@ -148,7 +151,9 @@ package struct StreamMapStage: ~Copyable {
         return next
     }
 
-    /// Starts processing a block of a split, which must remain unchanged until ``step()`` returns false.
+    /// Starts processing a block from the given split.
+    ///
+    /// The block must remain unchanged until ``step()`` returns false.
     package mutating func begin(_ block: SourceBlock, of split: Split, number: Int) {
         self.context.beginBlock(of: number)
         self.decoders[number].decoder.begin(block, of: split)
@@ -297,7 +302,7 @@ package struct StreamMapStage: ~Copyable {
         }
     }
 
-    /// Flushes the buffered pairs if the time belongs to a different slice.
+    /// Flushes the buffered pairs if the given event time belongs to a different time slice.
     private mutating func beginTime(_ time: Int64) {
         guard !self.span.contains(time), case .sliced(let grid) = self.windows.kind else { return }
         self.takePairs()
@@ -332,7 +337,7 @@ package struct StreamMapStage: ~Copyable {
         return (self.windows.isAggregated ? self.span.firstWindowEnd - 1 : time) <= self.sentWatermark
     }
 
-    /// Sends a pair as an individual record.
+    /// Sends a key-value pair downstream as an individual record, without pre-aggregation.
     private mutating func ship(_ index: Int, time: Int64, record: Bytes?) {
         let (key, longKey) = unsafe self.machine.host.key(index)
         if self.scratchCount == Self.scratchLimit {
@@ -394,7 +399,7 @@ package struct StreamMapStage: ~Copyable {
     /// Switches to passing tables by reference, which requires all subtasks of the next stage to be in this process.
     package mutating func handOverTables() { self.tables.handOver() }
 
-    /// Sends every slice that starts at or before a time, oldest first.
+    /// Sends every time slice that starts at or before the given time, oldest first.
     private mutating func drainSlices(upTo time: Int64) {
         if self.tables.areHandedOver { self.flushRows(as: .timed) }
         for (destination, tables) in self.tables.takeShipped(through: time) {
@@ -409,7 +414,7 @@ package struct StreamMapStage: ~Copyable {
         }
     }
 
-    /// Sends the partially filled batches and sets the kind of content for the next ones.
+    /// Sends the partially filled batches and sets the content kind for subsequent batches.
     private mutating func flushRows(as form: OpenForm) {
         self.rows.flush()
         for batch in self.rows.takeReady() {
@@ -444,7 +449,7 @@ package struct StreamMapStage: ~Copyable {
         self.pass(watermark, isIdle: self.clock.isFullyIdle, isForced: isForced)
     }
 
-    /// Sends a watermark if it may fire a window or, if `isForced` is true, if it has advanced at all.
+    /// Sends the given watermark if it may fire a window or, if `isForced` is true, if it has advanced at all.
     package mutating func pass(_ watermark: Int64, isIdle: Bool, isForced: Bool) {
         self.takePairs()
         // Individual records must not be held back, because late ones fire their windows immediately.

@@ -3,7 +3,9 @@
 /// It is owned and reused by a single subtask.
 package final class EmittedRecords {
     private struct Entry {
-        /// The offset of the entry, which consists of the optional key, the record, and metadata up to the next entry.
+        /// The entry's offset in the buffer.
+        ///
+        /// An entry consists of an optional key, the record, and metadata that extends to the next entry.
         let start: Int
         let keyCount: Int
         let count: Int
@@ -23,7 +25,7 @@ package final class EmittedRecords {
 
     func time(_ index: Int) -> Int64 { self.entries[index].time }
 
-    /// Returns the encoded key for which a record was emitted, or nil if keys are not kept.
+    /// Returns the encoded key of the record at the given index, or nil if keys are not retained.
     func key(_ index: Int) -> Bytes? {
         let entry = self.entries[index]
         return entry.keyCount == 0 ? nil : self.buffer.slice(entry.start, entry.start + entry.keyCount)

@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// The `set-timer` and `clear-timer` calls for named timers that one function invocation has made, in order.
+/// An ordered log of the `set-timer` and `clear-timer` calls on named timers during one function invocation.
 struct NamedTimerChanges: ~Copyable {
     private var names = ByteBuffer()
     private var changes: [(start: Int, end: Int, time: Int64?)] = []
@@ -11,7 +11,9 @@ struct NamedTimerChanges: ~Copyable {
     var count: Int { self.changes.count }
     var isEmpty: Bool { self.changes.isEmpty }
 
-    /// The encoded name, and the new time, which is nil if the timer is cleared.
+    /// The encoded timer name and new firing time of the change at the given index.
+    ///
+    /// The time is nil if the timer is cleared.
     subscript(index: Int) -> (name: Bytes, time: Int64?) {
         let change = self.changes[index]
         return (self.names.slice(change.start, change.end), change.time)
@@ -85,9 +87,9 @@ struct NamedTimers: ~Copyable {
     /// Whether the key had named timers when it was loaded.
     private(set) var isStored = false
 
-    /// The times from which a timer was removed.
+    /// The firing times of the timers that have been removed.
     ///
-    /// After ``settle()``, only the times that the store must remove.
+    /// After ``settle()``, it contains only the times that must also be removed from the state store.
     private(set) var releasedTimes: [Int64] = []
 
     /// Loads the named timers from a key's stored value and returns the state that follows them.
@@ -141,7 +143,9 @@ struct NamedTimers: ~Copyable {
 
     func hasTimer(at time: Int64) -> Bool { self.entries.contains { $0.time == time && $0.isNamed } }
 
-    /// Removes the first named timer that was set for a time and returns its name, which is valid until the next `set`.
+    /// Removes the first named timer set for the given time, and returns its name.
+    ///
+    /// The name is valid until the next call to `set`.
     mutating func take(at time: Int64) -> Bytes? {
         guard let index = self.entries.firstIndex(where: { $0.time == time && $0.isNamed }) else { return nil }
         let entry = self.entries.remove(at: index)
@@ -154,9 +158,9 @@ struct NamedTimers: ~Copyable {
         self.releasedTimes.append(self.entries.remove(at: index).time)
     }
 
-    /// Adds a timer with a name that is not in use.
+    /// Adds a timer whose name is not yet in use.
     ///
-    /// `isTimeTaken` is whether the store already had a timer at that time.
+    /// `isTimeTaken` indicates whether the state store already had a timer for that time.
     mutating func set(_ name: Bytes, at time: Int64, isTimeTaken: Bool) {
         if isTimeTaken, !self.isListed(time) { self.append(nil, at: time) }
         self.append(name, at: time)
@@ -168,12 +172,13 @@ struct NamedTimers: ~Copyable {
         self.append(nil, at: time)
     }
 
-    /// Returns whether the entries account for the store's timer at this time.
+    /// Returns whether the state store's timer for the given time is tracked by an entry or by ``releasedTimes``.
     private func isListed(_ time: Int64) -> Bool {
         self.entries.contains { $0.time == time } || self.releasedTimes.contains(time)
     }
 
-    /// Determines which times have no timers left, and drops the entries of unnamed timers that no longer share a time.
+    /// Determines which firing times have no timers left, and drops the entries of unnamed timers that no longer
+    /// coincide with a named timer.
     mutating func settle() {
         var keptCount = 0
         for index in self.releasedTimes.indices {
@@ -189,9 +194,9 @@ struct NamedTimers: ~Copyable {
         }
     }
 
-    /// Checks that the changes keep the key within its limits.
+    /// Throws if applying the changes would exceed the key's timer limits.
     ///
-    /// `timerCount` is its number of timers without the changes.
+    /// `timerCount` is the key's number of timers before the changes.
     func checkLimit(_ changes: borrowing NamedTimerChanges, store timerCount: Int) throws(EvaluationError) {
         let count = self.entries.count(where: \.isNamed)
         if count + changes.count <= ProcessLimits.namedTimers, timerCount + changes.count <= ProcessLimits.timers {
@@ -212,7 +217,7 @@ struct NamedTimers: ~Copyable {
         throw EvaluationError(.invalidArgument(operation: Builtin.setTimer.name, reason: reason), at: changes.range)
     }
 
-    /// Returns the value to store for these timers and a state, or nil if there is nothing to store.
+    /// Encodes these timers together with the given state, or returns nil if there is nothing to store.
     mutating func encode(with state: StoredState?) -> StoredState? {
         self.encoding.removeAll(capacityLimit: ProcessLimits.stateBytes)
         // The names must not expire with `:ttl` before their timers have fired.

@@ -2,9 +2,10 @@ internal import ConnectorKit
 internal import FluentSyntax
 internal import JobPlan
 
-/// The host of the functions of a `process` stage, which collects their output and alerts and provides keyed state.
+/// The virtual machine host for the functions of a `process` stage.
 ///
-/// The changes that a call makes are buffered here until it completes without an error.
+/// It collects their output and alerts, and provides keyed state. A call's changes are buffered here until the call
+/// completes without an error.
 struct ProcessHost: ~Copyable, MachineHost {
     /// The change that a call made to the state of its key.
     enum Change: Equatable {
@@ -23,10 +24,10 @@ struct ProcessHost: ~Copyable, MachineHost {
     private let hasTimers: Bool
     private let recordBytesLimit: Int
 
-    /// The context that functions can access in addition to the record.
+    /// The per-record context, such as lookup tables, that user functions can access.
     private let context: RecordContext
 
-    /// The key of the current call.
+    /// The key that the current call is processing.
     private var key: StateKey?
     private var keyBytes = ByteBuffer()
     private var time: Int64 = 0
@@ -35,7 +36,9 @@ struct ProcessHost: ~Copyable, MachineHost {
     /// The ``MessageMetadata`` that emitted records inherit.
     var metadata: Bytes?
 
-    /// The stored state of the key, whose address is stable during a call.
+    /// The key's stored state.
+    ///
+    /// Its address is stable for the duration of a call.
     private var kept: Bytes?
     private(set) var change = Change.none
     private(set) var written = ByteBuffer()
@@ -240,7 +243,7 @@ enum ProcessLimits {
     /// The maximum size of the encoded state in bytes.
     static let stateBytes = 16 << 20
 
-    /// The maximum number of timers with distinct times.
+    /// The maximum number of timers with distinct firing times per key.
     static let timers = 10_000
 
     /// The maximum number of named timers, which are searched linearly.

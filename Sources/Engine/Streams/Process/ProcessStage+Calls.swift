@@ -1,7 +1,7 @@
 internal import ConnectorKit
 internal import FluentSyntax
 
-/// The calls to `on-event` and `on-timer`, and the application of their changes to a key's state and timers.
+/// Calls `on-event` and `on-timer`, and applies their changes to the key's state and timers.
 extension ProcessStage where Store: ~Copyable {
     /// Calls `on-event` for a record.
     ///
@@ -24,9 +24,10 @@ extension ProcessStage where Store: ~Copyable {
         return true
     }
 
-    /// Fires the earliest named timer of a key if a record shows that the key's event time has passed it.
+    /// Fires the key's earliest named timer if the given record time shows that the timer is overdue.
     ///
-    /// The watermark advances only between batches, so the record could otherwise move or clear a timer that is due.
+    /// The watermark advances only between batches, so the record could otherwise reschedule or clear a timer that is
+    /// already due.
     private mutating func fireOverdue(
         before time: Int64,
         of key: StateKey,
@@ -40,7 +41,9 @@ extension ProcessStage where Store: ~Copyable {
         return true
     }
 
-    /// Fires one of the timers that a key has at a time; the others remain in the store.
+    /// Fires one of the key's timers for the given time.
+    ///
+    /// Any other timers for that time remain in the state store.
     mutating func fire(_ timer: KeyedTimer) throws(EngineError) {
         let stored = try self.load(timer.key)
         let isNamed = self.named.isStored && self.named.hasTimer(at: timer.time)
@@ -69,7 +72,7 @@ extension ProcessStage where Store: ~Copyable {
         }
     }
 
-    /// Reads the named timers of a key, and returns the state that its functions have set.
+    /// Loads a key's named timers and returns its user state.
     @inline(__always)
     private mutating func load(_ key: StateKey) throws(EngineError) -> StoredState? {
         do {
@@ -126,7 +129,7 @@ extension ProcessStage where Store: ~Copyable {
         for timer in self.machine.host.timers { self.store.addTimer(at: timer, of: key) }
     }
 
-    /// Applies the changes of a call for a key that has named timers or is setting some.
+    /// Applies a call's changes to a key that has named timers or is setting one.
     private mutating func commitNamed(_ key: StateKey, _ stored: StoredState?, writtenAt: Int64, setsTimers: Bool) {
         for time in self.machine.host.timers where setsTimers {
             self.store.addTimer(at: time, of: key)

@@ -31,7 +31,7 @@ struct JoinOperation: Sendable {
         return min(max(time, -SliceGrid.timeLimit), SliceGrid.timeLimit)
     }
 
-    /// Returns whether no more records with this time are expected.
+    /// Returns whether the watermark has passed the given time by at least the allowed lateness.
     fileprivate func isOver(_ time: Int64, at watermark: Int64) -> Bool {
         watermark != WatermarkTracker.none && time + self.lateness <= watermark
     }
@@ -94,7 +94,7 @@ private struct JoinEntry {
 
 /// The progress of joining one record, which may take several steps.
 struct JoinProgress: ~Copyable {
-    /// The size of the key's state that is still needed, including the current record if it is kept.
+    /// The size in bytes of the key's unexpired state, including the current record if it will be buffered.
     fileprivate var neededBytes = 0
     fileprivate var neededUntil = WatermarkTracker.none
 
@@ -107,7 +107,7 @@ struct JoinProgress: ~Copyable {
     /// Whether a record has been only partially joined.
     var isOpen: Bool { self.offset != nil }
 
-    /// The number of pairs that may still be produced in this step.
+    /// The remaining number of joined pairs that the current step may produce.
     var pairsLeft = 0
 }
 
@@ -151,7 +151,7 @@ extension ProcessStage where Store: ~Copyable {
         }
     }
 
-    /// Computes how much state the key needs after this record, and until when.
+    /// Computes the size and expiry time that the key's state will have after this record is added.
     private mutating func measure(
         _ entry: JoinEntry,
         state: Bytes?,
@@ -173,7 +173,7 @@ extension ProcessStage where Store: ~Copyable {
         self.joining.neededUntil = max(self.joining.neededUntil, lastMatch)
     }
 
-    /// Adds the record to the key's state if it is still needed, and compacts the state if much of it has expired.
+    /// Adds the record to the key's state if it can still be matched, and compacts the state if much of it has expired.
     private mutating func keep(
         _ entry: JoinEntry,
         of key: StateKey,
@@ -220,7 +220,8 @@ extension ProcessStage where Store: ~Copyable {
         try self.reject(key, error, mark, at: entry.time, [entry.record])
     }
 
-    /// Emits the result of the join function for the record and each matching record of the other side.
+    /// Calls the join function for the given record and each matching record from the other side, and emits the
+    /// results.
     ///
     /// - Returns: False if the step ended before all records were examined.
     private mutating func makePairs(

@@ -21,11 +21,11 @@ enum ProcessSnapshot {
     static let chunkBytes = 1 << 20
 
     enum Content: UInt8 {
-        /// The stage's own state, without any keys.
+        /// A chunk with the stage's operator state and no keys.
         case stage = 0
-        /// A full snapshot of keys.
+        /// A chunk of a full snapshot of the keyed state.
         case everything = 1
-        /// Changed keys, which replace their entries in earlier chunks.
+        /// A chunk of changed keys, which supersede their entries in earlier chunks.
         case changes = 2
     }
 
@@ -194,9 +194,9 @@ struct ProcessSnapshotReader {
 }
 
 extension ProcessStage where Store: ~Copyable {
-    /// Takes a snapshot of the state that later changes do not affect.
+    /// Takes an immutable snapshot of the state.
     ///
-    /// - Important: The next snapshot must not be taken until this checkpoint is settled.
+    /// - Important: The next snapshot must not be taken until this checkpoint has completed or been aborted.
     package mutating func freeze(_ checkpoint: Int64) throws(EngineError) -> StageSnapshot {
         let stage = StatePiece(
             name: "stage",
@@ -217,10 +217,10 @@ extension ProcessStage where Store: ~Copyable {
         self.pieces.settle(checkpoint, isStored: isStored)
     }
 
-    /// Prepares the store for the approximate number of keys that this subtask will restore.
+    /// Reserves capacity in the state store for the approximate number of keys that this subtask will restore.
     package mutating func expect(keyCount: Int) { self.store.expect(keyCount: keyCount) }
 
-    /// Restores this subtask's keys from a snapshot that any subtask wrote, at any parallelism.
+    /// Restores this subtask's keys from a snapshot, which may have been written by any subtask at any parallelism.
     ///
     /// - Throws: An error if the bytes are not a snapshot of a keyed stage or the disk is full.
     package mutating func restore(_ snapshot: [UInt8]) throws(EngineError) {
@@ -233,8 +233,10 @@ extension ProcessStage where Store: ~Copyable {
         }
     }
 
-    /// Records that this subtask alone restored a piece and all earlier ones in full, so later checkpoints may reuse
-    /// it.
+    /// Marks a state piece as reusable by later incremental checkpoints.
+    ///
+    /// This subtask must have been the only one to restore that piece and all earlier pieces, and must have restored
+    /// them in full.
     package mutating func noteStored(_ id: PieceID, name: String, keyCount: Int) throws(EngineError) {
         guard name == KeyedPieces.name else { return }
         do {

@@ -11,7 +11,7 @@ enum ProcessOperation: Sendable {
     case join(JoinOperation)
 }
 
-/// The settings of a keyed stage for keys, metadata and time, which are independent of its operation.
+/// The key, metadata and time settings of a keyed stage, which are independent of the stage's operation.
 struct ProcessSettings: Sendable {
     /// Whether emitted records carry their key.
     let keepsKeys: Bool
@@ -20,7 +20,7 @@ struct ProcessSettings: Sendable {
     let carriesMetadata: Bool
     let nilKeys: NilKeyPolicy
 
-    /// The number of milliseconds by which records may be out of order.
+    /// The out-of-orderness bound for records, in milliseconds.
     let disorder: Int64
 }
 
@@ -55,7 +55,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     /// The pending lines for the dead-letter sink, or nil if there is no such sink.
     package let deadLetters: OutputBlock?
 
-    /// The join progress of the record at ``offset``.
+    /// The progress made in joining the record at ``offset``.
     var joining = JoinProgress()
 
     /// The number of records that a join dropped as late, because their matches may already have expired.
@@ -70,20 +70,22 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
 
     /// The number of records processed.
     ///
-    /// `nilKeyCount` counts those with a nil key under ``NilKeyPolicy/report``.
+    /// `nilKeyCount` is the number of records with a nil key, if the policy is ``NilKeyPolicy/report``.
     package private(set) var takenCount = 0
     package internal(set) var nilKeyCount = 0
 
-    /// The named timers of the key of the current call.
+    /// The named timers of the key that is being processed.
     var named = NamedTimers()
 
     /// The number of overdue timers that have fired before the record at ``offset``.
     var overdueCount = 0
 
-    /// The maximum number of rows or timers in one step, so that other work is not delayed.
+    /// The maximum number of rows or timers processed per step, which keeps the stage from delaying other work.
     static var callsPerStep: Int { 256 }
 
-    /// The size of the emitted records, in bytes, at which a step ends.
+    /// The limit on the bytes emitted per step.
+    ///
+    /// A step ends once its output exceeds this size.
     static var emittedBytesPerStep: Int { 1 << 20 }
 
     init(
@@ -124,14 +126,15 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
 
     // MARK: Input
 
-    /// Accepts a batch of records for the following steps to process.
+    /// Accepts a batch of records, which subsequent calls to ``step()`` process.
     package mutating func receive(_ batch: RecordBatch) {
         self.batch = batch
         self.offset = 0
     }
 
-    /// Whether the remaining input can be checkpointed separately, which is not the case in the middle of joining a
-    /// record.
+    /// Whether the stage is between two records, so that the remaining input can be checkpointed separately.
+    ///
+    /// This is false while a record is partially joined.
     package var isBetweenRecords: Bool { !self.joining.isOpen }
 
     /// Returns the received but unprocessed records as a channel state chunk, or nil if there are none.
@@ -142,7 +145,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
 
     /// Advances the watermark.
     ///
-    /// The following steps fire the timers that are due.
+    /// Subsequent calls to ``step()`` fire the timers that are due.
     package mutating func advance(to watermark: Int64) { self.watermark = max(self.watermark, watermark) }
 
     /// Restores the watermark from a checkpoint.
@@ -203,7 +206,9 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
         }
     }
 
-    /// Processes a record, and returns false if it must be continued in the next step.
+    /// Processes a record.
+    ///
+    /// Returns false if processing must continue in the next step.
     private mutating func take(
         _ record: Bytes,
         _ metadata: Bytes?,
@@ -240,9 +245,9 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
 
     // MARK: Duplicates
 
-    /// Returns whether no record with this key has passed within `within` of this time.
+    /// Returns true if no record with the given key was emitted less than `within` milliseconds before or after `time`.
     ///
-    /// The key's state holds the times of the records that have passed.
+    /// The key's state holds the event times of the emitted records.
     private mutating func isFirst(_ key: StateKey, at time: Int64, within: Int64, kept: Int64) -> Bool {
         self.times.removeAll()
         var latest = time
@@ -262,7 +267,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
         return true
     }
 
-    /// Returns whether no more records before this time are expected.
+    /// Returns whether the watermark indicates that no more records before the given time are expected.
     private func isPassed(_ time: Int64) -> Bool {
         self.watermark != WatermarkTracker.none && time - 1 <= self.watermark
     }
@@ -304,7 +309,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
         return true
     }
 
-    /// Drops some expired state, which no record or timer can access any longer.
+    /// Removes a bounded amount of expired state, which records and timers can no longer access.
     private mutating func dropSome() throws(EngineError) -> Bool {
         guard self.watermark != WatermarkTracker.end else { return false }
         let time: Int64
@@ -318,7 +323,9 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
 }
 
 extension TimedRow {
-    /// The single value of a row whose layout collects values.
+    /// The only value in this row.
+    ///
+    /// The row's layout must collect raw values rather than aggregate them.
     var onlyValue: Bytes {
         get throws(ValueDecodingError) {
             var reader = StateReader(self.states)

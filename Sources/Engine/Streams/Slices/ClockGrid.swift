@@ -13,9 +13,9 @@ struct ClockGrid: Hashable, Sendable {
     /// The number of consecutive grid windows in one sliding window.
     private let count: Int64
 
-    /// The description that is used to check state compatibility.
+    /// A description of the grid, used to check state compatibility.
     ///
-    /// It omits the zone's rules, because updated rules only move future window boundaries.
+    /// It omits the time zone's rules, because updated rules only move future window boundaries.
     var shape: String {
         let count = self.count == 1 ? "" : " in \(self.count)"
         return "window \(self.length) from \(self.offset) by the clock of \(self.zone.name)\(count)"
@@ -31,7 +31,7 @@ struct ClockGrid: Hashable, Sendable {
         self.count = window.count
     }
 
-    /// Returns the end of the last sliding window that contains a time.
+    /// Returns the end of the last sliding window that contains the given time.
     func lastEnd(holding time: Int64) -> Int64 {
         var end = self.window(holding: time).upperBound
         for _ in 1..<self.count { end = self.window(holding: end).upperBound }
@@ -45,7 +45,7 @@ struct ClockGrid: Hashable, Sendable {
         return start
     }
 
-    /// Returns the window that contains a time, as a half-open range of milliseconds since 1970.
+    /// Returns the window that contains the given time, as a half-open range of milliseconds since 1970.
     func window(holding time: Int64) -> Range<Int64> {
         let period = self.zone.period(at: TimeZoneRules.second(of: time))
         let local = time + Int64(period.type.offset) * 1_000
@@ -69,7 +69,7 @@ struct ClockGrid: Hashable, Sendable {
         return min(start, time)..<end
     }
 
-    /// Returns whether a clock change shifts the boundaries of windows of this size.
+    /// Returns whether the UTC offset change at the given second shifts the boundaries of windows of the given size.
     private func isCut(at second: Int64, _ size: Int64) -> Bool {
         let change = self.zone.period(at: second).type.offset - self.zone.period(at: second - 1).type.offset
         return Int64(change) * 1_000 % size != 0
@@ -77,7 +77,7 @@ struct ClockGrid: Hashable, Sendable {
 
     // MARK: Local time
 
-    /// Returns the index of the window that contains a local time.
+    /// Returns the index of the window that contains the given local time.
     private func number(of local: Int64) -> Int64 {
         let shifted = local - self.offset
         switch self.length {
@@ -129,7 +129,7 @@ extension ClockWindow {
 }
 
 extension CalendarTime {
-    /// Returns the month that contains a day, counted from January 1970.
+    /// Returns the month number of the given day, counted from January 1970.
     fileprivate static func month(of day: Int64) -> Int64 {
         // The estimate uses the average length of a month, and the loops correct its small error.
         var month = (day * 4_800 / 146_097) - 1

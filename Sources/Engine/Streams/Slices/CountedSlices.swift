@@ -1,4 +1,6 @@
-/// The slices of a window operator and their total size, which is updated incrementally from the slices that change.
+/// The time slices of a window operator, together with their total size.
+///
+/// The total is updated incrementally as slices change.
 struct CountedSlices {
     typealias Index = OrderedSlices<LayeredSlice>.Index
 
@@ -23,7 +25,7 @@ struct CountedSlices {
     func position(of start: Int64) -> Index { self.all.position(of: start) }
     func position(at start: Int64) -> Index? { self.all.position(at: start) }
 
-    /// Accesses a slice.
+    /// Accesses the slice at the given position.
     ///
     /// Objects that a slice references, such as tables, must be modified through this subscript so that the change is
     /// tracked.
@@ -35,7 +37,7 @@ struct CountedSlices {
         }
     }
 
-    /// Returns the positions of the slices that start in a time range.
+    /// Returns the positions of the slices that start in the given time range.
     func positions(from start: Int64, to end: Int64) -> [Index] {
         var positions: [Index] = []
         var position = self.position(of: start)

@@ -3,10 +3,11 @@ internal import CKernels
 /// A hash set of (key number, value) pairs for exact distinct counts.
 ///
 /// An entry is `[a, b, key number, address, next]`: the two words of the value, the address of its bytes if it is long,
-/// and the index plus one of the key's previous entry. Entries are found through a hash table of indices that is at
+/// and the one-based index of the key's previous entry. Entries are found through a hash table of indices that is at
 /// most half full. Each entry takes 40 bytes, plus 8 to 16 in the table, plus the bytes of a long value.
 ///
-/// A set that keeps duplicates has no hash table and accepts every value. Its consumer must then deduplicate them.
+/// A set that keeps duplicates has no hash table and accepts every value. Its consumer must then deduplicate the
+/// values.
 @safe
 struct DistinctValues: ~Copyable {
     private static let entryWords = 5
@@ -25,9 +26,9 @@ struct DistinctValues: ~Copyable {
     /// The initial table size, which is small because there are many sets and most are small.
     private static let tableCountInitial = 8
 
-    /// The maximum number of entries that are preallocated.
+    /// The maximum number of entries to preallocate.
     ///
-    /// Beyond it, a set grows on demand.
+    /// Beyond this limit, the set grows on demand.
     private static let expectedLimit = 1 << 20
 
     /// Creates an empty set.
@@ -68,7 +69,7 @@ struct DistinctValues: ~Copyable {
 
     /// Prefetches a key's newest entry, unless `newest` is 0.
     ///
-    /// `prefetchBytes` then prefetches that entry's bytes.
+    /// Call `prefetchBytes` afterwards to prefetch that entry's bytes.
     @inline(__always)
     func prefetchEntry(_ newest: UInt64) {
         if newest > 0 { unsafe weir_prefetch(self.entries + (Int(newest) - 1) * Self.entryWords) }
@@ -81,7 +82,7 @@ struct DistinctValues: ~Copyable {
         if let start = unsafe UnsafeRawPointer(bitPattern: address) { unsafe weir_prefetch(start) }
     }
 
-    /// Calls `body` with the words of each value of a key, newest first.
+    /// Calls `body` with the packed `KeyWords` form of each of a key's values, newest first.
     @inline(__always)
     func forEachKey(from newest: UInt64, _ body: (KeyWords) -> Void) {
         var position = newest
@@ -141,7 +142,9 @@ struct DistinctValues: ~Copyable {
         return unsafe Bytes(start: start, count: count)
     }
 
-    /// Calls `body` with each value of a key, newest first; its bytes are valid until `body` returns.
+    /// Calls `body` with each of a key's values, newest first.
+    ///
+    /// The bytes are valid only until `body` returns.
     func forEachValue(from newest: UInt64, _ body: (KeyWords, Bytes) -> Void) {
         var position = newest
         while position > 0 {
@@ -167,9 +170,9 @@ struct DistinctValues: ~Copyable {
         }
     }
 
-    /// Calls `body` with each value of a key, newest first.
+    /// Calls `body` with each of a key's values, newest first.
     ///
-    /// Bytes are passed only for long values and remain valid.
+    /// Bytes are passed only for values that are too long to store inline, and they remain valid after `body` returns.
     @inline(__always)
     func forEachStored(from newest: UInt64, _ body: (KeyWords, Bytes) -> Void) {
         var position = newest

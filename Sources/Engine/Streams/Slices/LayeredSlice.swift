@@ -1,14 +1,14 @@
 internal import WireFormat
 
-/// The keyed aggregate states of one slice, stored in layers from oldest to newest.
+/// The keyed aggregate states of one time slice, stored in layers from oldest to newest.
 ///
-/// A key's state is the merge of its states in all layers. A slice has one layer until it is checkpointed. A checkpoint
-/// freezes the existing layers, and later data goes into a new layer, which is exactly what the next checkpoint must
-/// write. When a checkpoint completes, its layers are merged into one incrementally.
+/// A key's state is obtained by merging its states from all layers. A slice has one layer until it is checkpointed. A
+/// checkpoint freezes the existing layers, and later data goes into a new layer, which is exactly what the next
+/// checkpoint must write. When a checkpoint completes, its layers are incrementally merged into one.
 ///
-/// Layers that must leave memory are written to disk unchanged; see ``SpilledTable``.
+/// Layers that are evicted from memory are written to disk unchanged; see ``SpilledTable``.
 ///
-/// Tables that skipped deduplication because their values rarely repeat remain separate layers if a rolling window
+/// Tables skip deduplication if their values rarely repeat. Such tables remain separate layers if a rolling window
 /// consumes them, since the window deduplicates anyway.
 ///
 /// A new slice has no layers and stores its first rows as they arrived; see ``PackedRows``.
@@ -21,13 +21,15 @@ struct LayeredSlice: HasStartTime {
 
         fileprivate(set) var content: Content
 
-        /// The pieces in completed checkpoints that together make up this layer, or none if it has not been stored.
+        /// The state pieces in completed checkpoints that make up this layer.
+        ///
+        /// The array is empty if the layer has not been checkpointed.
         fileprivate(set) var pieces: [StoredPiece] = []
 
-        /// The ID of the piece under which the layer is currently being written.
+        /// The ID of the state piece that this layer is being written to, or nil if it is not being checkpointed.
         fileprivate(set) var writing: PieceID?
 
-        /// Whether the layer's pieces are still being read into its table, which must not be accessed meanwhile.
+        /// Whether the layer is still being restored from a checkpoint, during which its table must not be accessed.
         fileprivate(set) var isRestoring = false
 
         fileprivate init(_ box: SliceBox) {
@@ -42,9 +44,9 @@ struct LayeredSlice: HasStartTime {
         /// The layer's memory use in bytes.
         var bytes: Int { self.box?.table.bytes ?? 0 }
 
-        /// The number of keys.
+        /// The number of keys in the layer.
         ///
-        /// During a restore, it is that of the largest piece, since pieces often share keys.
+        /// During a restore, this is the key count of the largest state piece, because pieces often share keys.
         var keyCount: Int {
             switch self.content {
             case .table where self.isRestoring: self.pieces.reduce(0) { max($0, $1.keyCount) }
@@ -53,14 +55,14 @@ struct LayeredSlice: HasStartTime {
             }
         }
 
-        /// Whether the layer is an in-memory table without duplicate values, into which others can be merged.
+        /// Whether the layer is a deduplicated in-memory table, so that other layers can be merged into it.
         fileprivate var isComplete: Bool { self.box?.table.isComplete ?? false }
 
         /// Whether the layer accepts more data.
         fileprivate var isOpen: Bool { self.pieces.isEmpty && self.writing == nil && self.isComplete }
     }
 
-    /// A piece in a completed checkpoint, with its number of keys.
+    /// The ID and key count of a state piece in a completed checkpoint.
     struct StoredPiece {
         let id: PieceID
         let keyCount: Int
@@ -69,21 +71,23 @@ struct LayeredSlice: HasStartTime {
     let start: Int64
     private(set) var layers: [Layer]
 
-    /// The slice's rows while it has no layers.
+    /// The slice's raw rows, which are stored here until the slice has a layer.
     private(set) var packed = PackedRows()
 
     /// Whether the slice's ``SliceMetrics`` may have changed since they were last added to the total.
     var isChanged = false
 
-    /// The layer that is being merged into its predecessor.
+    /// The layer that is being merged into its predecessor, and the progress of the merge.
     ///
-    /// The states of keys that have moved are zeroed in it.
+    /// The states of keys that have already been merged are zeroed in the source layer.
     private var moving: (source: Int, cursor: TableCursor)?
 
-    /// The number of layers above which new tables are always merged.
+    /// The maximum number of layers.
+    ///
+    /// Once it is reached, new tables are always merged into an existing layer.
     private static let layerLimit = 16
 
-    /// The maximum number of pieces in a layer before it is rewritten in full.
+    /// The maximum number of incremental state pieces that a layer accumulates before it is rewritten in full.
     private static let chainLimit = 16
 
     init(start: Int64, _ box: SliceBox) {
@@ -114,7 +118,7 @@ struct LayeredSlice: HasStartTime {
         self.layers = [Layer(box)]
     }
 
-    /// Creates a slice whose oldest layer is about to be restored from these pieces of a completed checkpoint.
+    /// Creates a slice whose oldest layer will be restored from the given pieces of a completed checkpoint.
     init(start: Int64, restoring pieces: [StoredPiece], into box: SliceBox) {
         self.init(start: start, box)
         self.layers[0].pieces = pieces
@@ -127,9 +131,9 @@ struct LayeredSlice: HasStartTime {
     /// Returns `restoringBox` for modification.
     mutating func openRestoring() -> SliceBox? { self.restoringBox }
 
-    /// Records that a piece has been read in full, if it belongs to this slice.
+    /// Records that the given state piece has been fully restored, if it belongs to this slice.
     ///
-    /// If `box` is given, the data restored so far becomes an ordinary layer, and the remaining pieces go into a new
+    /// If `box` is not nil, the data restored so far becomes an ordinary layer, and the remaining pieces go into a new
     /// layer after it.
     mutating func endRestoring(_ piece: PieceID, continuingIn box: SliceBox?) {
         guard let index = self.layers.firstIndex(where: \.isRestoring),
@@ -146,9 +150,9 @@ struct LayeredSlice: HasStartTime {
         self.layers.insert(next, at: index + 1)
     }
 
-    /// Ends the restore after all pieces of all slices have been read.
+    /// Finishes the restore after the state pieces of all slices have been read.
     ///
-    /// If the pieces are not kept, the next checkpoint rewrites their data.
+    /// If `keepsPieces` is false, the next checkpoint rewrites their data.
     mutating func endRestoring(keepingPieces keepsPieces: Bool) {
         for index in self.layers.indices {
             self.layers[index].isRestoring = false
@@ -158,7 +162,7 @@ struct LayeredSlice: HasStartTime {
 
     /// Returns the slice's size metrics.
     ///
-    /// Tables smaller than `least` are not spilled, as a spilled table uses memory too.
+    /// Tables smaller than `least` bytes do not count as spillable, because a spilled table also uses some memory.
     func metrics(spillingFrom least: Int) -> SliceMetrics {
         var metrics = SliceMetrics()
         metrics.bytes = Self.ownBytes + self.packed.bytes
@@ -180,7 +184,8 @@ struct LayeredSlice: HasStartTime {
 
     // MARK: Reading and writing
 
-    /// The slice's table, if it has exactly one, which has no duplicate values and is not being checkpointed.
+    /// The slice's only table, or nil unless there is exactly one table that is deduplicated and not being
+    /// checkpointed.
     var onlyBox: SliceBox? {
         guard self.layers.count == 1, self.layers[0].writing == nil, self.layers[0].isComplete else { return nil }
         return self.layers[0].box
@@ -236,9 +241,9 @@ struct LayeredSlice: HasStartTime {
         return box
     }
 
-    /// Merges up to `limit` keys of two adjacent layers that can be combined.
+    /// Merges up to `limit` keys from one layer into the preceding layer.
     ///
-    /// - Returns: False if no layers can be combined.
+    /// - Returns: False if no two adjacent layers can be merged.
     mutating func merge(limit: Int) -> Bool {
         guard let move = self.moving ?? self.nextMove else { return false }
         let source = move.source
@@ -293,17 +298,17 @@ struct LayeredSlice: HasStartTime {
 
     // MARK: Checkpoints
 
-    /// Adds the key counts of the slice's live pieces to the totals for each checkpoint.
+    /// Adds the key count of each state piece that this slice references to the total for that piece's checkpoint.
     func countPieces(into counts: inout [Int64: Int]) {
         for layer in self.layers {
             for piece in layer.pieces { counts[piece.id.checkpoint, default: 0] += piece.keyCount }
         }
     }
 
-    /// Returns the pieces of all layers, which then remain unchanged until the checkpoint is settled.
+    /// Freezes all layers and returns their state pieces.
     ///
-    /// `next` returns the ID for a new piece. `sparse` lists the checkpoints whose pieces are mostly unreferenced;
-    /// their remaining pieces are rewritten.
+    /// The layers remain unchanged until the checkpoint completes or is aborted. `next` returns the ID for a new piece.
+    /// `sparse` lists the checkpoints whose pieces are mostly unreferenced; their remaining pieces are rewritten.
     mutating func freeze(sparse: Set<Int64>, next: () -> PieceID) -> [StatePiece] {
         if self.moving != nil { _ = self.merge(limit: .max) }
         self.dropPieces(sparse: sparse)
@@ -353,17 +358,17 @@ struct LayeredSlice: HasStartTime {
         }
     }
 
-    /// Records that a completed checkpoint contains a piece that was restored.
+    /// Records that a restored state piece already exists in a completed checkpoint.
     ///
-    /// Data that was spilled during the restore is not divided like the checkpoint's pieces, so the next checkpoint
-    /// rewrites it.
+    /// Data that was spilled during the restore no longer corresponds to the checkpoint's pieces, so the next
+    /// checkpoint rewrites it.
     mutating func noteStored(_ piece: StoredPiece) {
         guard !self.isSpilled else { return }
         self.layers[0].pieces.append(piece)
     }
 }
 
-/// A frozen layer of a slice, for the checkpoint writer.
+/// An immutable layer of a time slice, which the checkpoint writer encodes.
 ///
 /// | bytes    | field of a chunk                                     |
 /// | -------- | ---------------------------------------------------- |

@@ -1,9 +1,9 @@
 internal import CKernels
 
-/// A table of the latest slice in which each value of a key appears, for as long as that slice is in the window.
+/// A hash table that maps each (key, value) pair to the latest time slice in the window that contains it.
 ///
-/// It is an open-addressing table of `[hash, a, b, key number, slice]` that is at most half full. A long value is
-/// identified by 152 bits of hash. Removal shifts the following entries back, so there are no tombstones.
+/// It is an open-addressing table of `[hash, a, b, key number, slice]` entries and is at most half full. A long value
+/// is identified by a 152-bit hash. Removal shifts the following entries back, so there are no tombstones.
 @safe
 struct OccurrenceTable: ~Copyable {
     private static let entryWords = 5
@@ -20,7 +20,9 @@ struct OccurrenceTable: ~Copyable {
         unsafe weir_table_free(self.entries, self.bytes)
     }
 
-    /// Allocates empty entries, using huge pages for a large table because access is random.
+    /// Allocates `count` empty entries.
+    ///
+    /// Large tables use huge pages, because they are accessed randomly.
     private static func allocate(_ count: Int) -> UnsafeMutablePointer<UInt64> {
         guard let memory = unsafe weir_table_allocate(count * Self.entryWords * 8) else {
             fatalError("cannot allocate a table of \(count) values: the system is out of memory")
@@ -52,7 +54,9 @@ struct OccurrenceTable: ~Copyable {
         }
     }
 
-    /// Prefetches the entry of a value, which spans one or two cache lines.
+    /// Prefetches the table entry for the given value.
+    ///
+    /// An entry spans one or two cache lines.
     @inline(__always)
     func prefetch(_ value: KeyWords, key: UInt64) {
         let words = unsafe self.entry(Int(truncatingIfNeeded: Self.hash(value, key)) & self.mask)
@@ -60,9 +64,11 @@ struct OccurrenceTable: ~Copyable {
         unsafe weir_prefetch(words + 4)
     }
 
-    /// Records that a key has a value in a slice, which must not be older than any slice entered before.
+    /// Records that the given key and value occur in a slice that is entering the window.
     ///
-    /// - Returns: Whether no other slice contains the value.
+    /// Slices must enter in chronological order.
+    ///
+    /// - Returns: True if no other slice in the window contains the value for this key.
     mutating func enter(_ value: KeyWords, key: UInt64, slice: Int64) -> Bool {
         if (self.count + 1) * 2 > self.mask + 1 { self.grow() }
         let hash = Self.hash(value, key)

@@ -3,9 +3,10 @@ protocol HasStartTime {
     var start: Int64 { get }
 }
 
-/// A collection of slices sorted by start time, with fast lookup, insertion and removal even for millions of slices.
+/// A collection of time slices sorted by start time, with fast lookup, insertion and removal even for millions of
+/// slices.
 ///
-/// The slices are stored in non-empty runs of at most ``runLimit``, so an update moves only part of one run.
+/// The slices are stored in non-empty runs of at most ``runLimit`` elements, so an update moves only part of one run.
 struct OrderedSlices<Slice: HasStartTime>: BidirectionalCollection {
     struct Index: Comparable {
         fileprivate var run: Int
@@ -41,7 +42,7 @@ struct OrderedSlices<Slice: HasStartTime>: BidirectionalCollection {
         _modify { yield &self.runs[index.run][index.offset] }
     }
 
-    /// Returns the position of the first slice that starts at or after a time.
+    /// Returns the position of the first slice that starts at or after the given time.
     func position(of start: Int64) -> Index {
         // The newest slices are requested most often.
         guard let newest = self.runs.last, let last = newest.last, last.start >= start else { return self.endIndex }
@@ -49,7 +50,7 @@ struct OrderedSlices<Slice: HasStartTime>: BidirectionalCollection {
         return Index(run: run, offset: Self.first(0, self.runs[run].count) { self.runs[run][$0].start >= start })
     }
 
-    /// Returns the position of the slice that starts exactly at a time.
+    /// Returns the position of the slice with the given start time, or nil if there is none.
     func position(at start: Int64) -> Index? {
         let position = self.position(of: start)
         return position < self.endIndex && self[position].start == start ? position : nil

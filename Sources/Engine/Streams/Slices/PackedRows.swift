@@ -1,15 +1,17 @@
 internal import WireFormat
 
-/// The rows of a small slice, stored as they arrived.
+/// The raw rows of a small time slice, stored in arrival order.
 ///
-/// A table would take several times as much memory, and when many windows are open, most of them stay this small.
+/// A hash table would use several times as much memory, and when many windows are open, most of them stay small.
 struct PackedRows {
     /// The row data.
     ///
     /// Rows start at multiples of 8 bytes, as in a ``RecordBatch``.
     private var words: [UInt64] = []
 
-    /// The maximum size of packed rows, above which a table is no larger.
+    /// The maximum size of the packed rows in bytes.
+    ///
+    /// Above this size, packing no longer saves memory compared with a table.
     private static let bytesLimit = 512
 
     var isEmpty: Bool { self.words.isEmpty }
@@ -18,7 +20,9 @@ struct PackedRows {
     var bytes: Int { self.words.isEmpty ? 0 : self.words.capacity * 8 + Self.headerBytes }
     private static let headerBytes = 32
 
-    /// The number of rows, which counts a key once for each time that it arrived.
+    /// The number of rows.
+    ///
+    /// A key that arrived several times is counted each time.
     var rowCount: Int {
         var count = 0
         unsafe self.withRows { rows, byteCount in
@@ -41,7 +45,7 @@ struct PackedRows {
         return true
     }
 
-    /// Appends the keys of a table, or returns false if they do not fit.
+    /// Appends the rows of the given table, or returns false if they do not fit.
     mutating func append(_ table: borrowing SliceTable) -> Bool {
         guard table.keyCount * RecordBatch.headerBytes <= Self.bytesLimit - self.words.count * 8 else { return false }
         let batch = RecordBatch(form: .states, capacity: Self.bytesLimit)

@@ -18,7 +18,7 @@ struct RollingWindow: ~Copyable {
         case counter(Int)
         case sum(Int)
         case distinct(Int, set: Int)
-        /// A state that is merged from the slices when the window fires.
+        /// A state that is not maintained incrementally, and is instead merged from the slices when the window fires.
         case gathered
     }
 
@@ -35,7 +35,9 @@ struct RollingWindow: ~Copyable {
     private var long: KeyTable
     private var store = ByteStore(firstChunkBytes: 4 << 10)
 
-    /// One table for each distinct state, stored behind a pointer to avoid reference counting and access checks.
+    /// One occurrence table for each distinct-count aggregate.
+    ///
+    /// The tables are accessed through a pointer to avoid reference counting and exclusivity checks.
     private let occurrences: UnsafeMutablePointer<OccurrenceTable>
     private var keyNumbers: UInt64 = 0
     private var liveCount = 0
@@ -45,7 +47,7 @@ struct RollingWindow: ~Copyable {
     /// Expired slices remain until the window advances.
     private var entered: [SlicedWindows.KeptSlice] = []
 
-    /// The queued values of the slice that is entering or leaving.
+    /// The distinct values from the entering or leaving slice that are queued while their table entries are prefetched.
     private var waiting = WaitingEntries<WaitingValue>()
     private var moving = (start: Int64(0), isEntering: true)
 
@@ -101,15 +103,15 @@ struct RollingWindow: ~Copyable {
         }
     }
 
-    /// Clears the window, so that all slices of the next window must enter it again.
+    /// Clears the window, so that the next window is rebuilt from all of its slices.
     mutating func reset() { self = RollingWindow(self.layout) }
 
-    /// Returns whether the window has advanced past a slice.
+    /// Returns whether the window has already advanced to or past the slice with the given start.
     ///
     /// Adding or changing such a slice invalidates the window.
     func hasPassed(_ start: Int64) -> Bool { self.entered.last.map { start <= $0.start } ?? false }
 
-    /// Removes the slices that start before a time.
+    /// Removes the slices that start before the given time.
     mutating func leaveAll(before first: Int64) {
         while let oldest = self.entered.first, oldest.start < first {
             self.leave(oldest.box, start: oldest.start)
@@ -120,9 +122,9 @@ struct RollingWindow: ~Copyable {
     /// The start of the newest slice in the window.
     var newest: Int64 { self.entered.last?.start ?? .min }
 
-    /// Adds all tables of a slice that starts after ``newest``.
+    /// Adds the tables of a slice that starts after ``newest``.
     ///
-    /// They must not change while they are in the window.
+    /// The tables must not change while they are in the window.
     mutating func enter(_ tables: [SlicedWindows.KeptSlice]) {
         for table in tables { self.enter(table.box, start: table.start) }
         self.entered += tables
@@ -174,7 +176,7 @@ struct RollingWindow: ~Copyable {
         self.takeWaiting()
     }
 
-    /// Adds or subtracts a key's states in a slice.
+    /// Adds one slice's states for a key to the window's totals, or subtracts them, depending on `sign`.
     private mutating func move(
         _ row: KeyedRow,
         of sets: [DistinctSet],
@@ -241,7 +243,7 @@ struct RollingWindow: ~Copyable {
 
     // MARK: Firing
 
-    /// The location of each column's result in a key's words, or nil if any result is not an integer.
+    /// The location of each column's result within a key's state, or nil if any result is not an integer.
     var wholeNumbers: [WholeNumber]? {
         var numbers: [WholeNumber] = []
         for (column, part) in zip(self.layout.columns, self.parts) {

@@ -1,6 +1,8 @@
 internal import WireFormat
 
-/// Slice tables in transit to a subtask in the same process, which adopts a table if it has none for that slice.
+/// Slice tables in transit to a subtask in the same process.
+///
+/// The receiver adopts a table if it has none for that slice.
 ///
 /// Isolation: one owner at a time, like ``RecordBatch``; the sender must drop its references to the tables.
 package final class ShippedTables {
@@ -23,7 +25,7 @@ package final class ShippedTables {
         self.rowCount += box.table.keyCount
     }
 
-    /// The same data as encoded rows, for a consumer outside this process, such as a later run.
+    /// The tables' contents encoded as rows, for a consumer outside this process, such as a later run.
     package var elements: [StreamElement] {
         var elements: [StreamElement] = []
         var buffer = ByteBuffer()

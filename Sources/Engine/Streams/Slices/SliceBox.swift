@@ -5,22 +5,24 @@ struct TableExpectation {
     private(set) var shortKeyCount = 0
     private(set) var valueCounts: [Int] = []
 
-    /// For each distinct state, whether its values repeat so rarely that deduplicating them before sending is wasted
-    /// work.
+    /// For each distinct-count aggregate, whether duplicates are so rare that removing them before sending is not
+    /// worthwhile.
     private(set) var areUnique: [Bool] = []
 
-    /// The number of consecutive tables since the last one that checked for duplicates.
+    /// The number of tables completed since the last check for duplicates.
     private var unseenCount = 0
 
-    /// The number of open slices above which new ones start small, since scattered times produce many slices with few
-    /// keys.
+    /// The number of open slices at which new slices are no longer presized.
+    ///
+    /// Widely scattered event times produce many slices with few keys each.
     private static let openLimit = 8
 
     func next(openCount: Int) -> TableExpectation { openCount < Self.openLimit ? self : TableExpectation() }
 
-    /// Updates the estimate from a table.
+    /// Updates the estimate from the given table.
     ///
-    /// It decays gradually, since a slice reopened for a few records is not typical.
+    /// The estimate decreases only gradually, because a slice that was reopened for a few records is not
+    /// representative.
     mutating func learn(from table: borrowing SliceTable) {
         self.shortKeyCount = Self.learned(table.short.count, self.shortKeyCount)
         for (index, set) in table.distincts.enumerated() {
@@ -36,7 +38,7 @@ struct TableExpectation {
         self.unseenCount = (self.unseenCount + 1) % Self.duplicateCheckInterval
     }
 
-    /// Returns whether the next table skips deduplication for a distinct state.
+    /// Returns whether the next table should skip deduplication for the given distinct-value set.
     func keepsRepeats(_ set: Int) -> Bool {
         self.unseenCount > 0 && set < self.areUnique.count && self.areUnique[set]
     }
@@ -46,27 +48,29 @@ struct TableExpectation {
     /// Smaller sets are cheap to deduplicate anyway.
     private static let minimumSampleCount = 256
 
-    /// Values are considered unique if fewer than one in this many is a duplicate.
+    /// The duplicate threshold.
+    ///
+    /// Values are treated as unique if the ratio of duplicates to values is below `1 / repeatLimit`.
     private static let repeatLimit = 4
     private static let duplicateCheckInterval = 16
 
     private static func learned(_ count: Int, _ known: Int) -> Int { max(count, known - known / 8) }
 }
 
-/// A reference to the table of a slice, which allows it to be passed between owners.
+/// A reference-type wrapper for a slice's table, so that the table can be passed between owners.
 final class SliceBox {
     var table: SliceTable
 
     /// Creates an empty table.
     ///
-    /// `isShipped` means that its states will be merged into another table before they are read.
+    /// `isShipped` indicates that the table's states will be merged into another table before they are read.
     init(_ layout: WindowLayout, expectation: TableExpectation = TableExpectation(), isShipped: Bool = false) {
         self.table = SliceTable(layout, expectation: expectation, isShipped: isShipped)
     }
 
-    /// Adds pairs that are buffered in a host.
+    /// Adds the selected key-value pairs from the map host's buffer to the table.
     ///
-    /// `times` is used only if the layout needs it.
+    /// `times` is used only if the layout needs event times.
     ///
     /// - Returns: The number of bytes by which the table grew.
     func add(_ pairs: PairSelection, of host: borrowing StreamMapHost, times: [Int64]) -> Int {
@@ -129,7 +133,7 @@ extension SliceTable {
 }
 
 extension SliceTable {
-    /// Prefetches the slots for a batch's strings in a set that does not fit in the CPU cache.
+    /// Prefetches the distinct-set slots for a batch's string values, if the set does not fit in the CPU cache.
     private mutating func fetch(
         _ column: WindowLayout.Column,
         _ set: DistinctSet,
@@ -150,7 +154,8 @@ extension SliceTable {
 }
 
 extension StreamMapHost {
-    /// Returns the key of a pair, with the address of its bytes if it is long.
+    /// Returns the key of the buffered pair at the given index, and the address of its bytes if it is too long to store
+    /// inline.
     @inline(__always)
     func key(_ index: Int) -> (KeyWords, UnsafeRawPointer?) {
         let key = unsafe self.pairs.keys[index]

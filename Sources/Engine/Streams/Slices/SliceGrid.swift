@@ -1,8 +1,8 @@
-/// The boundaries of the windows with a given size and slide, and of the slices that they consist of.
+/// The window boundaries for a given size and slide, and the boundaries of the time slices that make up the windows.
 ///
-/// All times are in milliseconds. A window starts at each `offset + k × slide` and ends, exclusively, `size` later.
-/// Every window start and end is a slice boundary. A window therefore consists of whole slices, and each record is
-/// aggregated once regardless of how many windows contain it.
+/// All times are in milliseconds. A window starts at each `offset + k × slide` and ends `size` later (exclusive). Every
+/// window start and end is a slice boundary. A window therefore consists of whole slices, and each record is aggregated
+/// once regardless of how many windows contain it.
 ///
 /// Source: Krishnamurthy et al., "On-the-fly sharing for streamed aggregation", 2006 (paired windows).
 package struct SliceGrid: Hashable, Sendable {
@@ -46,7 +46,7 @@ package struct SliceGrid: Hashable, Sendable {
 
     /// A description of the windows.
     ///
-    /// Two window states are compatible exactly if their descriptions are equal.
+    /// Two window states are compatible if and only if their descriptions are equal.
     var shape: String { self.clockGrid?.shape ?? "window \(self.size) every \(self.slide) from \(self.offset)" }
 
     /// Whether all windows have the same length and fixed boundaries.
@@ -69,7 +69,7 @@ package struct SliceGrid: Hashable, Sendable {
         self.clock = .none
     }
 
-    /// Returns the start of the latest window that starts at or before a time.
+    /// Returns the start of the latest window that starts at or before the given time.
     @inline(__always)
     private func lastStart(_ time: Int64) -> Int64 {
         let distance = time - self.offset
@@ -77,36 +77,36 @@ package struct SliceGrid: Hashable, Sendable {
         return time - (rest < 0 ? rest + self.slide : rest)
     }
 
-    /// Returns the start of the slice that contains a time.
+    /// Returns the start of the slice that contains the given time.
     @inline(__always)
     package func sliceStart(of time: Int64) -> Int64 {
         if let clock = self.clockGrid { return clock.window(holding: time).lowerBound }
         return max(self.lastStart(time), self.lastStart(time - self.size) + self.size)
     }
 
-    /// Returns the end of the slice that contains a time.
+    /// Returns the end of the slice that contains the given time.
     package func sliceEnd(of time: Int64) -> Int64 {
         if let clock = self.clockGrid { return clock.window(holding: time).upperBound }
         return min(self.lastStart(time), self.lastStart(time - self.size) + self.size) + self.slide
     }
 
-    /// Returns whether any window contains a time.
+    /// Returns whether any window contains the given time.
     ///
-    /// There are gaps if the slide is larger than the size.
+    /// There are gaps between windows if the slide is larger than the size.
     @inline(__always)
     package func contains(_ time: Int64) -> Bool {
         if self.clockGrid != nil { return true }
         return time - self.lastStart(time) < self.size
     }
 
-    /// Returns the end of the first window that contains a time, or of the next window if none does.
+    /// Returns the end of the first window that contains the given time, or of the next window if none does.
     @inline(__always)
     package func firstWindowEnd(holding time: Int64) -> Int64 {
         if let clock = self.clockGrid { return clock.window(holding: time).upperBound }
         return self.lastStart(time - self.size) + self.slide + self.size
     }
 
-    /// Returns the end of the last window that starts at or before a time.
+    /// Returns the end of the last window that starts at or before the given time.
     package func lastWindowEnd(holding time: Int64) -> Int64 {
         if let clock = self.clockGrid { return clock.lastEnd(holding: time) }
         return self.lastStart(time) + self.size
@@ -119,20 +119,20 @@ package struct SliceGrid: Hashable, Sendable {
         return end - self.size
     }
 
-    /// Returns the latest window end that is at or before a time.
+    /// Returns the latest window end at or before the given time.
     package func lastWindowEnd(by time: Int64) -> Int64 {
         if let clock = self.clockGrid { return clock.window(holding: time).lowerBound }
         return self.firstWindowEnd(holding: time) - self.slide
     }
 
-    /// Returns the first window end that is after a time.
+    /// Returns the first window end after the given time.
     package func windowEnd(after time: Int64) -> Int64 {
         self.firstWindowEnd(holding: time)
     }
 }
 
 extension SliceGrid {
-    /// Returns the slice that contains a time, with the properties that all of its times share.
+    /// Returns the bounds and window properties of the slice that contains the given time.
     func span(of time: Int64) -> SliceSpan {
         SliceSpan(
             start: self.sliceStart(of: time),
@@ -143,9 +143,9 @@ extension SliceGrid {
     }
 }
 
-/// A slice of a ``SliceGrid``.
+/// The time range of one slice in a ``SliceGrid``.
 ///
-/// Caching it avoids a division for consecutive records, which are usually in one slice.
+/// Consecutive records usually fall in the same slice, so caching the range avoids a division per record.
 struct SliceSpan {
     let start: Int64
     let end: Int64
@@ -154,7 +154,7 @@ struct SliceSpan {
 
     /// An empty span.
     ///
-    /// Its `isInWindow` is true, so that records are kept if windows are not sliced.
+    /// Its `isInWindow` is true, so that records are not dropped for window types that do not use slices.
     static let none = SliceSpan(start: 0, end: 0, isInWindow: true, firstWindowEnd: 0)
 
     @inline(__always)

@@ -50,7 +50,7 @@ extension SliceTable {
         }
     }
 
-    /// Appends every key with its encoded states.
+    /// Appends a row for each key, containing the key's encoded states.
     func appendRows(to rows: inout RowOutput, through buffer: inout ByteBuffer) {
         self.forEachRowFetched { row in
             buffer.removeAll()
@@ -112,7 +112,7 @@ extension SliceTable {
         try unsafe self.merge(rows: UnsafeRawPointer(batch.base), byteCount: batch.count, arena: &arena)
     }
 
-    /// Merges rows that have the same memory layout as those of a batch.
+    /// Merges rows from raw memory, which must be laid out as in a ``RecordBatch``.
     mutating func merge(
         rows start: UnsafeRawPointer,
         byteCount count: Int,
@@ -153,7 +153,7 @@ extension SliceTable {
         }
     }
 
-    /// Merges `count` rows in ``SnapshotFormat`` from a reader, skipping keys whose hash is not `wanted`.
+    /// Reads and merges `count` rows in ``SnapshotFormat``, skipping keys for whose hash `wanted` returns false.
     ///
     /// - Throws: The same errors as ``merge(_:into:arena:)``.
     mutating func merge(
@@ -186,7 +186,7 @@ extension SliceTable {
         self.short.prefetchAll(row.key.hash)
     }
 
-    /// Prefetches the slot of a row and returns the size of the row.
+    /// Prefetches the table slot for the given row and returns the row's size.
     @inline(__always)
     private func fetch(_ row: RecordRow) -> Int {
         if row.keyBytes == 0 { self.short.prefetch(KeyWords(a: row.a, b: row.b).hash) }

@@ -116,7 +116,8 @@ extension SliceTable {
         unsafe self.keep(Self.value(at: node), time: Int64(bitPattern: others[0]), in: words, takesLast: takesLast)
     }
 
-    /// Stores an encoded value if its time makes it the new first or last value.
+    /// Updates a `first` or `last` aggregate with the given encoded value if its event time is earlier or later,
+    /// respectively.
     mutating func keep(_ value: Bytes, time: Int64, in words: UnsafeMutablePointer<UInt64>, takesLast: Bool) {
         let held = unsafe Int64(bitPattern: words[0])
         if unsafe words[1] != 0 {
@@ -126,7 +127,7 @@ extension SliceTable {
         unsafe self.keep(value, in: words)
     }
 
-    /// Returns the encoding that ``keep(_:in:)`` stored.
+    /// Returns the encoded value that ``keep(_:in:)`` stored at the given address.
     static func value(at node: UnsafeRawPointer) -> Bytes {
         let count = unsafe Int(node.load(as: UInt32.self))
         return unsafe Bytes(start: (node + 8).assumingMemoryBound(to: UInt8.self), count: count)

@@ -1,11 +1,11 @@
-/// The top-N state of a key, which is a linked list of somewhat more than the N largest values.
+/// The top-N state of a key: a linked list that contains the N largest values and is pruned periodically.
 ///
-/// | word | of a key                                                              |
+/// | word | content                                                               |
 /// | ---: | --------------------------------------------------------------------- |
 /// |  0–2 | the list: address of the first value, address of the last, count      |
 /// |  3–4 | an integer lower bound on the N largest values, and whether it is set |
 extension SliceTable {
-    /// Adds a value if it may be among the largest.
+    /// Adds a value to a top-N state, unless it is known to be too small.
     mutating func addRanked(
         _ value: Value,
         _ encoding: Bytes?,

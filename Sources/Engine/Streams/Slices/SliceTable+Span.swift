@@ -1,6 +1,6 @@
 /// The span state, which tracks the earliest and latest event time of a key.
 ///
-/// | word | of a key                                            |
+/// | word | content                                             |
 /// | ---: | --------------------------------------------------- |
 /// |    0 | 1 if a time has been recorded                       |
 /// | 1, 2 | the earliest time, the latest time                  |

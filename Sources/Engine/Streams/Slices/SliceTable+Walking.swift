@@ -1,11 +1,13 @@
 extension SliceTable {
-    /// The number of keys whose values are prefetched together, roughly the number of loads a CPU can have in flight.
+    /// The number of keys whose values are prefetched together.
+    ///
+    /// It roughly matches the number of memory loads that a CPU can have in flight.
     private static var keysFetched: Int { 32 }
 
     /// Calls `body` with every key and its states.
     ///
     /// The newest distinct values of upcoming keys are prefetched, because they are scattered across sets that do not
-    /// fit in the CPU cache. `ahead` is called with each key at prefetch time. `withBytes` is whether `body` reads the
+    /// fit in the CPU cache. `ahead` is called with each key at prefetch time. Set `withBytes` if `body` reads the
     /// bytes of long values.
     func forEachRowFetched(
         withBytes: Bool = true,
@@ -27,7 +29,7 @@ extension SliceTable {
         }
     }
 
-    /// The state offset and set index of each distinct state whose set does not fit in the CPU cache.
+    /// The state offset and set index of each distinct-count aggregate whose set does not fit in the CPU cache.
     private var fetchedDistincts: [(offset: Int, set: Int)] {
         self.layout.columns.compactMap { column in
             guard case .distinct(let set) = column.storage, !self.distincts[set].isCached else { return nil }
@@ -51,7 +53,7 @@ extension SliceTable {
         for index in 0..<count { unsafe body(block[index]) }
     }
 
-    /// Returns the reference to a key's newest value in a distinct state.
+    /// Returns the one-based index of the key's newest entry in a distinct-value set, or 0 if it has none.
     private static func newest(_ row: KeyedRow, _ offset: Int) -> UInt64 {
         unsafe row.payload.assumingMemoryBound(to: UInt64.self)[offset + 2]
     }

@@ -1,6 +1,7 @@
 internal import JobPlan
 
-/// A hash table of the ``WindowLayout`` states of each key in one slice or window.
+/// A hash table that maps each key in one time slice or window to its aggregate states, as laid out by
+/// ``WindowLayout``.
 ///
 /// The table owns all of its memory, so a slice can be freed as a whole once its windows have closed.
 @safe
@@ -11,7 +12,7 @@ struct SliceTable: ~Copyable {
     var store = ByteStore(firstChunkBytes: 256)
     let distincts: [DistinctSet]
 
-    /// The number of key numbers that have been assigned for use in distinct sets.
+    /// The counter used to assign the numbers that identify keys in the distinct-value sets.
     private var keyNumbers: UInt64 = 0
 
     /// Creates an empty table.
@@ -44,17 +45,19 @@ struct SliceTable: ~Copyable {
         }
     }
 
-    /// The initial slot counts, which are small because there are many slices, often small and mostly without long
-    /// keys.
+    /// The initial slot counts.
+    ///
+    /// They are low because there are many slices, which are often small and rarely have long keys.
     private static let slotCountInitial = 4
     private static let longSlotCountInitial = 2
 
-    /// The maximum number of slots that are preallocated.
+    /// The maximum number of slots to preallocate.
     ///
-    /// Beyond it, a table grows on demand.
+    /// Beyond this limit, the table grows on demand.
     private static let slotCountExpected = 1 << 20
 
-    /// Returns the slot count for an expected number of keys, with some headroom to avoid growing for the last few.
+    /// Returns the slot count for the expected number of keys, with headroom so that a few extra keys do not force a
+    /// resize.
     private static func slotCount(for keyCount: Int) -> Int {
         let count = KeyTable.denseSlotCount(forKeys: keyCount + keyCount / 16, least: Self.slotCountInitial)
         return min(count, Self.slotCountExpected)
@@ -162,7 +165,7 @@ struct SliceTable: ~Copyable {
         column.aggregate.skipsNil && value.rawTag == Value.Tag.nil.rawValue
     }
 
-    /// Returns the value with its text pointing into `encoding`, where it follows the tag byte.
+    /// Returns a copy of the value whose text points into `encoding`, just after the tag byte.
     private static func inline(_ value: Value, _ encoding: Bytes?) -> Value {
         guard let encoding, value.isStringOrLongInteger else { return value }
         return Value(value.tag, text: encoding.slice(1, encoding.count))
@@ -205,7 +208,7 @@ struct SliceTable: ~Copyable {
         return true
     }
 
-    /// Merges a state that another table or subtask aggregated, copying any text.
+    /// Merges an aggregate state from another table or subtask, copying any strings that it references.
     mutating func mergeWide(
         _ other: AggregateState,
         into words: UnsafeMutablePointer<UInt64>,
@@ -248,14 +251,14 @@ struct SliceTable: ~Copyable {
         return state
     }
 
-    /// Returns a number column's state in either representation.
+    /// Returns a numeric column's full aggregate state, whether it is stored in compact or full form.
     ///
-    /// Any text in it is still owned by the table.
+    /// Any strings that it references are still owned by the table.
     static func numberState(_ words: UnsafePointer<UInt64>, _ column: WindowLayout.Column) -> AggregateState {
         unsafe Self.wideState(words)?.pointee ?? Self.narrowState(words, column)
     }
 
-    /// Copies a textual minimum or maximum into this table if it is stored elsewhere.
+    /// Copies the state's minimum and maximum strings into this table's storage, unless they are already there.
     private mutating func keepTexts(of state: inout AggregateState) {
         let minimum = self.kept(state.minimumText)
         let maximum = self.kept(state.maximumText)
@@ -286,7 +289,7 @@ struct SliceTable: ~Copyable {
         }
     }
 
-    /// Stores the value of an ordered state as its length, capacity and encoding.
+    /// Stores the value of a `first` or `last` aggregate as its length, capacity and encoding.
     ///
     /// The previous value's storage is reused if it is large enough, so that memory does not grow with every record.
     mutating func keep(_ encoding: Bytes, in words: UnsafeMutablePointer<UInt64>) {
@@ -340,7 +343,7 @@ struct SliceTable: ~Copyable {
         unsafe ValueSketch.add(hash, to: self.sketch(words))
     }
 
-    /// Returns the registers of a sketch, allocating them if necessary.
+    /// Returns the registers of a HyperLogLog sketch, allocating them if necessary.
     mutating func sketch(_ words: UnsafeMutablePointer<UInt64>) -> UnsafeMutablePointer<UInt8> {
         if let registers = unsafe UnsafeMutablePointer<UInt8>(bitPattern: UInt(words[0])) { return unsafe registers }
         let space = unsafe self.store.reserve(ValueSketch.registerCount, alignment: ByteStore.lineBytes)
@@ -362,7 +365,7 @@ struct SliceTable: ~Copyable {
         body(&self, buffer.bytes)
     }
 
-    /// Calls `body` with the words of a value as a key, and with its text or canonical encoding.
+    /// Calls `body` with the value's packed `KeyWords` form and with its text or canonical encoding.
     private static func withKey(_ value: Value, _ encoding: Bytes?, _ body: (KeyWords, Bytes) -> Void) {
         if let encoding, value.isTextKey {
             let text = encoding.slice(1, encoding.count)

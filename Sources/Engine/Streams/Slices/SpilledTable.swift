@@ -12,21 +12,21 @@ struct SpilledTable: Sendable {
     /// The size on disk in bytes.
     let storedBytes: Int64
 
-    /// The run of each partition, or nil if the partition is empty.
+    /// The on-disk run of rows for each partition, or nil if the partition is empty.
     private let runs: [SortedRun?]
 
     /// The number of partitions.
     ///
-    /// State can exceed memory by this factor before one partition of a window does not fit.
+    /// A window's state can be this many times larger than memory before a single partition no longer fits.
     static let partitionCount = 64
 
-    /// Returns the partition of a hash.
+    /// Returns the partition for the given hash.
     ///
-    /// It uses bits that select neither table slots nor subtasks, to avoid clustering.
+    /// To avoid clustering, it uses hash bits that are not used to select table slots or subtasks.
     @inline(__always)
     private static func partition(_ hash: UInt64) -> Int { Int(hash &>> 32) & (Self.partitionCount - 1) }
 
-    /// A trivial routing, since the rows are unordered.
+    /// A placeholder routing with a single partition, which suffices because the rows are unordered.
     private static let routing = Routing(keyGroupCount: 1, partitionCount: 1, subtaskCount: 1)
 
     /// Writes a table to disk.
@@ -48,9 +48,9 @@ struct SpilledTable: Sendable {
 
     func hasKeys(inPartition partition: Int) -> Bool { self.runs[partition] != nil }
 
-    /// Calls `body` with the key and encoded states of each row in a partition.
+    /// Calls `body` with the key and encoded states of each row in the given partition.
     ///
-    /// They are valid only during the call.
+    /// The arguments are valid only during the call.
     func forEachRow<Failure: Error>(
         ofPartition partition: Int,
         _ body: (KeyedRow, Bytes) throws(Failure) -> Void
@@ -130,7 +130,7 @@ private final class SpilledPartitionWriter {
     }
 }
 
-/// A spilled layer of a slice, for the checkpoint writer.
+/// A spilled layer of a time slice, which the checkpoint writer encodes.
 struct FrozenSpilledSlice: FrozenState {
     let start: Int64
     let table: SpilledTable

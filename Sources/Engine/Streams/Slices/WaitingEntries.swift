@@ -1,4 +1,6 @@
-/// A small queue of entries that wait while their memory is prefetched from a table larger than the CPU cache.
+/// A small queue that defers work on entries while their memory is prefetched.
+///
+/// It is used for tables that are larger than the CPU cache.
 @safe
 struct WaitingEntries<Entry>: ~Copyable {
     /// The storage, which is allocated on the first append.

@@ -33,7 +33,7 @@ final class ColdChanges {
         self.chunkCount += 1
     }
 
-    /// Returns the table key for a chunk number.
+    /// Returns the table key for the given chunk number.
     private static func key(_ number: UInt64) -> [UInt8] {
         [self.mark] + (0..<8).reversed().map { UInt8(truncatingIfNeeded: number >> (8 * UInt64($0))) }
     }
@@ -60,7 +60,7 @@ final class ColdChanges {
     }
 }
 
-/// The chunks of a change log in a snapshot of a table.
+/// The chunks of a change log, as captured in a table snapshot.
 private struct FrozenChunks: FrozenState {
     let snapshot: any ColdSnapshot
     let range: ColdRange

@@ -1,4 +1,4 @@
-/// A fixed-size Bloom filter that rules out most keys that are not on disk.
+/// A fixed-size Bloom filter that avoids most disk lookups for absent keys.
 ///
 /// Its false positive rate rises with the number of keys. Keys are never removed, so with high key turnover it degrades
 /// until only the table's own filters remain effective.
@@ -17,7 +17,7 @@ struct ColdFilter: ~Copyable {
     /// Each is selected by nine bits of the hash.
     private static let bitCount = 4
 
-    /// Creates a filter of `bytes` bytes, rounded down to whole cache lines but at least one.
+    /// Creates a filter of the given size, rounded down to whole cache lines, with a minimum of one line.
     init(bytes: Int) {
         let lineCount = max(bytes / (Self.wordsPerLine * MemoryLayout<UInt64>.stride), 1)
         self.lineCount = UInt64(lineCount)

@@ -42,7 +42,9 @@ struct ColdQueue: ~Copyable {
         self.mark = mark
     }
 
-    /// Returns true if it is certain that no entry is due by a time.
+    /// Returns true if no entry can be due by the given time.
+    ///
+    /// A false result does not guarantee that an entry is due.
     func isEmpty(upTo time: Int64) -> Bool { self.earliest > time }
 
     private func bytes(of place: Place) -> [UInt8] {
@@ -80,9 +82,9 @@ struct ColdQueue: ~Copyable {
         self.doneCount = 0
     }
 
-    /// Returns the earliest entry that is due by a time.
+    /// Returns the earliest entry that is due by the given time.
     ///
-    /// If it has to read, it first commits the table's pending writes.
+    /// If this requires reading from the table, pending writes are committed first.
     mutating func first(upTo time: Int64, of table: any ColdTable) throws(SpillError) -> Place? {
         if self.doneCount == self.ahead.count, self.earliest <= time { try self.readAhead(of: table) }
         guard self.doneCount < self.ahead.count else { return nil }

@@ -1,4 +1,4 @@
-/// The lower tier of a ``TieredStateStore``, which stores keyed state and timers in a table on disk.
+/// The disk tier of a ``TieredStateStore``, which stores keyed state and timers in a key-value table.
 ///
 /// | table key                    | value                                                                               |
 /// | ---------------------------- | ----------------------------------------------------------------------------------- |
@@ -18,7 +18,7 @@ final class ColdStates {
     var timers = ColdQueue(mark: 2)
     var expiries = ColdQueue(mark: 3)
 
-    /// The number of keys that have a record.
+    /// The number of keys stored on disk.
     private(set) var keyCount = 0
     private(set) var spills = StateSpills()
     private(set) var metrics: (memoryBytes: Int, storedBytes: Int64) = (0, 0)
@@ -34,12 +34,12 @@ final class ColdStates {
     /// The number of bytes that are batched before a commit.
     private static let batchBytes = 1 << 20
 
-    /// The buffer capacity that is retained after a large state.
+    /// The maximum capacity that a buffer retains after holding a large state.
     private static let bufferBytesLimit = 1 << 20
 
-    /// Creates the tier.
+    /// Creates the disk tier.
     ///
-    /// `filterBytes` is the size of the Bloom filter that rules out keys without a record.
+    /// `filterBytes` is the size of the Bloom filter that avoids disk lookups for absent keys.
     init(_ table: any ColdTable, expires: Bool, filterBytes: Int) {
         self.table = table
         self.expires = expires
@@ -57,7 +57,9 @@ final class ColdStates {
 
     // MARK: Reading
 
-    /// Returns the record of a key, which is valid until the next call.
+    /// Returns the stored record for the given key, or nil if there is none.
+    ///
+    /// The record is valid until the next call.
     func record(of key: StateKey) throws(SpillError) -> ColdRecord? {
         guard self.filter.mayContain(key.words.hash) else { return nil }
         self.setKey(key)
@@ -68,7 +70,7 @@ final class ColdStates {
 
     // MARK: Writing
 
-    /// Adds an entry of the upper tier to the next write batch if it has changed.
+    /// Adds the given entry from the memory tier to the next write batch, if the entry has changed.
     ///
     /// - Returns: Whether the key is now in the expiry queue.
     func put(_ number: Int, of upper: borrowing MemoryStateStore) throws(SpillError) -> Bool {
@@ -97,7 +99,7 @@ final class ColdStates {
         return isQueued
     }
 
-    /// Replaces the record of a key that is not in the upper tier.
+    /// Replaces the stored record for a key that is not in the memory tier.
     func put(_ record: ColdRecord, of key: StateKey) {
         self.setKey(key)
         self.value.removeAll(capacityLimit: Self.bufferBytesLimit)
@@ -128,7 +130,7 @@ final class ColdStates {
         try self.table.commit()
     }
 
-    /// Commits the writes at the end of a round of evictions.
+    /// Commits the pending writes at the end of an eviction round.
     func endRound() throws(SpillError) {
         if let count = self.changes?.keyCount, count > self.mostChanges {
             self.changes?.removeAll(from: self.table)
@@ -163,7 +165,7 @@ final class ColdStates {
     }
 }
 
-/// The encoding of a key in the table: one byte that is 1 for text and 0 otherwise, followed by the key's bytes.
+/// The on-disk encoding of a key: one byte that is 1 for text and 0 otherwise, followed by the key's bytes.
 enum ColdKey {
     static func append(_ key: StateKey, to buffer: inout ByteBuffer) {
         buffer.append(key.words.isText ? 1 : 0)
@@ -244,7 +246,7 @@ extension SpillError {
     }
 }
 
-/// A snapshot of the states and timers on disk, for the checkpoint writer.
+/// A snapshot of the on-disk states and timers, which the checkpoint writer encodes.
 struct FrozenKeys: FrozenState {
     let snapshot: any ColdSnapshot
 

@@ -1,4 +1,4 @@
-/// The disk storage in which keyed stages put states and timers that do not fit in memory.
+/// The disk storage to which keyed stages spill states and timers that do not fit in memory.
 package protocol ColdTier: Sendable {
     /// Creates an empty table on disk, which is deleted when its last reference is released or the process exits.
     ///
@@ -17,10 +17,14 @@ package protocol ColdTable: AnyObject, Sendable {
     /// - Returns: False if the key is absent.
     func read(_ key: Bytes, into value: inout ByteBuffer) throws(SpillError) -> Bool
 
-    /// Sets the value of a key, which takes effect at the next commit.
+    /// Sets the value for the given key.
+    ///
+    /// The write takes effect at the next commit.
     func put(_ key: Bytes, _ value: Bytes)
 
-    /// Deletes a key if it exists, which takes effect at the next commit.
+    /// Deletes the given key if it exists.
+    ///
+    /// The deletion takes effect at the next commit.
     func remove(_ key: Bytes)
 
     /// Commits the pending writes atomically.
@@ -64,7 +68,7 @@ package protocol ColdCursor: AnyObject {
 
     /// The current key.
     ///
-    /// It and `value` are valid until the cursor advances.
+    /// Both `key` and `value` are valid until the cursor advances.
     var key: Bytes { get }
     var value: Bytes { get }
 

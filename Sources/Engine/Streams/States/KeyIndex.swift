@@ -42,7 +42,7 @@ struct KeyIndex: ~Copyable {
     /// Prefetches the slot at which a search for this hash starts.
     func prefetch(hash: UInt64) { unsafe weir_prefetch(self.slots + self.home(hash)) }
 
-    /// Returns the entry number with this hash that satisfies the predicate.
+    /// Returns the entry number that has the given hash and satisfies the predicate, or nil if there is none.
     func find(hash: UInt64, where matches: (Int) -> Bool) -> Int? {
         var position = self.home(hash)
         while true {

@@ -1,4 +1,4 @@
-/// The chain of checkpoint pieces that holds a store's keys: one full snapshot followed by incremental changes.
+/// The chain of incremental checkpoint data for a state store: one full snapshot followed by deltas.
 struct KeyedPieces {
     private struct Piece {
         var id: PieceID
@@ -9,16 +9,16 @@ struct KeyedPieces {
         var content: (any FrozenState)?
     }
 
-    /// The name of every piece.
+    /// The name under which every piece in the chain is stored in a checkpoint.
     static let name = "keys"
 
     /// The pieces, in restore order.
     private var pieces: [Piece] = []
 
-    /// The maximum number of pieces before a new full snapshot is written.
+    /// The maximum length of the chain before a new full snapshot is written.
     private static let chainLimit = 16
 
-    /// Returns the pieces for a checkpoint, numbering the new ones from `firstIndex`.
+    /// Returns the state pieces that make up the given checkpoint, numbering new pieces from `firstIndex`.
     mutating func freeze<Store: KeyedStateStore & ~Copyable>(
         _ store: inout Store,
         _ checkpoint: Int64,
@@ -46,9 +46,9 @@ struct KeyedPieces {
         }
     }
 
-    /// Returns whether the chain can take another incremental piece.
+    /// Returns whether another delta can be appended to the chain.
     ///
-    /// It must be shorter than the limit and contain at most twice as many keys as the store.
+    /// The chain must be shorter than the limit and contain at most twice as many keys as the store.
     private func takesChanges<Store: KeyedStateStore & ~Copyable>(of store: borrowing Store) -> Bool {
         guard !self.pieces.isEmpty, self.pieces.count < Self.chainLimit else { return false }
         return self.pieces.reduce(0) { $0 + $1.keyCount } <= 2 * store.keyCount
@@ -64,7 +64,7 @@ struct KeyedPieces {
         }
     }
 
-    /// Records that a piece and all earlier ones have been restored.
+    /// Records that the given state piece and all earlier pieces have been restored.
     mutating func noteStored<Store: KeyedStateStore & ~Copyable>(
         _ id: PieceID,
         keyCount: Int,

@@ -1,8 +1,7 @@
 /// The storage for the keyed state and timers that programs create.
 ///
-/// A key has at most one state and any number of timers at distinct times. Stages are generic over their store, which
-/// is
-/// either ``MemoryStateStore`` or ``TieredStateStore``. The latter spills to disk what does not fit in memory.
+/// A key has at most one state and any number of timers at distinct times. Stages are generic over their store,
+/// which is either ``MemoryStateStore`` or ``TieredStateStore``. The latter spills to disk when memory is full.
 ///
 /// ## Call sequence
 /// Call ``fetch(_:)`` before any other operation on a key, unless ``nextTimer(upTo:)`` returned the key. The key then
@@ -11,7 +10,7 @@ package protocol KeyedStateStore: ~Copyable {
     /// Preallocates space for the expected number of keys, if the store is empty and they fit in memory.
     mutating func expect(keyCount: Int)
 
-    /// Prefetches into the CPU cache the memory that ``fetch(_:)`` will soon read for a key.
+    /// Prefetches the given key's memory into the CPU cache, ahead of a call to ``fetch(_:)``.
     func prefetch(_ key: StateKey)
 
     /// Loads a key's state and timers, so that later operations on it need no disk access.
@@ -23,12 +22,10 @@ package protocol KeyedStateStore: ~Copyable {
     /// Returns the state of a key, which is valid until the store changes.
     func state(of key: StateKey) -> StoredState?
 
-    /// Replaces the state of a key.
+    /// Replaces the state of the given key.
     ///
-    /// `value` may point into the store.
-    ///
-    /// `writtenAt` is the event time from which expiry is measured. It must not be earlier than that of the previous
-    /// state.
+    /// `value` may point into the store. `writtenAt` is the event time from which expiry is measured, and must not be
+    /// earlier than that of the previous state.
     mutating func setState(of key: StateKey, to value: Bytes, writtenAt: Int64)
 
     /// Appends bytes to the state of a key, creating the state if necessary.
@@ -43,23 +40,23 @@ package protocol KeyedStateStore: ~Copyable {
     /// Setting an existing timer has no effect.
     mutating func addTimer(at time: Int64, of key: StateKey)
 
-    /// Returns the earliest timer that is due by a time, without removing it.
+    /// Returns the earliest timer that is due by the given time, without removing it.
     ///
-    /// Its key is valid until the store changes.
+    /// The timer's key is valid until the store changes.
     mutating func nextTimer(upTo time: Int64) throws(SpillError) -> KeyedTimer?
 
     /// Removes the timer that ``nextTimer(upTo:)`` last returned.
     ///
-    /// Nothing may have been removed in between.
+    /// Nothing else may be removed between the two calls.
     mutating func removeTimer(_ timer: KeyedTimer)
 
-    /// Removes the timer of a key at a time, if it has one.
+    /// Removes the key's timer for the given time, if there is one.
     mutating func removeTimer(at time: Int64, of key: StateKey)
 
     /// Returns the number of timers that a key has.
     func timerCount(of key: StateKey) -> Int
 
-    /// Drops some of the states that were written at or before a time.
+    /// Removes a bounded number of the states that were written at or before the given time.
     ///
     /// - Returns: False if no such states remain.
     mutating func dropSome(writtenUpTo time: Int64) throws(SpillError) -> Bool
@@ -75,7 +72,9 @@ package protocol KeyedStateStore: ~Copyable {
     /// - Returns: Nil if changes were not tracked or most keys have changed. The caller must then take a full snapshot.
     mutating func freezeChanges() throws(SpillError) -> FrozenChanges?
 
-    /// Starts tracking changes, given that checkpoints already contain the current contents.
+    /// Starts tracking changes.
+    ///
+    /// The store's current contents must already be checkpointed.
     mutating func noteChanges() throws(SpillError)
 
     /// The memory use in bytes.
@@ -104,7 +103,7 @@ extension KeyedStateStore where Self: ~Copyable {
 @safe
 package struct StateKey {
     let words: KeyWords
-    /// The bytes of a long key.
+    /// The address of the key's bytes, or nil if the key is short enough to be stored inline.
     let longKey: UnsafeRawPointer?
 
     init(_ words: KeyWords, longKey: UnsafeRawPointer?) {
@@ -119,13 +118,13 @@ package struct StateKey {
         return try unsafe KeyedRow(key: self.words, longKey: self.longKey, payload: payload).value(in: &arena)
     }
 
-    /// Appends the encoding of the key as a value.
+    /// Appends the key to the buffer, encoded as a value.
     func appendEncoding(to buffer: inout ByteBuffer) {
         if self.words.isText { buffer.append(ValueCodec.Mark.string) }
         self.appendBytes(to: &buffer)
     }
 
-    /// Appends the bytes of the text or encoding.
+    /// Appends the key's raw bytes: its text if it is a string, and otherwise its canonical encoding.
     func appendBytes(to buffer: inout ByteBuffer) {
         if let longKey = unsafe self.longKey {
             let bytes = unsafe Bytes(start: longKey.assumingMemoryBound(to: UInt8.self), count: self.words.count)
@@ -162,7 +161,7 @@ package struct StoredState {
     let writtenAt: Int64
 }
 
-/// Keys that have changed, to be encoded as a ``ProcessSnapshot``.
+/// A snapshot of the changed keys, to be encoded as a ``ProcessSnapshot``.
 package struct FrozenChanges {
     let content: any FrozenState
 

@@ -7,9 +7,9 @@ final class TrackedChanges {
     /// Some of them may no longer be live.
     fileprivate var numbers: [Int] = []
 
-    /// The deleted keys that a checkpoint may contain.
+    /// The deleted keys that may still exist in a checkpoint.
     ///
-    /// Some of them may have been added again.
+    /// Some of them may have been added again since.
     fileprivate var removed = ByteBuffer()
     fileprivate var removedCount = 0
 
@@ -17,7 +17,7 @@ final class TrackedChanges {
 
     var bytes: Int { self.numbers.capacity * MemoryLayout<Int>.stride + self.removed.count }
 
-    /// The number of bytes of deleted keys that may always be kept, regardless of the size of the store.
+    /// The size in bytes that the deletion log may always reach, regardless of the size of the store.
     fileprivate static let removedBytesAllowed = 1 << 20
 }
 
@@ -29,7 +29,7 @@ extension MemoryStateStore {
         self.changes?.numbers.append(number)
     }
 
-    /// Records that the key of an entry is about to be deleted.
+    /// Records that the given entry's key is about to be deleted.
     mutating func noteRemoved(_ number: Int) {
         guard self.changes != nil else { return }
         let key = self.key(number)

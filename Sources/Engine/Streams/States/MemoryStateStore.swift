@@ -7,30 +7,30 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
     @safe
     struct Entry {
         let key: KeyWords
-        /// The owned bytes of a long key, or nil if the key is short.
+        /// The key's bytes, owned by this entry, or nil if the key is stored inline.
         let longKey: UnsafeMutableRawPointer?
-        /// The owned bytes of the state, or nil if there is no state.
+        /// The state's bytes, owned by this entry, or nil if there is no state.
         var value: UnsafeMutableRawPointer?
         var valueCount: Int32 = 0
         var valueCapacity: Int32 = 0
         var writtenAt: Int64 = 0
-        /// The indices plus one of the first and last timers, or 0 if there are none.
+        /// The one-based indices of the key's first and last timers, or 0 if there are none.
         var firstTimer = 0
         var lastTimer = 0
         var timerCount = 0
         /// A serial number that distinguishes entries that reuse the same index and orders keys by creation.
         var serial: Int64
-        /// The serial number of the key's record in the lower tier, or 0 if it has none.
+        /// The serial number of the key's record in the disk tier, or 0 if it has none.
         var storedSerial: Int64 = 0
         /// Whether ``expiries`` has an entry for this key at or before its last write time.
         var isExpiring = false
-        /// Whether the lower tier's expiry queue has such an entry.
+        /// Whether the disk tier's expiry queue has an entry for this key at or before its last write time.
         var isExpiryStored = false
-        /// Whether the entry differs from its record in the lower tier.
+        /// Whether the entry is dirty, meaning that it differs from its record in the disk tier.
         var isChanged = true
         /// Whether the entry has been accessed since the eviction scan last passed it.
         var isRecentlyUsed = false
-        /// Whether the entry is a tombstone that only hides its record in the lower tier.
+        /// Whether the entry is a tombstone for a deleted key that still has a record in the disk tier.
         var isGone = false
         var isLive = true
         /// Whether the entry is listed in the ``TrackedChanges``.
@@ -41,7 +41,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
 
     struct Timer {
         var time: Int64
-        /// The index plus one of the key's next timer.
+        /// The one-based index of the key's next timer, or 0 if there is none.
         var next: Int
     }
 
@@ -53,13 +53,13 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
     private(set) var nextSerial: Int64 = 1
     private var goneCount = 0
 
-    /// The number of entries that have a record in the lower tier.
+    /// The number of entries that have a record in the disk tier.
     var storedCount = 0
 
-    /// A heap of the time of each key's first timer.
+    /// A min-heap that contains each key's earliest timer.
     var due = TimerHeap()
 
-    /// A heap of the write times of states, or nil if states do not expire.
+    /// A min-heap of states ordered by write time, or nil if states do not expire.
     private(set) var expiries: TimerHeap?
     private(set) var heldBytes = 0
 
@@ -69,20 +69,21 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
     /// The position at which the eviction scan resumes.
     var hand = 0
 
-    /// The maximum number of states that one call of ``dropSome(writtenUpTo:)`` drops.
+    /// The maximum number of states removed by one call to ``dropSome(writtenUpTo:)``.
     static let dropCount = 1_024
 
-    /// The additional number of stale entries that a heap may contain before it is rebuilt.
+    /// The number of stale items that a heap may contain, beyond twice the live count, before it is rebuilt.
     private static let garbageAllowed = 1_024
 
     /// Creates an empty store.
     ///
-    /// `expires` is whether states expire.
+    /// `expires` indicates whether states have a time to live.
     package init(expires: Bool) {
         self.expiries = expires ? TimerHeap() : nil
     }
 
-    /// Creates a replacement store that continues the serial numbers, with capacity for `space` keys.
+    /// Creates an empty store with capacity for `space` keys, continuing the serial numbers of the store that it
+    /// replaces.
     init(expires: Bool, after serial: Int64, space: Int) {
         self.init(expires: expires)
         self.nextSerial = serial
@@ -113,7 +114,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
     package var diskBytes: Int64 { 0 }
     package var spills: StateSpills { StateSpills() }
 
-    /// The peak memory use in bytes if adding the next key or timer causes a reallocation.
+    /// The projected peak memory use in bytes, including any reallocation that the next key or timer would trigger.
     var bytesSoon: Int {
         var growing = self.index.isAboutToGrow ? 2 * self.index.bytes : 0
         if self.freeEntries.isEmpty, self.entries.count == self.entries.capacity {
@@ -125,7 +126,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         return self.bytes + growing
     }
 
-    /// Returns the allocator's size for `count` bytes, including its header and rounding.
+    /// Returns the actual size of a `count`-byte heap allocation, including the allocator's header and rounding.
     private static func allocated(_ count: Int) -> Int { max((count + 8 + 15) & ~15, 32) }
 
     // MARK: Keys
@@ -173,7 +174,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         return known
     }
 
-    /// Adds an entry for a key that has none.
+    /// Adds an entry for a key that is not yet in the store, and returns the entry's index.
     mutating func add(_ key: StateKey, serial: Int64) -> Int {
         var longKey: UnsafeMutableRawPointer?
         if let bytes = unsafe key.longKey {
@@ -196,7 +197,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         return number
     }
 
-    /// Removes a key without state or timers, or turns it into a tombstone if it has a record in the lower tier.
+    /// Removes an entry that has no state or timers, or makes it a tombstone if the key has a record on disk.
     private mutating func removeIfEmpty(_ number: Int) {
         self.entries[number].isChanged = true
         self.note(number)
@@ -297,7 +298,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         self.expiries?.push(time: self.entries[number].writtenAt, number, self.entries[number].serial)
     }
 
-    /// Reserves space for a value, reusing the previous allocation if it is large enough and not much too large.
+    /// Reserves space for a value, reusing the existing allocation unless it is too small or far too large.
     private mutating func reserve(_ count: Int, of number: Int) {
         let entry = self.entries[number]
         let had = Int(entry.valueCapacity)
@@ -470,7 +471,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         self.find(key).map { self.entries[$0].timerCount } ?? 0
     }
 
-    /// Rebuilds the timer heap if changes to first timers have left too many stale items in it.
+    /// Rebuilds the timer heap if it contains too many stale items for keys whose earliest timer has changed.
     mutating func tidyDue() {
         guard self.due.count > 2 * (self.timers.count - self.freeTimers.count) + Self.garbageAllowed else { return }
         var fresh = TimerHeap()

@@ -1,4 +1,4 @@
-/// A store of keyed state and timers that spills to disk what does not fit in memory.
+/// A store for keyed state and timers that spills to disk when memory is full.
 ///
 /// While everything fits, it is simply a ``MemoryStateStore``. When the limit is first exceeded, all keys move to disk.
 /// From then on, memory is a write-back cache of the recently used keys.
@@ -120,7 +120,7 @@ package struct TieredStateStore: ~Copyable, KeyedStateStore {
         return hasMore || !lower.expiries.isEmpty(upTo: time)
     }
 
-    /// Drops the state of a key from the expiry queue, or requeues the key if it has been written since.
+    /// Removes the state of a key taken from the expiry queue, or requeues the key if it was written after `time`.
     private mutating func drop(
         _ key: StateKey,
         _ serial: Int64,
@@ -153,7 +153,9 @@ package struct TieredStateStore: ~Copyable, KeyedStateStore {
         }
     }
 
-    /// Loads the key of the first entry in the timer queue if its timer is due, and otherwise removes the stale entry.
+    /// Processes the first entry in the on-disk timer queue.
+    ///
+    /// Loads the entry's key into memory if the timer is still valid, and otherwise removes the stale entry.
     private mutating func promote(_ due: ColdQueue.Place, _ lower: ColdStates) throws(SpillError) {
         let key = try ColdKey.key(lower.timers.firstKey)
         // A key in memory no longer has a timer this early, or that timer would have been returned as the next one.
@@ -178,24 +180,25 @@ package struct KeyedSpill: Sendable {
         self.bytesLimit = bytesLimit
     }
 
-    /// The share of the limit for caching recently used keys after spilling has started.
+    /// The portion of the memory limit used to cache recently used keys after spilling has started.
     var upperBytes: Int { self.bytesLimit / 8 * 3 }
 
-    /// The share of the limit for the on-disk table's buffers.
+    /// The portion of the memory limit used for the on-disk table's buffers.
     ///
     /// One eighth of the limit is left for untracked overhead.
     var lowerBytes: Int { self.bytesLimit / 8 * 3 }
 
-    /// The share of the limit for the Bloom filter.
+    /// The portion of the memory limit used for the Bloom filter.
     var filterBytes: Int { self.bytesLimit / 8 }
 }
 
-/// The operations for use as the upper tier.
+/// The operations that a ``TieredStateStore`` needs from its memory tier.
 extension MemoryStateStore {
     /// The size in bytes of an entry and its share of the index.
     fileprivate static var entryBytes: Int { MemoryLayout<Entry>.stride + KeyIndex.bytesPerNumber }
 
-    /// Creates a store that replaces a spilled one, with capacity for as many entries as fit in `capacityBytes`.
+    /// Creates an empty store to replace one that has been spilled, with capacity for as many entries as fit in
+    /// `capacityBytes`.
     init(expires: Bool, after serial: Int64, capacityBytes: Int) {
         self.init(expires: expires, after: serial, space: capacityBytes / Self.entryBytes + 1)
     }
@@ -214,7 +217,7 @@ extension MemoryStateStore {
         return true
     }
 
-    /// Adds a key from its record in the lower tier.
+    /// Loads a key from its record in the disk tier.
     mutating func add(_ record: ColdRecord, of key: StateKey) {
         let number = self.add(key, serial: record.serial)
         if let state = record.state {
@@ -250,7 +253,7 @@ extension MemoryStateStore {
         try lower.endRound()
     }
 
-    /// Writes every changed entry to the lower tier without evicting it.
+    /// Writes every dirty entry to the disk tier without evicting it.
     mutating func writeChanges(to lower: ColdStates) throws(SpillError) {
         for number in self.entries.indices where self.entries[number].isLive && self.entries[number].isChanged {
             let isQueued = try lower.put(number, of: self)
@@ -267,9 +270,10 @@ extension MemoryStateStore {
         try lower.endRound()
     }
 
-    /// Handles a key's removal from the lower tier's expiry queue, dropping its state if it was written by `time`.
+    /// Handles a key taken from the disk tier's expiry queue, removing its state if it was last written at or before
+    /// `time`.
     ///
-    /// - Returns: False if the key is not in this tier.
+    /// - Returns: False if the key is not in memory.
     mutating func dropQueued(_ key: StateKey, _ serial: Int64, writtenUpTo time: Int64) -> Bool {
         guard let number = self.find(key) else { return false }
         let entry = self.entries[number]

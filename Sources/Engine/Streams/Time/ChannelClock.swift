@@ -29,7 +29,7 @@ package struct ChannelClock: Sendable {
         return self.update()
     }
 
-    /// Applies the watermarks and idle notices among a channel's elements.
+    /// Applies the watermarks and idleness markers among the given elements of a channel.
     package mutating func take(_ elements: [StreamElement], from channel: Int) {
         for element in elements {
             switch element {

@@ -1,9 +1,9 @@
 /// Watermark alignment, which pauses splits whose event time is too far ahead of the others.
 ///
 /// Records from such a split would have to be buffered until the other splits catch up. A split is paused when its
-/// newest record is more than the limit ahead of the slowest active split. It resumes within half of the limit, so that
-/// it does not toggle on every record. The slowest split is never paused. Splits that are idle, finished or have no
-/// event time yet are neither paused nor cause others to pause.
+/// newest record is more than the limit ahead of the slowest active split. It resumes when its lead falls to half the
+/// limit, so that it does not toggle on every record. The slowest split is never paused. Splits that are idle, finished
+/// or have no event time yet are never paused and never cause other splits to pause.
 package struct SplitAligner: Sendable {
     /// An instruction to pause or resume a split.
     package struct Change: Hashable, Sendable {

@@ -8,7 +8,7 @@ extension StreamWindows {
         return grid.windowEnd(after: last + 1) <= next + 1
     }
 
-    /// Returns the latest event time whose records must be sent before a watermark.
+    /// Returns the latest event time whose records must be sent ahead of the given watermark.
     ///
     /// Slices that are not part of a fired window can keep accumulating, so that most slices are sent only once.
     func lastTimeFired(by watermark: Int64) -> Int64 {

@@ -13,9 +13,9 @@ package struct TimeFindings: Hashable, Sendable {
         case leap(from: Int64, to: Int64)
     }
 
-    /// The unit that times appear to be in, if it is not milliseconds.
+    /// The unit that the timestamps appear to use, if it is not milliseconds.
     ///
-    /// `unitExample` is one such time.
+    /// `unitExample` is one such timestamp.
     package private(set) var unit: TimeUnit?
     package private(set) var unitExample: Int64 = 0
 
@@ -72,7 +72,7 @@ package struct TimeFindings: Hashable, Sendable {
     }
 }
 
-/// A time unit other than milliseconds that programs may use for event times by mistake.
+/// A time unit that a program may mistakenly use for event times instead of milliseconds.
 package enum TimeUnit: Int64, Hashable, Sendable {
     // The raw value is the number of units per second.
     case seconds = 1
@@ -82,9 +82,9 @@ package enum TimeUnit: Int64, Hashable, Sendable {
     /// The range from the start of 2001 to the start of 2100, in seconds since 1970.
     private static let recentSeconds: Range<Int64> = 978_307_200..<4_102_444_800
 
-    /// Guesses the unit, other than milliseconds, in which a time falls in this century.
+    /// Guesses a timestamp's unit by finding the one, other than milliseconds, that places it in this century.
     ///
-    /// Interpreted as milliseconds, such a time would be in the first weeks of 1970 or in the far future.
+    /// Interpreted as milliseconds, such a timestamp would be in the first weeks of 1970 or in the far future.
     package init?(seemingOf time: Int64) {
         for unit in [Self.seconds, .microseconds, .nanoseconds]
         where Self.recentSeconds.contains(time / unit.rawValue) && time >= unit.rawValue {
@@ -102,7 +102,7 @@ package enum TimeUnit: Int64, Hashable, Sendable {
         }
     }
 
-    /// Returns FluentAI source that converts an expression from this unit to milliseconds.
+    /// Returns FluentAI code that converts the given expression from this unit to milliseconds.
     package func milliseconds(of expression: String) -> String {
         switch self {
         case .seconds: "(* 1000 \(expression))"

@@ -1,8 +1,8 @@
 /// The assumed ordering of event times in a stream's input, which determines when a window closes.
 package enum TimeOrder: Hashable, Sendable {
-    /// Records are out of order by at most this many milliseconds.
+    /// Records are out of order by at most the given number of milliseconds.
     ///
-    /// Anything beyond that is late.
+    /// Records that exceed this bound are late.
     case bounded(Int64)
 
     /// Times are assumed to be roughly ascending.
@@ -21,7 +21,9 @@ package enum TimeOrder: Hashable, Sendable {
 struct ObservedDisorder: Sendable {
     private static let margin: Int64 = 4
 
-    /// The largest delay that the bound accounts for, which is unlimited if the bound is configured.
+    /// The largest delay that the current bound accounts for.
+    ///
+    /// It is unlimited if the bound is configured explicitly.
     private(set) var covered: Int64
 
     /// The number of milliseconds by which the watermark lags.
@@ -39,7 +41,7 @@ struct ObservedDisorder: Sendable {
         }
     }
 
-    /// Records that a record was out of order by this many milliseconds.
+    /// Updates the bound for a record that arrived out of order by the given number of milliseconds.
     @inline(__always)
     mutating func note(_ behind: Int64) {
         guard behind > self.covered else { return }

@@ -1,4 +1,4 @@
-/// A tournament tree that tracks the minimum of many times, with updates in O(log n).
+/// A tournament tree that tracks the minimum of a set of timestamps, with O(log n) updates.
 ///
 /// Source: Knuth, The Art of Computer Programming, volume 3, 5.4.1.
 package struct TournamentTree: Sendable {

@@ -20,7 +20,8 @@ package struct WatermarkTracker: Sendable {
         var latest = WatermarkTracker.none
         var phase = Phase.active
 
-        /// The time that is used in the search for the slowest split.
+        /// The split's latest event time if it is active, and otherwise a placeholder that is excluded from the
+        /// minimum.
         var activeTime: Int64 { self.phase == .active ? self.latest : TournamentTree.absent }
     }
 
@@ -28,15 +29,15 @@ package struct WatermarkTracker: Sendable {
     private var disorder: ObservedDisorder
     private var splits: [SplitClock] = []
 
-    /// The times of the active splits.
+    /// The latest event time of each active split.
     ///
-    /// The entry of `changedSplit` is updated lazily, since records arrive in runs.
+    /// The entry for `changedSplit` is updated lazily, because consecutive records usually come from the same split.
     private var times = TournamentTree()
     private var changedSplit: Int?
     private var activeCount = 0
     private var finishedCount = 0
 
-    /// The watermark that was returned last.
+    /// The most recently computed watermark.
     package private(set) var current = Self.none
 
     package init(_ order: TimeOrder) {
@@ -50,13 +51,19 @@ package struct WatermarkTracker: Sendable {
     /// The anomalies in the observed times.
     package internal(set) var findings = TimeFindings()
 
-    /// The time after which a record does not advance event time, because its sender's clock must be wrong.
+    /// The latest acceptable timestamp.
+    ///
+    /// Records with later timestamps do not advance event time, because their producer's clock must be wrong.
     var horizon = Int64.max
 
-    /// The first late record when ascending order was assumed, which forces the stream to restart.
+    /// The first record that arrived late while ascending order was assumed.
+    ///
+    /// Such a record forces the stream to restart.
     package private(set) var firstLate: TimedPlace?
 
-    /// Records a possibly late record.
+    /// Notes that a record may be late.
+    ///
+    /// Only the first such record is retained, and only if ascending order is assumed.
     mutating func noteLate(_ time: Int64, at place: RecordPlace) {
         guard self.order == .assumed, self.firstLate == nil else { return }
         self.firstLate = TimedPlace(place: place, time: time)
@@ -80,10 +87,10 @@ package struct WatermarkTracker: Sendable {
         return self.splits.count - 1
     }
 
-    /// Returns the highest time seen in a split.
+    /// Returns the highest event time observed in the given split.
     package func latest(of split: Int) -> Int64 { self.splits[split].latest }
 
-    /// Records the highest time of some records of a split, and marks the split as active.
+    /// Records an event time observed in the given split, and marks the split as active.
     ///
     /// - Returns: Whether the caller must report the record's location to ``findings``.
     @discardableResult
@@ -105,7 +112,7 @@ package struct WatermarkTracker: Sendable {
         return self.findings.noteLeap(from: latest, to: time)
     }
 
-    /// Starts a run of records from a split, or returns nil if the split is not active.
+    /// Returns a fast-path clock for consecutive records from the given split, or nil if the split is not active.
     ///
     /// No other method may be called until ``end(_:of:)``.
     func run(of split: Int) -> ClockRun? {
@@ -118,7 +125,7 @@ package struct WatermarkTracker: Sendable {
         )
     }
 
-    /// Applies the times that a run has observed.
+    /// Updates the split with the event times that the given fast-path clock has observed.
     mutating func end(_ run: ClockRun, of split: Int) {
         guard run.latest > self.splits[split].latest else { return }
         self.splits[split].latest = run.latest
@@ -155,7 +162,7 @@ package struct WatermarkTracker: Sendable {
 
     package var idleCount: Int { self.splits.count { $0.phase == .idle } }
 
-    /// The minimum time of the active splits that have produced one, or nil if there are none.
+    /// The lowest event time reached by any active split, or nil if no active split has an event time yet.
     package var leastActive: Int64? {
         self.splits.lazy.filter { $0.phase == .active && $0.latest != Self.none }.map(\.latest).min()
     }
@@ -198,7 +205,7 @@ package struct WatermarkTracker: Sendable {
     private var newest: Int64 { self.splits.lazy.map(\.latest).max() ?? Self.none }
 }
 
-/// A lightweight copy of a split's clock, used on the fast path for a run of ordinary records.
+/// A lightweight copy of a split's event-time state, used on the fast path for consecutive ordinary records.
 struct ClockRun {
     private(set) var latest: Int64
     private let horizon: Int64
@@ -212,7 +219,9 @@ struct ClockRun {
         self.greatestDelay = greatestDelay
     }
 
-    /// Records a time, or returns false without doing so if it needs the full ``WatermarkTracker/observe(_:in:)``.
+    /// Records an event time.
+    ///
+    /// Returns false, without recording it, if it must be passed to ``WatermarkTracker/observe(_:in:)`` instead.
     @inline(__always)
     mutating func observe(_ time: Int64) -> Bool {
         guard time > self.latest else { return self.latest &- time <= self.greatestDelay }

@@ -23,7 +23,7 @@ struct KeyedWindows: ~Copyable {
 
     var bytes: Int { self.store.bytes + self.timers.capacity * MemoryLayout<TimerHeap.Timer>.stride }
 
-    /// The peak memory use in bytes if adding the next window causes a reallocation.
+    /// The projected peak memory use in bytes, including any reallocation that the next window would trigger.
     var bytesSoon: Int { self.bytes + self.store.growthBytes }
     var keyCount: Int { self.store.liveCount }
 
@@ -31,9 +31,9 @@ struct KeyedWindows: ~Copyable {
     enum Taken {
         /// The record was added to a window that is not due yet.
         case kept
-        /// The window with this index must fire now, and must then be removed if `forgets` is true.
+        /// The window with the given index must fire now, and must then be removed if `forgets` is true.
         case fires(Int, forgets: Bool)
-        /// The window with this index must fire early.
+        /// The window with the given index must fire early.
         case firesEarly(Int)
         case late
     }
@@ -59,7 +59,7 @@ struct KeyedWindows: ~Copyable {
         }
     }
 
-    /// Counts a record that its window has not fired with yet, and checks the early trigger.
+    /// Increments the window's count of records since its last firing, and checks whether the early trigger fires.
     private mutating func keptOrEarly(_ number: Int) -> Taken {
         self.store[number].freshCount += 1
         guard let limit = self.trigger.earlyCount, self.store[number].freshCount >= limit else { return .kept }
@@ -118,7 +118,7 @@ struct KeyedWindows: ~Copyable {
         return self.keptOrEarly(number)
     }
 
-    /// Returns whether a window with this end is past the allowed lateness.
+    /// Returns whether the allowed lateness has expired for a window with the given end.
     private func isPassed(_ end: Int64) -> Bool {
         guard self.watermark != WatermarkTracker.none else { return false }
         if self.watermark == WatermarkTracker.end { return true }
@@ -231,7 +231,7 @@ struct KeyedWindows: ~Copyable {
         return nil
     }
 
-    /// The end of one of the earliest open windows, or nil if no window ends by time.
+    /// The end of the earliest open window, or nil if it is unknown or the windows are not time-based.
     var nextOpenEnd: Int64? {
         guard let timer = self.timers.first, self.isCurrent(timer) else { return nil }
         let segment = self.store[timer.number]
@@ -272,7 +272,8 @@ struct KeyedWindows: ~Copyable {
         }
     }
 
-    /// Scans up to `limit` windows from `cursor` and returns the next one with new data since its last early firing.
+    /// Returns the next window that has received data since its last early firing, scanning at most `limit` windows
+    /// from `cursor`.
     func nextEarly(_ cursor: inout Int, limit: Int) -> Int? {
         let end = cursor + min(limit, self.store.segments.count - cursor)
         while cursor < end {
@@ -292,7 +293,7 @@ struct KeyedWindows: ~Copyable {
 
     /// Records that a window has fired.
     ///
-    /// If `forgets` is true, it is removed and must not be accessed again.
+    /// If `forgets` is true, the window is removed and must not be accessed again.
     mutating func noteFired(_ number: Int, forgets: Bool) {
         if forgets {
             self.store.remove(number)
@@ -316,7 +317,9 @@ struct KeyedWindows: ~Copyable {
         for number in self.store.segments.indices { self.setTimer(number) }
     }
 
-    /// Frees the memory of the removed windows, if there is enough of it, once all windows have been removed.
+    /// Frees the memory of removed windows if enough has accumulated.
+    ///
+    /// Call this only after all windows have been removed.
     mutating func noteEmpty() {
         self.endCursor = 0
         if self.store.states.table.keyCount > Self.emptyGarbageAllowed { self.forgetAll() }

@@ -1,6 +1,6 @@
 internal import CoreTypes
 
-/// A slice that has not been sent yet, with one table for each downstream subtask that has keys in it.
+/// An unsent time slice, with one pre-aggregation table for each downstream subtask that owns any of its keys.
 struct OpenSlice: HasStartTime {
     let start: Int64
     fileprivate(set) var boxes: [SliceBox?]
@@ -51,7 +51,7 @@ struct OpenTables {
         }
     }
 
-    /// Adds the pairs that are buffered in a host to the slice with the given start.
+    /// Adds the key-value pairs buffered in the map host to the slice with the given start.
     mutating func add(_ count: Int, of host: borrowing StreamMapHost, times: [Int64], slice start: Int64) {
         let position = self.open(start)
         guard self.tableCount > 1 else {
@@ -124,9 +124,9 @@ struct OpenTables {
         return box
     }
 
-    /// Removes the slices that start at or before a time, oldest first, if tables are passed by reference.
+    /// Removes the slices that start at or before the given time, oldest first, if tables are passed by reference.
     ///
-    /// They are returned by destination subtask, in batches of about ``shippedBytes``.
+    /// The tables are returned grouped by destination subtask, in batches of about ``shippedBytes`` bytes.
     mutating func takeShipped(through time: Int64) -> [(destination: Int, tables: ShippedTables)] {
         guard self.areHandedOver else { return [] }
         var full: [(destination: Int, tables: ShippedTables)] = []
@@ -146,7 +146,7 @@ struct OpenTables {
 
     private static let shippedBytes = 512 << 10
 
-    /// Removes and returns the oldest slice if it starts at or before a time.
+    /// Removes and returns the oldest slice if it starts at or before the given time.
     mutating func removeFirst(through time: Int64) -> OpenSlice? {
         guard let oldest = self.slices.first, oldest.start <= time else { return nil }
         for case let box? in oldest.boxes {
@@ -158,7 +158,7 @@ struct OpenTables {
     }
 }
 
-/// A subset of the pairs that are buffered in a host.
+/// A subset of the key-value pairs buffered in a ``StreamMapHost``.
 @safe
 struct PairSelection {
     private let numbers: UnsafePointer<Int32>?
@@ -170,7 +170,7 @@ struct PairSelection {
         self.count = count
     }
 
-    /// Selects the pairs with these indices.
+    /// Selects the pairs with the given indices.
     ///
     /// The buffer must outlive the selection.
     init(_ numbers: UnsafeBufferPointer<Int32>) {

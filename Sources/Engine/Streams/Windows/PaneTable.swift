@@ -1,6 +1,6 @@
 /// The firing counters of each key in each window, indexed by window end.
 ///
-/// | word | of a key                                                    |
+/// | word | content                                                     |
 /// | ---: | ----------------------------------------------------------- |
 /// |    0 | the number of times its window has fired                    |
 /// |    1 | the number of records or pre-aggregated rows since then     |
@@ -9,14 +9,14 @@ struct PaneTable {
 
     private(set) var windows: [Int64: SliceBox] = [:]
 
-    /// The ends of the windows in which a key may have new data.
+    /// The end times of the windows that may have new data for some key.
     private var changedEnds: Set<Int64> = []
 
     var isEmpty: Bool { self.windows.isEmpty }
 
     var bytes: Int { self.windows.values.reduce(0) { $0 + $1.table.bytes } }
 
-    /// Counts an update to a key and returns the number of updates since its window last fired.
+    /// Increments a key's update count, and returns the number of updates since its window last fired.
     mutating func note(_ key: KeyWords, longKey: UnsafeRawPointer?, end: Int64) -> Int64 {
         let states = unsafe self.box(end).table.states(of: key, longKey: longKey)
         unsafe states[1] &+= 1
@@ -33,7 +33,7 @@ struct PaneTable {
         return unsafe Int64(bitPattern: states[0])
     }
 
-    /// Returns the ends of the windows that may have changed since the last call, latest first.
+    /// Returns the end times of the windows that may have changed since the last call, latest first.
     mutating func takeChangedEnds() -> [Int64] {
         defer { self.changedEnds = [] }
         return self.changedEnds.sorted(by: >)
@@ -41,7 +41,7 @@ struct PaneTable {
 
     mutating func remove(_ end: Int64) { self.windows[end] = nil }
 
-    /// Removes the windows that end at or before a time.
+    /// Removes the windows that end at or before the given time.
     mutating func removeAll(through time: Int64) {
         guard self.windows.keys.contains(where: { $0 <= time }) else { return }
         self.windows = self.windows.filter { $0.key > time }
@@ -61,7 +61,7 @@ struct PaneTable {
     }
 }
 
-/// The progress of firing the keys of changed windows, or of firing per-key windows.
+/// The progress of an incremental pass that performs early or late window firings.
 struct PaneWalk {
     enum Target {
         /// Windows that have not ended yet.
@@ -76,9 +76,9 @@ struct PaneWalk {
 
     let target: Target
 
-    /// The ends of the remaining windows.
+    /// The end times of the remaining windows.
     ///
-    /// The last one is processed next.
+    /// The last element is processed next.
     var ends: [Int64] = []
     var cursor = TableCursor()
     var segmentCursor = 0

@@ -2,13 +2,13 @@ internal import CKernels
 internal import ConnectorKit
 internal import JobPlan
 
-/// The location of an integer result in the state words of a key.
+/// The location of an integer result within a key's aggregate state.
 enum WholeNumber: Equatable {
-    /// A single word.
+    /// An integer stored directly in the word at the given offset.
     case word(Int)
-    /// A number state, which may also hold a non-integer; see ``WindowLayout``.
+    /// A numeric aggregate state at the given offset, which may also hold a non-integer; see ``WindowLayout``.
     case state(Int)
-    /// A sum state of the rolling window.
+    /// A rolling window's sum at the given offset.
     case rollingSum(Int)
 
     /// Returns the integer, or nil if the state is empty, not an integer, or too large.
@@ -54,7 +54,7 @@ struct RecordLines: ~Copyable {
         case number(WholeNumber)
     }
 
-    /// A constant piece of text and the variable content that follows it.
+    /// A constant text fragment and the variable content that follows it.
     private struct Piece {
         let start: Int
         let count: Int

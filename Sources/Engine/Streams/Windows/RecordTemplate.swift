@@ -1,6 +1,7 @@
 internal import FluentSyntax
 
-/// A fast path for a reduce function that only emits its group and one record of the group, aggregates and window.
+/// A fast path for a reduce function that only emits its group key and one record built from the key, aggregates and
+/// window.
 ///
 /// Such records are written as JSON without running the virtual machine. Anything else, such as a sum that overflows,
 /// falls back to the virtual machine, which reports any errors.
@@ -30,7 +31,7 @@ struct RecordTemplate: Sendable {
     let text: [UInt8]
     let suffixStart: Int
 
-    /// Creates a template, or returns nil if the reduce function does anything else.
+    /// Creates a template, or returns nil if the reduce function is too complex for this fast path.
     init?(_ reduce: Closure) {
         let lambda = reduce.lambda
         guard reduce.captured.isEmpty, let group = lambda.parameters.first,
@@ -132,12 +133,12 @@ extension RecordTemplate {
         try json.append(value, to: &buffer, depth: 1)
     }
 
-    /// Appends the text that precedes a part.
+    /// Appends the constant JSON text that precedes the given field.
     func appendPrefix(of part: Part, to buffer: inout ByteBuffer) {
         self.append(part.prefixStart, part.prefixCount, to: &buffer)
     }
 
-    /// Appends the text that follows the last part.
+    /// Appends the constant JSON text that follows the last field.
     func appendSuffix(to buffer: inout ByteBuffer) {
         self.append(self.suffixStart, self.text.count - self.suffixStart, to: &buffer)
     }

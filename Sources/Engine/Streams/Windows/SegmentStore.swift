@@ -1,6 +1,7 @@
-/// The storage for per-key windows and their states.
+/// The storage for per-key windows and their aggregate states.
 ///
-/// A key can have any number of segments, each with its own time range.
+/// Each window, or slice of a count window, is stored as a segment. A key can have any number of segments, each with
+/// its own time range.
 ///
 /// Segments never move and are removed individually. Their memory is reclaimed by compaction once most of the store is
 /// garbage.
@@ -8,7 +9,7 @@
 struct SegmentStore: ~Copyable {
     struct Segment {
         let key: KeyWords
-        /// The address of the bytes of a long key.
+        /// The address of the key's bytes, or 0 if the key is stored inline.
         var longKey: UInt
         /// The start in milliseconds since 1970.
         ///
@@ -21,14 +22,14 @@ struct SegmentStore: ~Copyable {
         var pane: Int64 = 0
         /// The number of early firings.
         ///
-        /// `freshCount` is the number of records since the last one.
+        /// `freshCount` is the number of records received since the last early firing.
         var earlyCount: Int64 = 0
         var freshCount: Int64 = 0
         /// Whether the segment has fired with its current contents, so that a timer must not fire it again.
         var isFired = false
         /// A serial number that distinguishes segments that reuse the same index.
         let serial: Int64
-        /// The index plus one of the key's next segment.
+        /// The one-based index of the key's next segment, or 0 if there is none.
         fileprivate var next: Int
         fileprivate(set) var isLive = true
     }
@@ -39,7 +40,7 @@ struct SegmentStore: ~Copyable {
     private(set) var liveCount = 0
     private var nextSerial: Int64 = 1
 
-    /// The index plus one of each key's first segment.
+    /// The one-based index of each key's first segment.
     private var short = KeyTable(payloadWordCount: 1, hasAddress: false, slotCount: Self.slotCountInitial)
     private var long = KeyTable(payloadWordCount: 1, hasAddress: true, slotCount: Self.slotCountInitial)
     private var keys = ByteStore(firstChunkBytes: 4 << 10)

@@ -26,7 +26,7 @@ extension SlicedWindows {
 
     /// The sparseness threshold.
     ///
-    /// A checkpoint's data is rewritten if fewer than one in this many of its keys is still live.
+    /// A checkpoint's data is rewritten if the fraction of its keys that are still live falls below `1 / sparseness`.
     private static var sparseness: Int { 4 }
 
     mutating func settle(_ checkpoint: Int64, isStored: Bool) {
@@ -34,9 +34,9 @@ extension SlicedWindows {
         self.mergesFrom = .min
     }
 
-    /// Merges up to `limit` keys of layers that can be combined.
+    /// Merges up to `limit` keys between adjacent layers of a slice.
     ///
-    /// - Returns: False if there are no such layers.
+    /// - Returns: False if no layers can be merged.
     mutating func mergeLayers(limit: Int) -> Bool {
         guard let first = self.mergesFrom else { return false }
         var position = self.slices.position(of: first)
@@ -64,7 +64,7 @@ extension SlicedWindows {
         self.expectedKeys[start, default: 0] += keyCount
     }
 
-    /// Presizes a slice's table before its first rows are restored, using their proportion of long keys.
+    /// Presizes a slice's table before it is restored, based on the proportion of long keys in its first rows.
     mutating func makeCapacity(in box: SliceBox, slice start: Int64, rows: Int, longRows: Int) {
         guard rows > 0, let keyCount = self.expectedKeys.removeValue(forKey: start) else { return }
         let long = Int(Double(keyCount) * Double(longRows) / Double(rows))
@@ -72,12 +72,12 @@ extension SlicedWindows {
         box.table.reserve(short: keyCount - long, long: long)
     }
 
-    /// Returns whether tables with these key counts fit in the memory available for restored slices.
+    /// Returns whether tables with the given key counts fit in the memory available for restored slices.
     func hasCapacity(forTables keyCounts: [Int]) -> Bool {
         keyCounts.reduce(0) { $0 + SliceTable.bytes(forKeys: $1, of: self.layout) } <= self.capacityForExpected
     }
 
-    /// Creates a slice that is about to be restored from these pieces of a completed checkpoint.
+    /// Creates a slice that will be restored from the given pieces of a completed checkpoint.
     mutating func beginRestoring(_ pieces: [LayeredSlice.StoredPiece], slice start: Int64) {
         self.expect(pieces.reduce(0) { max($0, $1.keyCount) }, slice: start)
         for piece in pieces { self.writtenKeys[piece.id.checkpoint, default: 0] += piece.keyCount }
@@ -97,19 +97,20 @@ extension SlicedWindows {
         self.slices.position(at: start).map { self.slices.all[$0].restoringBox != nil } ?? false
     }
 
-    /// Records that a piece of a slice has been read in full.
+    /// Records that one of a slice's state pieces has been fully restored.
     ///
-    /// Pieces usually contain the same keys and are merged into one table. Pieces of a spilled slice do not, so if
-    /// memory is short, the data restored so far becomes a separate layer that can be spilled again.
+    /// Pieces usually contain the same keys and are merged into one table. The pieces of a spilled slice contain
+    /// different keys, so if memory is low, the data restored so far becomes a separate layer that can be spilled
+    /// again.
     mutating func endRestoring(_ piece: PieceID, slice start: Int64) {
         guard let position = self.slices.position(at: start), self.isRestoring(start) else { return }
         let isFull = self.spill.map { self.bytes > $0.bytesLimit / 4 * 3 } ?? false
         self.slices[position].endRestoring(piece, continuingIn: isFull ? self.makeBox() : nil)
     }
 
-    /// Ends the restore.
+    /// Finishes the restore.
     ///
-    /// `keepsPieces` is whether later checkpoints may reference the restored pieces.
+    /// `keepsPieces` indicates whether later checkpoints may reference the restored state pieces.
     mutating func endRestoring(keepingPieces keepsPieces: Bool) {
         self.slices.changeAll { $0.endRestoring(keepingPieces: keepsPieces) }
         self.expectedKeys = [:]
@@ -132,7 +133,7 @@ extension SlicedWindows {
         return start
     }
 
-    /// Records that a piece of a slice was restored in full.
+    /// Records that one of a slice's state pieces was fully restored, so that later checkpoints may reference it.
     mutating func noteStored(_ id: PieceID, keyCount: Int, slice start: Int64) {
         self.writtenKeys[id.checkpoint, default: 0] += keyCount
         guard let position = self.slices.position(at: start) else { return }

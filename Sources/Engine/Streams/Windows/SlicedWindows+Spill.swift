@@ -2,10 +2,10 @@
 package struct StateSpill: Sendable {
     let store: any SpillStore
 
-    /// The memory limit in bytes for the window tables of one subtask.
+    /// The memory limit in bytes for one subtask's window tables.
     ///
-    /// Tables that a running checkpoint is reading can cause it to be exceeded, since a quarter is always left for the
-    /// others.
+    /// The limit can be exceeded while a checkpoint is reading tables, because a quarter of it always remains available
+    /// for the other tables.
     let bytesLimit: Int
 
     package init(_ store: any SpillStore, bytesLimit: Int) {
@@ -16,14 +16,14 @@ package struct StateSpill: Sendable {
 
 /// Cumulative statistics on the data that a stage has spilled to disk, including data that has since been deleted.
 package struct StateSpills: Hashable, Sendable {
-    /// The number of spilled slice layers or of rounds of key eviction.
+    /// The number of spills: either slice layers written to disk or key eviction rounds.
     package var tables = 0
     package var bytes: Int64 = 0
 
     package init() {}
 }
 
-/// The spilling of slices to disk.
+/// Spills time slices to disk.
 ///
 /// A window that is partly on disk is spilled completely before it fires. It is then merged and fired one partition at
 /// a time.
@@ -48,9 +48,9 @@ extension SlicedWindows {
         }
     }
 
-    /// The number of memory checks per limit's worth of input.
+    /// The number of times that memory use is checked while `bytesLimit` bytes of input arrive.
     ///
-    /// The interval is less than the tables' headroom for growth.
+    /// The input between two checks is smaller than the tables' headroom for growth.
     static var checksPerLimit: Int { 32 }
 
     private mutating func spill(
@@ -153,11 +153,11 @@ extension SlicedWindows {
         }
     }
 
-    /// Merges a key's columns that the rolling window does not maintain.
+    /// Merges, for one key, the aggregate columns that the rolling window does not maintain incrementally.
     ///
     /// The window must be entirely in memory.
     ///
-    /// - Returns: A table with these columns of the key, which is reused for further keys until the next window.
+    /// - Returns: A table that contains the merged columns. It is reused for further keys until the next window.
     func gathered(_ key: KeyWords, longKey: UnsafeRawPointer?, windowEnding end: Int64) -> SliceBox {
         self.mergeScratch.areUsed = true
         // The slices were unpacked into tables when they entered the rolling window.
@@ -198,11 +198,11 @@ final class MergeScratch {
     /// Whether any key has needed the table.
     var areUsed = false
 
-    /// The key count and size at which a new table is started.
+    /// The key count and byte size at which the scratch table is replaced with an empty one.
     private static let keyLimit = 1_024
     private static let bytesLimit = 1 << 20
 
-    /// Returns a table that does not contain the key yet.
+    /// Returns a scratch table that does not yet contain the given key.
     func box(for key: KeyWords, longKey: UnsafeRawPointer?, _ layout: WindowLayout) -> SliceBox {
         if let box = self.box, box.table.keyCount < Self.keyLimit, box.table.bytes < Self.bytesLimit,
             unsafe box.table.existingStates(of: key, longKey: longKey) == nil
@@ -216,7 +216,7 @@ final class MergeScratch {
 }
 
 extension KeyTable {
-    /// The number of additional bytes needed to grow the table, if a few more batches of new keys would trigger that.
+    /// The additional bytes needed for the table's next resize, or 0 if the table is not close to being resized.
     var growthBytes: Int {
         self.count >= self.growthCount - self.growthCount / 8 ? 2 * self.bytes : 0
     }

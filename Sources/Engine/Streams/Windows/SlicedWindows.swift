@@ -17,7 +17,9 @@ struct SlicedWindows: ~Copyable {
     /// The slices that a window still needs, oldest first.
     var slices: CountedSlices
 
-    /// The number of keys that each checkpoint wrote, kept as long as a slice references any of its pieces.
+    /// The number of keys written by each checkpoint.
+    ///
+    /// An entry is retained as long as any slice references that checkpoint's data.
     var writtenKeys: [Int64: Int] = [:]
 
     private var tableExpectation = TableExpectation()
@@ -25,7 +27,9 @@ struct SlicedWindows: ~Copyable {
     /// The earliest start of a slice that may have mergeable layers, or nil if no slice has any.
     var mergesFrom: Int64?
 
-    /// The number of keys that each slice expects from a checkpoint, and the memory that may be reserved for them.
+    /// The number of keys to be restored into each slice.
+    ///
+    /// `capacityForExpected` is the memory that may be preallocated for them.
     var expectedKeys: [Int64: Int] = [:]
     var capacityForExpected: Int
 
@@ -34,7 +38,9 @@ struct SlicedWindows: ~Copyable {
     /// Records at or before this time are late.
     private(set) var watermark = WatermarkTracker.none
 
-    /// The time up to which all windows have fired, by window end.
+    /// The firing progress.
+    ///
+    /// All windows that end at or before this time have fired.
     private(set) var firedEnd = WatermarkTracker.none
 
     /// The number of late firings of each key, by window end.
@@ -47,22 +53,24 @@ struct SlicedWindows: ~Copyable {
     let rolls: Bool
     let mergeScratch = MergeScratch()
 
-    /// The window end up to which each key group had fired before a restart, if some were further ahead than others.
+    /// The firing progress of each key group before a restart, as a window end time.
+    ///
+    /// It is needed only if some groups were further ahead than others.
     private var groupEnds: [Int64] = []
     private var hasRestored = false
 
-    /// The window end up to which the state that is being restored had fired.
+    /// The firing progress recorded in the state that is being restored, as a window end time.
     private(set) var restoredEnd = WatermarkTracker.none
 
     private static let paneLayout = WindowLayout([.records])
 
-    /// A table of a slice.
+    /// One of a slice's tables, together with the slice's start time.
     struct KeptSlice {
         let start: Int64
         let box: SliceBox
     }
 
-    /// Creates empty windows.
+    /// Creates an empty window state.
     ///
     /// If `spill` is nil, all slices stay in memory.
     init(_ grid: SliceGrid, _ windows: StreamWindows, spill: StateSpill?) {
@@ -78,12 +86,12 @@ struct SlicedWindows: ~Copyable {
         self.allowedLateness = min(windows.allowedLateness, SliceGrid.timeLimit)
     }
 
-    /// The limit on memory that is preallocated from a manifest's key counts if spilling is disabled.
+    /// The maximum memory to preallocate based on a checkpoint manifest's key counts when spilling is disabled.
     private static let expectedBytesLimit = 8 << 30
 
-    /// The minimum size of a table worth spilling.
+    /// The minimum size of a table that is worth spilling.
     ///
-    /// A smaller one would need about as much memory for its partition index.
+    /// For a smaller table, the in-memory partition index would be about as large as the table itself.
     private static let spilledBytesLeast = 16 << 10
 
     /// Whether small slices are kept as packed rows, which are never spilled.
@@ -161,7 +169,7 @@ struct SlicedWindows: ~Copyable {
 
     /// Whether a slice may consist of several tables.
     ///
-    /// Each extra table slows down results that are merged per key.
+    /// This is disabled if results must be merged key by key, because each extra table slows that merge down.
     private var takesLayers: Bool { self.rolls && !self.mergeScratch.areUsed }
 
     private mutating func insert(_ slice: LayeredSlice) {
@@ -185,7 +193,7 @@ struct SlicedWindows: ~Copyable {
         }
     }
 
-    /// Merges `count` rows from a snapshot, skipping keys whose hash is not `wanted`.
+    /// Merges `count` rows from a snapshot, skipping keys for whose hash `wanted` returns false.
     mutating func merge(
         _ reader: inout StateReader,
         rows count: UInt32,
@@ -350,12 +358,12 @@ struct SlicedWindows: ~Copyable {
         if let box = self.slices.removeFirst().layers.first?.box { self.tableExpectation.learn(from: box.table) }
     }
 
-    /// Returns whether every window that contains a time is past its end plus the allowed lateness.
+    /// Returns whether the allowed lateness has expired for every window that contains the given time.
     private func isPassed(_ time: Int64) -> Bool {
         self.isPassed(end: self.grid.lastWindowEnd(holding: time), at: self.watermark)
     }
 
-    /// Returns whether every window that contains a time has expired for keys with this hash.
+    /// Returns whether every window that contains the given time has expired for keys with the given hash.
     func isPassed(_ time: Int64, hash: UInt64) -> Bool {
         self.isPassed(end: self.grid.lastWindowEnd(holding: time), at: self.watermark(hash: hash))
     }
@@ -367,13 +375,14 @@ struct SlicedWindows: ~Copyable {
 
     // MARK: Late records
 
-    /// Returns whether any window that contains a slice may have fired.
+    /// Returns whether any window that contains the given slice may already have fired.
     func mayBeLate(_ start: Int64) -> Bool {
         let fired = max(self.firedEnd, self.groupEnds.max() ?? WatermarkTracker.none)
         return self.watermark == WatermarkTracker.end || self.grid.firstWindowEnd(holding: start) <= fired
     }
 
-    /// Returns the ends of the windows containing a time that have fired for keys with this hash and can fire again.
+    /// Returns the end times of the windows that contain `time`, have already fired for keys with the given hash, and
+    /// can still fire again.
     func firedEnds(holding time: Int64, hash: UInt64) -> [Int64] {
         let firedEnd = max(self.firedEnd, self.groupEnd(hash))
         guard firedEnd != WatermarkTracker.none else { return [] }
@@ -388,7 +397,7 @@ struct SlicedWindows: ~Copyable {
         return ends
     }
 
-    /// Returns the ends of the windows containing a time that have not fired for keys with this hash.
+    /// Returns the end times of the windows that contain `time` and have not yet fired for keys with the given hash.
     func openEnds(holding time: Int64, hash: UInt64) -> [Int64] {
         let fired = max(self.firedEnd, self.groupEnd(hash))
         let last = self.grid.lastWindowEnd(holding: time)
@@ -401,7 +410,7 @@ struct SlicedWindows: ~Copyable {
         return ends
     }
 
-    /// Counts a late firing of a key and returns its pane index, starting at 1.
+    /// Records a late firing for the given key and returns its pane index, starting at 1.
     mutating func nextLatePane(of key: KeyWords, longKey: UnsafeRawPointer?, end: Int64) -> Int64 {
         let box = self.latePanes[end] ?? SliceBox(Self.paneLayout)
         self.latePanes[end] = box
@@ -420,7 +429,7 @@ struct SlicedWindows: ~Copyable {
         self.restoredEnd = firedEnd
     }
 
-    /// Records the window end up to which a restored key group had fired, independently of other groups.
+    /// Records the firing progress of one restored key group, which may differ from that of other groups.
     mutating func noteRestored(_ group: Int, firedEnd: Int64) {
         if self.groupEnds.isEmpty {
             self.groupEnds = Array(repeating: WatermarkTracker.none, count: CompiledStream.keyGroupCount)
@@ -446,7 +455,7 @@ struct SlicedWindows: ~Copyable {
         return end == WatermarkTracker.none ? self.watermark : max(self.watermark, end - 1)
     }
 
-    /// Returns whether the window with this end had fired before a restart for keys with this hash.
+    /// Returns whether the window with the given end had already fired before the restart for keys with the given hash.
     func wasFired(_ end: Int64, hash: UInt64) -> Bool {
         !self.groupEnds.isEmpty && end <= self.groupEnd(hash)
     }
@@ -459,13 +468,13 @@ struct SlicedWindows: ~Copyable {
         return isTime && (firedEnd == WatermarkTracker.none || times.contains(firedEnd))
     }
 
-    /// Returns whether a time is the start of a slice that belongs to a window.
+    /// Returns whether the given time is the start of a slice that belongs to a window.
     func isSlice(_ start: Int64) -> Bool {
         (-2 * SliceGrid.timeLimit...SliceGrid.timeLimit).contains(start)
             && (!self.grid.isEven || self.grid.sliceStart(of: start) == start && self.grid.contains(start))
     }
 
-    /// Returns whether a time is the end of a window.
+    /// Returns whether the given time is the end of a window.
     func isWindowEnd(_ end: Int64) -> Bool {
         (-2 * SliceGrid.timeLimit...2 * SliceGrid.timeLimit).contains(end)
             && (!self.grid.isEven || self.grid.windowEnd(after: end - 1) == end)

@@ -1,4 +1,6 @@
-/// The identifier of a piece of state, which is written once and referenced by every later checkpoint that includes it.
+/// The identifier of a state piece, which is the unit of incremental checkpointing.
+///
+/// A piece is written once and is referenced by every later checkpoint that includes it.
 package struct PieceID: Hashable, Sendable, Comparable {
     /// The checkpoint for which the piece was written.
     package let checkpoint: Int64
@@ -16,7 +18,8 @@ package struct PieceID: Hashable, Sendable, Comparable {
     }
 }
 
-/// State that is immutable until its checkpoint is settled, so that any thread can encode it in the meantime.
+/// State that is immutable until its checkpoint completes or is aborted, so that any thread can encode it in the
+/// meantime.
 package protocol FrozenState: Sendable {
     /// Encodes the state in chunks that can be restored independently.
     ///
@@ -37,9 +40,10 @@ package struct EncodedState: FrozenState {
     }
 }
 
-/// A part of a stage's state, with a name that the stage chooses.
+/// A named part of a stage's state, which is the unit of incremental checkpointing.
 ///
-/// Pieces with the same name are restored in order, and each contains what was added after the previous one.
+/// The stage chooses the name. Pieces with the same name are restored in order, and each contains the data added since
+/// the previous piece.
 package struct StatePiece: Sendable {
     package let name: String
     package let id: PieceID
@@ -56,9 +60,10 @@ package struct StatePiece: Sendable {
     }
 }
 
-/// The state that a stage captures at a barrier.
+/// The state that a stage captures at a checkpoint barrier.
 ///
-/// The receiver must settle it, whether or not it was stored, before the stage takes the next snapshot.
+/// The receiver must release it by calling `settle`, whether or not it was stored, before the stage takes the next
+/// snapshot.
 package struct StageSnapshot: Sendable {
     /// The pieces, in restore order.
     package let pieces: [StatePiece]

@@ -25,7 +25,7 @@ final class StoredWindows {
     private var dueAt = StoredWindows.never
     private var state = ByteBuffer()
 
-    /// The bytes of a key whose timer was due.
+    /// A copy of the key that `nextDue` last returned.
     private var dueKey = ByteBuffer()
 
     /// The keys that have received data since the last periodic early firing, or nil if there is no such trigger.
@@ -54,7 +54,7 @@ final class StoredWindows {
 
     // MARK: Checkpoints
 
-    /// Returns the pieces for a checkpoint, numbering the new ones from `firstIndex`.
+    /// Returns the state pieces that make up the given checkpoint, numbering new pieces from `firstIndex`.
     func freeze(_ checkpoint: Int64, firstIndex: Int) throws(EngineError) -> [StatePiece] {
         try self.spilling { store throws(SpillError) in
             try self.pieces.freeze(&store, checkpoint, firstIndex: firstIndex)
@@ -69,7 +69,9 @@ final class StoredWindows {
         }
     }
 
-    /// Removes the windows of a key, which must not be loaded.
+    /// Removes the windows of the given key.
+    ///
+    /// The key must not be currently loaded.
     func removeAll(of key: StateKey) throws(EngineError) {
         try self.spilling { store throws(SpillError) in
             try store.fetch(key)

@@ -5,7 +5,7 @@ internal import WireFormat
 
 /// The calling convention of a stream's reduce function.
 enum WindowCall: Sendable {
-    /// The function takes the key and the sequence of its values, which is the list in the layout's only column.
+    /// The function takes the key and the sequence of its values, which are collected in the layout's only column.
     case general(FunctionIndex)
     /// The function takes the key and the result of each column.
     case aggregates(FunctionIndex)
@@ -50,12 +50,12 @@ struct WindowEmitter: ~Copyable {
         self.machine = machine
     }
 
-    /// The first groups that were rejected.
+    /// The first groups for which the reduce function failed.
     var rejectedExamples: [RejectedRecord] { self.examples.records }
 
-    /// Prepares to write many keys of a window whose results are at the given locations.
+    /// Prepares to write a window's records in bulk, reading each key's results from the given locations.
     ///
-    /// - Returns: Whether ``writeLine(of:)`` can be used for them.
+    /// - Returns: Whether ``writeLine(of:)`` can be used for this window.
     mutating func beginLines(of window: FiredWindow, _ numbers: [WholeNumber]?) -> Bool {
         guard let numbers else { return false }
         return self.lines.begin(window, numbers)
@@ -309,7 +309,9 @@ extension SliceTable {
         }
     }
 
-    /// Sorts a short list of integers in descending order, or returns false if the list is long or has other values.
+    /// Sorts a short list of integers in descending order.
+    ///
+    /// Returns false if the list is too long or contains non-integers.
     private static func sortFewIntegers(_ elements: Elements, _ count: Int) -> Bool {
         guard count <= 64, (0..<count).allSatisfy({ elements[$0].has(.integer) }) else { return false }
         for place in 0..<count {

@@ -14,7 +14,9 @@ struct FiredWindow: Equatable {
     var pane: Int64 = 0
 }
 
-/// The host of a stream's reduce function, which supplies the values of its key and collects its output and alerts.
+/// The virtual machine host for a stream's reduce function.
+///
+/// It supplies the current key's values and collects the function's output and alerts.
 struct WindowHost: ~Copyable, MachineHost {
     let output = OutputBlock()
     let alerts = OutputBlock()
@@ -38,7 +40,7 @@ struct WindowHost: ~Copyable, MachineHost {
     /// Whether ``write(_:column:)`` produces the same output as the virtual machine.
     var takesTemplates: Bool { self.messages.formatter.writesMapsAsJSON && !self.messages.writesHeaders }
 
-    /// Whether uniform records can be written as ``RecordLines``.
+    /// Whether the output format allows records to be written in bulk by ``RecordLines``.
     var takesLines: Bool { self.messages.formatter.writesRecordLines }
 
     /// Writes the record of the current group, using `column` to get its results.

@@ -23,9 +23,9 @@ package struct WindowLayout: Sendable {
         case number
         case ordered(takesLast: Bool)
         case chain
-        /// A top-N list that keeps at least this many values.
+        /// A top-N list that retains at least the given number of values.
         case ranked(Int)
-        /// A distinct count that uses the table's set with this index.
+        /// A distinct count that uses the table's distinct-value set with the given index.
         case distinct(Int)
         case sketch
         case span
@@ -56,7 +56,7 @@ package struct WindowLayout: Sendable {
 
     /// Creates a layout.
     ///
-    /// `keepsSpan` is whether a key's window bounds are the time range of its records.
+    /// If `keepsSpan` is true, each key's window bounds are the time range of its records.
     package init(_ aggregates: [WindowAggregate], keepsSpan: Bool = false) {
         var columns: [Column] = []
         var offset = 0

@@ -1,11 +1,11 @@
-/// Conversion between the two representations of a global window.
+/// Converts between the two representations of a global window.
 ///
-/// A global window is stored as a slice, or as per-key windows if it fires early. Each can be restored from a
-/// checkpoint of the other, because the program's trigger may have changed.
+/// A global window is stored as a single slice, or as per-key windows if it fires early. Either representation can be
+/// restored from a checkpoint of the other, because the program's trigger may have changed.
 extension WindowStage {
     var keepsAllTimeAsSlice: Bool { self.windows.layout.span != nil }
 
-    /// Restores a per-key global window into the slice.
+    /// Restores a global window that was checkpointed per key into the single-slice representation.
     mutating func restoreAllTime(
         _ metrics: WindowMetadata,
         _ states: Bytes,

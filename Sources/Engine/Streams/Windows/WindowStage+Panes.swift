@@ -5,7 +5,8 @@ internal import WireFormat
 extension WindowStage {
     // MARK: Single keys
 
-    /// Counts an update to a key in its unfired windows, and fires those early that have reached the trigger's count.
+    /// Records an update to the key in each of its open windows, and fires a window early if it reaches the trigger's
+    /// count.
     mutating func noteOpen(_ key: KeyWords, longKey: UnsafeRawPointer?, time: Int64) throws(EngineError) {
         guard self.windows.firesEarly else { return }
         for end in self.sliced.openEnds(holding: time, hash: key.hash) {
@@ -63,9 +64,9 @@ extension WindowStage {
 
     // MARK: Walks
 
-    /// Handles an upstream clock tick, in milliseconds.
+    /// Handles a clock tick from upstream, given in milliseconds.
     ///
-    /// The following steps perform any periodic early firings that are due.
+    /// Subsequent steps perform any periodic early firings that are due.
     package mutating func pass(clock now: Int64) {
         guard let span = self.windows.trigger.earlyMilliseconds else { return }
         if let last = self.firedEarlyAt, now - last < span { return }
@@ -86,7 +87,7 @@ extension WindowStage {
         if !ends.isEmpty { self.walk = PaneWalk(target: .late, ends: ends) }
     }
 
-    /// Fires a bounded number of keys of the current walk.
+    /// Continues the current pass of early or late firings for a bounded number of keys.
     mutating func stepWalk(_ walk: PaneWalk) throws(EngineError) {
         var walk = walk
         switch walk.target {
@@ -122,7 +123,9 @@ extension WindowStage {
         self.walk = walk
     }
 
-    /// Fires some per-key windows early, and returns false after the last one.
+    /// Performs early firings for a bounded number of per-key windows.
+    ///
+    /// Returns false when no windows remain.
     private mutating func stepKeyedWalk(_ walk: inout PaneWalk) throws(EngineError) -> Bool {
         let limit = walk.segmentCursor + Self.keysPerStep
         while let number = self.keyed.nextEarly(&walk.segmentCursor, limit: limit - walk.segmentCursor) {
@@ -131,7 +134,9 @@ extension WindowStage {
         return walk.segmentCursor == limit
     }
 
-    /// Fires the stored windows of some keys early, and returns false after the last key.
+    /// Performs early firings for the spilled windows of a bounded number of keys.
+    ///
+    /// Returns false when no keys remain.
     private mutating func stepWalk(
         over keys: SliceBox,
         of stored: StoredWindows,

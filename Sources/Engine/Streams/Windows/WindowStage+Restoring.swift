@@ -1,8 +1,8 @@
 /// A stage's checkpointed state, which is read lazily, one piece at a time.
 package protocol LazilyRestoredState {
-    /// Returns the next chunk of a needed piece with the piece's ID, or nil at the end.
+    /// Returns the next chunk and the ID of its state piece, or nil at the end.
     ///
-    /// Pieces that are not needed may no longer exist.
+    /// Pieces for which `isNeeded` returns false are skipped, and may no longer exist.
     mutating func next(
         _ isNeeded: (_ name: String) -> Bool
     ) throws(EngineError) -> (chunk: [UInt8], piece: PieceID)?
@@ -52,7 +52,7 @@ struct RestoringSlices {
     private var state: any LazilyRestoredState
     private var chunk: SliceChunk?
 
-    /// The piece that is being read, and the start of its slice.
+    /// The ID of the state piece that is being read, and the start time of its slice.
     private var piece: (id: PieceID, start: Int64)?
 
     /// Whether later checkpoints may reference the restored pieces.
@@ -90,15 +90,13 @@ struct RestoringSlices {
 extension WindowStage {
     var isRestoring: Bool { self.restoring != nil }
 
-    /// Starts a lazy restore from this subtask's own pieces of a completed checkpoint, which are given in order.
+    /// Starts a lazy restore from the state pieces that this subtask wrote for a completed checkpoint.
     ///
-    /// `isShared` is whether later checkpoints may reference these pieces. If not, the next checkpoint first finishes
-    /// the
-    /// restore and then writes all state itself.
+    /// `pieces` must be in order. `isShared` indicates whether later checkpoints may reference them. If not, the next
+    /// checkpoint first finishes the restore and then writes all state itself.
     ///
     /// - Returns: False, without doing anything, if the state must be restored eagerly because it does not fit in
-    ///   memory
-    ///   or the windows are per key.
+    ///   memory or the windows are per key.
     package mutating func restore(
         _ pieces: [StatePiece],
         lazilyFrom state: any LazilyRestoredState,
@@ -134,7 +132,9 @@ extension WindowStage {
         return true
     }
 
-    /// Restores all remaining rows, because the state is about to be read.
+    /// Restores all remaining rows.
+    ///
+    /// This must be called before the state is read.
     mutating func finishRestoring() throws(EngineError) {
         while try self.restoreSome(.max) {}
     }

@@ -52,7 +52,7 @@ enum SnapshotFormat {
 @safe
 struct SnapshotRow {
     let key: KeyWords
-    /// The bytes of a long key.
+    /// The address of the key's bytes, or nil if the key is stored inline.
     let longKey: UnsafeRawPointer?
     let states: Bytes
 
@@ -70,7 +70,9 @@ struct SnapshotRow {
     /// The number of rows in a chunk that are sampled to estimate the proportion of long keys.
     private static let sampledRowCount: UInt32 = 256
 
-    /// Samples the first rows after a row count, and returns how many are readable and how many have long keys.
+    /// Samples the first rows of a chunk, and returns how many were readable and how many have long keys.
+    ///
+    /// The reader must be positioned at the row count.
     static func counts(_ rows: StateReader) -> (all: Int, long: Int) {
         var reader = rows
         var counts = (all: 0, long: 0)
@@ -85,9 +87,9 @@ struct SnapshotRow {
 }
 
 extension WindowStage {
-    /// Takes a snapshot of the state that later changes do not affect.
+    /// Takes an immutable snapshot of the state.
     ///
-    /// - Important: The next snapshot must not be taken until this checkpoint is settled.
+    /// - Important: The next snapshot must not be taken until this checkpoint has completed or been aborted.
     package mutating func freeze(_ checkpoint: Int64) throws(EngineError) -> StageSnapshot {
         if self.restoring?.isShared == false { try self.finishRestoring() }
         var chunk: [UInt8] = []
@@ -190,9 +192,9 @@ extension WindowStage {
         }
     }
 
-    /// Restores this subtask's keys from a chunk that any subtask wrote, at any parallelism.
+    /// Restores this subtask's keys from a chunk, which may have been written by any subtask at any parallelism.
     ///
-    /// A subtask's chunks must be passed in the order of its pieces. `piece` is the name of the chunk's piece.
+    /// Each subtask's chunks must be passed in the order of its state pieces. `piece` is the name of the chunk's piece.
     ///
     /// - Throws: An error if the chunk does not match this layout.
     package mutating func restore(_ chunk: [UInt8], of piece: String) throws(EngineError) {
@@ -207,7 +209,8 @@ extension WindowStage {
         try self.spillIfLarge()
     }
 
-    /// Prepares for the approximate number of keys that this subtask will restore from the pieces with this name.
+    /// Reserves capacity for the approximate number of keys that this subtask will restore from the state pieces with
+    /// the given name.
     package mutating func expect(_ keyCount: Int, of piece: String) {
         guard let start = Self.sliceStart(piece), self.sliced.isSlice(start) else { return }
         self.sliced.expect(keyCount, slice: start)
@@ -217,7 +220,9 @@ extension WindowStage {
         piece.hasPrefix("slice/") ? Int64(piece.dropFirst("slice/".count)) : nil
     }
 
-    /// Records that this subtask alone restored a piece in full, so that later checkpoints may reference it.
+    /// Marks a state piece as reusable by later checkpoints.
+    ///
+    /// This subtask must have been the only one to restore the piece, and must have restored it in full.
     package mutating func noteStored(_ id: PieceID, name: String, keyCount: Int) throws(EngineError) {
         // If the per-key windows now fit in memory, they are written with the rest of the state instead.
         if name == KeyedPieces.name { try self.stored?.noteStored(id, keyCount: keyCount) }

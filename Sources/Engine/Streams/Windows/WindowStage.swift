@@ -15,7 +15,7 @@ package struct WindowStage: ~Copyable {
     var keyed: KeyedWindows
     let isKeyed: Bool
 
-    /// The storage for per-key windows once they exceed memory.
+    /// The disk-backed storage for per-key windows, which is used once they no longer fit in memory.
     ///
     /// ``keyed`` then holds one key's windows at a time.
     private(set) var stored: StoredWindows?
@@ -53,10 +53,10 @@ package struct WindowStage: ~Copyable {
     package private(set) var lateCount = 0
     private var arena = Arena(limitBytes: 64 << 20)
 
-    /// The maximum number of keys that one step fires, so that other work is not delayed.
+    /// The maximum number of keys fired per step, which keeps the stage from delaying other work.
     static let keysPerStep = 1_024
 
-    /// The minimum number of keys in a window for which preparing the constant text of its lines is worthwhile.
+    /// The minimum number of keys that a window must have for the bulk writer's setup cost to be worthwhile.
     private static let keysOfLines = 16
 
     private struct Firing {
@@ -131,9 +131,9 @@ package struct WindowStage: ~Copyable {
 
     // MARK: Input
 
-    /// Receives rows of a slice.
+    /// Receives pre-aggregated rows for a time slice.
     ///
-    /// They may be late if their sender was idle while the watermark advanced.
+    /// The rows may be late if their sender was idle while the watermark advanced.
     package mutating func receive(_ batch: RecordBatch, slice: Int64) throws(EngineError) {
         if !self.sliced.mayBeLate(slice), !self.windows.firesEarly {
             return try self.sliced.merge(batch, slice: slice)
@@ -208,7 +208,7 @@ package struct WindowStage: ~Copyable {
         self.stored = stored
     }
 
-    /// Merges a key's possibly late states.
+    /// Merges a key's aggregate states, which may have arrived late.
     ///
     /// `record` is the original record, or nil for pre-aggregated data.
     private mutating func take(
@@ -295,7 +295,7 @@ package struct WindowStage: ~Copyable {
 
     /// Advances the watermark.
     ///
-    /// The following steps fire the windows that it has passed.
+    /// Subsequent calls to ``step()`` fire the windows that the watermark has passed.
     package mutating func advance(to watermark: Int64) {
         let hasMoved = watermark > self.watermark
         self.sliced.advance(to: watermark)
@@ -305,7 +305,7 @@ package struct WindowStage: ~Copyable {
         if hasMoved { self.beginLateWalk() }
     }
 
-    /// Fires a bounded number of keys.
+    /// Fires due windows for a bounded number of keys.
     ///
     /// - Returns: False if nothing is due.
     package mutating func step() throws(EngineError) -> Bool {
@@ -400,7 +400,9 @@ package struct WindowStage: ~Copyable {
         return false
     }
 
-    /// Fires a bounded number of keys of a table and returns whether the table is finished.
+    /// Fires the window for a bounded number of the table's keys.
+    ///
+    /// Returns true if all keys have been processed.
     private mutating func fireSome(
         of table: borrowing SliceTable,
         _ firing: inout Firing
