@@ -64,7 +64,7 @@ extension Workspace {
         guard value.isText else { throw self.mismatch(builtin, TypeName.symbol, value) }
         if let known = self.times.units.first(where: { value.text.equals($0.name) }) { return known.unit }
         guard let unit = CalendarUnit(name: value.text.string) else {
-            let reason = "there is no unit \(value.text.string); \(CalendarUnit.advice)"
+            let reason = "unknown unit \(value.text.string); \(CalendarUnit.advice)"
             throw .invalidArgument(operation: builtin.name, reason: reason)
         }
         self.times.units.append((value.text.array, unit))

@@ -60,7 +60,7 @@ package struct TimeZoneRules: Hashable, Sendable {
         try reader.skip(short.byteCount(timeBytes: 4))
         let header = try reader.header()
         guard header.leapCount == 0 else {
-            throw Problem(message: "its times include leap seconds; use the name without right/")
+            throw Problem(message: "its times include leap seconds; use the zone name without the right/ prefix")
         }
         (self.changes, self.types) = try reader.table(header)
         self.rule = try reader.rule()
