@@ -6,24 +6,33 @@ public indirect enum SettingRule: Sendable {
     public typealias EntryCheck = @Sendable (_ name: String, _ value: SettingValue) -> String?
 
     case boolean
-    /// An integer in a range.
+    /// An integer in the given range.
     ///
-    /// `noun` describes it in messages; if it is nil, the range is shown.
+    /// `noun` describes the expected value in error messages. If it is nil, the range is shown instead.
     case integer(ClosedRange<Int64>, noun: String? = nil)
     case word([String])
-    /// A non-empty string, with its description for messages.
+    /// A non-empty string.
+    ///
+    /// The associated value describes it in error messages.
     case text(String)
-    /// A string that the connector validates, with its description and a check that returns the problem or nil.
+    /// A string that the connector validates.
+    ///
+    /// The associated values are a description for error messages and a check that returns the problem, or nil if the
+    /// string is valid.
     case meaningful(String, check: @Sendable (String) -> String?)
-    /// A non-empty string or a list of them, with the description of one element.
+    /// A non-empty string or a list of such strings.
+    ///
+    /// The associated value describes one element in error messages.
     case texts(String)
-    /// One of the named record formats, or a `(csv …)` call if `csv` is among them.
+    /// One of the given record formats, or a `(csv …)` call if they include `csv`.
     case format([String])
     /// A single ASCII character other than a quote or a line break.
     case separator
     case map(example: String, check: EntryCheck)
     case either([SettingRule])
-    /// An option that is not allowed in this role, with the reason and advice.
+    /// An option that this use of the connector does not allow.
+    ///
+    /// The associated value gives the reason and a hint.
     case refused(String)
 
     var isRefusal: Bool { if case .refused = self { true } else { false } }
@@ -51,7 +60,7 @@ public indirect enum SettingRule: Sendable {
     struct Refusal {
         let predicate: String
         var help = ""
-        /// Whether the value has the wrong type, so that no value of that type would be accepted.
+        /// Whether the value was rejected because it has the wrong type.
         let isOfType: Bool
     }
 
@@ -92,7 +101,7 @@ public indirect enum SettingRule: Sendable {
         }
     }
 
-    /// Returns whether the rule accepts any value of this value's type.
+    /// Returns whether the given value has a type that the rule accepts.
     private func isOfType(_ value: SettingValue) -> Bool {
         switch (self, value) {
         case (.integer, .integer), (.word, .string), (.format, .string), (.text, .string), (.texts, .string),

@@ -11,19 +11,20 @@ public protocol Sink: Sendable {
 
     /// Checks that writing to this sink does not destroy any of the job's input.
     ///
-    /// It is called before ``prepare()`` with the ``Split/resource`` of each source split.
+    /// The engine calls this before ``prepare()``, passing the ``Split/resource`` of each source split.
     func checkSpares(_ resources: [String]) throws(ConnectorError)
 
-    /// Checks that the job may write here and cleans up after any run that was killed.
+    /// Checks that the destination is writable, and removes any output left by a killed run.
     func prepare() throws(ConnectorError)
 
-    /// A token with which other processes can write parts for this sink to commit, or nil if only this process can
-    /// write.
+    /// A token that lets other processes write parts for this sink to commit, or nil if only this process can write.
     ///
-    /// It is the same before and after ``prepare()``.
+    /// Calling ``prepare()`` does not change the token.
     var ticket: String? { get }
 
-    /// Returns a sink that only opens writers, for parts that the sink that issued the ticket will commit.
+    /// Returns a sink for writing parts on behalf of the sink that issued the given ticket.
+    ///
+    /// The returned sink only opens writers. The issuing sink commits their parts.
     ///
     /// - Returns: Nil if this process would write to a different location, such as the same path on another machine.
     /// - Throws: An error if the ticket was not issued by a sink of this kind.
@@ -34,12 +35,12 @@ public protocol Sink: Sendable {
     /// `attempt` distinguishes retries of the same partition.
     func makeWriter(partition: Int, attempt: Int, contentType: SinkContent) throws(ConnectorError) -> any SinkWriter
 
-    /// Makes the parts visible.
+    /// Commits the given finished partitions, making them visible to readers.
     func commit(_ parts: [SinkPart]) throws(ConnectorError)
 
-    /// Removes as much as possible of what this run wrote.
+    /// Removes this run's output on a best-effort basis.
     ///
-    /// It never fails. Anything that cannot be removed is left for the next `prepare`.
+    /// This method never fails. Anything that cannot be removed is left for the next `prepare`.
     func abort()
 }
 
@@ -86,7 +87,7 @@ public struct SinkPart: Hashable, Sendable {
     public let attempt: Int
     public let bytes: Int64
 
-    /// The identifier by which the sink finds the part, such as a file name.
+    /// The sink-specific identifier of the part, such as a file name.
     public let token: String
 
     public init(partition: Int, attempt: Int, bytes: Int64, token: String) {

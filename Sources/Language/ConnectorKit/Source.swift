@@ -1,13 +1,15 @@
-/// An input from an external system, which lists its splits once and then creates readers for them.
+/// An input from an external system.
+///
+/// A source lists its splits once and then creates a reader for each split.
 public protocol Source: Sendable {
     /// The name of the source in plans and messages.
     ///
     /// It must not contain secrets.
     var summary: String { get }
 
-    /// Lists the splits of a bounded source, each of at most `targetBytes` if the framing allows splitting.
+    /// Lists the splits of a bounded source, limiting each to `targetBytes` if the framing allows splitting.
     ///
-    /// - Throws: An error if nothing matches or something cannot be read. A failed call has no side effects.
+    /// - Throws: An error if no input matches or the input cannot be read. A failed call has no side effects.
     func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split]
 
     /// Lists the splits like ``enumerateSplits(framing:targetBytes:)``, and reports notices for the user.
@@ -19,18 +21,21 @@ public protocol Source: Sendable {
         noting note: (String) -> Void
     ) throws(ConnectorError) -> [Split]
 
-    /// Returns the reason why there is no input, or nil if there is some, without listing all of it.
+    /// Checks whether any input exists, without listing all of it.
     ///
+    /// - Returns: A message that explains why there is no input, or nil if there is input.
     /// - Throws: An error if input exists but cannot be read.
     func missingInput() throws(ConnectorError) -> String?
 
-    /// Returns a few whole resources to sample before a job runs, without listing all of them.
+    /// Returns a few splits to sample before a job runs, without listing the entire input.
+    ///
+    /// Each split covers a whole resource, such as a file.
     func sampleSplits() -> [Split]
 
     /// Opens a split for reading.
     func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader
 
-    /// Returns the metadata that a split's location gives its records, or nil if the split is not a file.
+    /// Returns the record metadata that is derived from the split's path, or nil if the split is not part of a file.
     func place(of split: Split) -> SplitPlace?
 }
 

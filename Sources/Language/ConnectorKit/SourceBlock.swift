@@ -18,7 +18,7 @@ public final class SourceBlock {
     public private(set) var base: UnsafeMutableRawPointer
     public private(set) var capacity: Int
 
-    /// The capacity with which the block was created.
+    /// The initial capacity in bytes.
     private let capacityInitial: Int
 
     /// The number of valid bytes.
@@ -30,19 +30,20 @@ public final class SourceBlock {
     /// The number of on-disk bytes that this block represents, which is used only to report progress.
     public var consumedBytes: Int64 = 0
 
-    /// Whether the owner handles ``exceededLimit``.
+    /// Whether the block's owner checks ``exceededLimit`` and handles oversized lines itself.
     ///
     /// If not, the reader throws an error for an oversized line.
     package var acceptsOversizedLines = false
 
-    /// Whether the owner needs the zero bytes of file holes, which the files connector otherwise replaces with
-    /// newlines.
+    /// Whether the holes in sparse files are delivered as zero bytes.
+    ///
+    /// By default, the files connector replaces them with newlines.
     package var keepsHoles = false
 
-    /// The length limit that a line exceeds, if the block holds only the start of that line.
+    /// The line length limit that was exceeded, or nil unless the block holds a truncated line.
     package var exceededLimit: Int?
 
-    /// The number of bytes of an oversized line that are delivered, for error messages and dead letters.
+    /// The number of bytes kept from the start of an oversized line, for error messages and dead letters.
     package static let oversizedExcerptBytes = 1_024
 
     public init(capacity: Int) {
@@ -57,7 +58,7 @@ public final class SourceBlock {
         unsafe self.base.deallocate()
     }
 
-    /// The growth factor up to which a block keeps its enlarged capacity when it is reset.
+    /// The maximum ratio of current to initial capacity that a block retains when it is reset.
     private static let keptGrowth = 16
 
     /// Empties the block and releases any extra memory that a large record required.

@@ -4,13 +4,13 @@ public import CoreTypes
 public struct Split: Hashable, Sendable {
     public let id: SplitID
 
-    /// The name of the resource in messages, such as a path.
+    /// The name of the underlying resource, such as a file path, as shown in messages.
     public let resource: String
 
-    /// The first position that belongs to the split.
+    /// The inclusive start position.
     public let start: Int64
 
-    /// The exclusive end position, or nil if the end is only found by reading.
+    /// The exclusive end position, or nil if it is unknown until the split has been read.
     public let end: Int64?
 
     /// The size on disk in bytes, which is used for load balancing and progress reporting.

@@ -1,6 +1,6 @@
-/// The metadata that the location of a split gives to all of its records.
+/// The metadata that is derived from a split's file path and applies to all of its records.
 public struct SplitPlace: Hashable, Sendable {
-    /// A field that is added to records that do not have it themselves.
+    /// A field that is added to each record unless the record already contains it.
     public struct Field: Hashable, Sendable {
         public let name: String
         public let value: String
@@ -14,10 +14,12 @@ public struct SplitPlace: Hashable, Sendable {
     /// The path of the file.
     public let file: String
 
-    /// The fields, which have unique names.
+    /// The fields derived from the path.
+    ///
+    /// Their names are unique.
     public let fields: [Field]
 
-    /// The fields that the path names without giving them a value.
+    /// The names of the fields that appear in the path without a value.
     package var emptyFields: [String] = []
 
     /// Whether the split can be read more than once, which is false for a pipe.

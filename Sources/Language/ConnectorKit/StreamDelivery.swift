@@ -7,19 +7,19 @@ public protocol ExactlyOnceSink: StreamSink {
     /// Whether the program requested exactly-once delivery, or nil if it leaves the choice to the engine.
     var wantsExactlyOnce: Bool? { get }
 
-    /// Creates the object that delivers checkpoints under an identity, without connecting yet.
+    /// Creates the object that delivers checkpoint output under the given identity, without opening a connection.
     func makeDelivery(_ identity: DeliveryIdentity) throws(ConnectorError) -> any StreamDelivery
 }
 
-/// A sink that cannot accept every record.
+/// A sink that rejects some records, and therefore validates each record in advance.
 package protocol ValidatingSink: ExactlyOnceSink {
     /// Rejects invalid records before they enter a checkpoint, since that checkpoint could never be delivered.
     func validate(_ records: OutputBlock, from first: Int) throws(ConnectorError)
 }
 
-/// A delivery that writes a checkpoint in several transactions.
+/// A delivery that writes a checkpoint's output in several transactions.
 package protocol PartialDelivery: StreamDelivery {
-    /// The checkpoint that `open` found to be only partially delivered.
+    /// The checkpoint whose output was only partially delivered when `open` was called, or nil if there is none.
     var partialCheckpoint: Int64? { get }
 }
 
@@ -27,10 +27,12 @@ package protocol PartialDelivery: StreamDelivery {
 ///
 /// It is unique to one sink and stable across runs of the job.
 public struct DeliveryIdentity: Hashable, Sendable {
-    /// The ID used for fencing, which makes the external system reject its previous holder.
+    /// The ID used for fencing.
+    ///
+    /// Once a writer claims this ID, the external system rejects the writer that held it before.
     public let transactionalID: String
 
-    /// The group in which the marker is stored.
+    /// The group that stores the marker, which is the number of the last delivered checkpoint.
     public let markerGroup: String
 
     public init(transactionalID: String, markerGroup: String) {
@@ -39,14 +41,14 @@ public struct DeliveryIdentity: Hashable, Sendable {
     }
 }
 
-/// The exactly-once delivery of checkpoints to one sink.
+/// A session that delivers the output of each checkpoint to a sink exactly once.
 ///
 /// ## Call sequence
 /// `open`, `deliver` and `renew` may be called in any order, and `close` is called last, exactly once. All calls except
 /// `interrupt` come from one thread at a time. They block on the external system, subject to the connector's timeouts.
 ///
-/// - Important: After an error, it is unknown whether the checkpoint was delivered. Deliver it again, from any process,
-///   and the marker prevents duplicates.
+/// - Important: After an error, it is unknown whether the checkpoint was delivered. It is safe to deliver it again from
+///   any process, because the marker prevents duplicates.
 public protocol StreamDelivery: AnyObject {
     /// Fences the previous holder of this identity, aborting its unfinished delivery, and then reads the marker.
     ///
@@ -81,13 +83,13 @@ public protocol StreamDelivery: AnyObject {
     func close()
 }
 
-/// The result of delivering a checkpoint.
+/// The result of delivering a checkpoint's output.
 ///
-/// Records were written only if it is `delivered`.
+/// Records were written only if the result is `delivered`.
 public enum DeliveryOutcome: Hashable, Sendable {
     case delivered
 
-    /// The marker is already at this checkpoint.
+    /// The checkpoint had already been delivered, according to the sink's marker.
     case wasDelivered
 
     /// The engine has recorded a delivery, but the external system has no marker or an older one.

@@ -5,7 +5,7 @@ public protocol StreamSink: Sendable {
     /// It must not contain secrets.
     var summary: String { get }
 
-    /// The record form that the sink's writers expect.
+    /// The form in which the sink's writers expect records.
     var recordForm: OutputForm { get }
 
     /// Whether written records may be visible before they are committed.
@@ -23,20 +23,22 @@ public protocol StreamSink: Sendable {
     /// `tokens` identifies the output that the checkpoint includes, and is passed to ``commitEpoch(_:)`` next.
     func resumeStream(keeping tokens: [String]) throws(ConnectorError)
 
-    /// Returns the newest checkpoint with visible output, ignoring that of `tokens`, or nil if there is none or it is
-    /// unknown.
+    /// Returns the newest checkpoint whose output is visible, ignoring the output identified by `tokens`.
+    ///
+    /// The result is nil if there is no such checkpoint or the sink cannot determine it.
     func newestEpoch(besides tokens: [String]) throws(ConnectorError) -> Int64?
 
-    /// Makes the output that writers ended with ``StreamWriter/endEpoch(_:)`` visible, once its checkpoint is complete.
+    /// Commits the output identified by the given tokens, after its checkpoint has completed.
     ///
-    /// Calls are made in checkpoint order and are repeated after a crash. Output that is already committed must be left
-    /// unchanged.
+    /// The tokens come from ``StreamWriter/endEpoch(_:)``. Calls occur in checkpoint order and are repeated after a
+    /// crash. Output that is already committed must be left unchanged.
     func commitEpoch(_ tokens: [String]) throws(ConnectorError)
 
     /// Notifies the sink that the job has finished and all output is committed.
     func endStream() throws(ConnectorError)
 
-    /// Removes as much uncommitted output as possible after the job failed or was cancelled without a checkpoint.
+    /// Removes uncommitted output on a best-effort basis after the job has failed or been cancelled without a
+    /// checkpoint.
     func abortStream()
 
     /// Creates the writer for one subtask.
@@ -87,9 +89,9 @@ public protocol StreamWriter: AnyObject {
     /// - Throws: The same errors as ``write(_:from:)``.
     func flush() throws(ConnectorError) -> Bool
 
-    /// Ends the output of a checkpoint, after ``flush()`` has returned true.
+    /// Marks the end of the given checkpoint's output.
     ///
-    /// Later records belong to the next checkpoint.
+    /// This is called after ``flush()`` has returned true. Later records belong to the next checkpoint.
     ///
     /// - Returns: The tokens that the sink needs to commit this output, or an empty array if it is already visible.
     func endEpoch(_ checkpoint: Int64) throws(ConnectorError) -> [String]
@@ -122,7 +124,10 @@ public final class OutputBlock {
         let timestamp: Int64
     }
 
-    /// The block's arrays, grouped because each exclusivity check on a class property costs as much as adding a record.
+    /// The block's arrays.
+    ///
+    /// They are grouped in one struct because each exclusivity check on a class property costs as much as adding a
+    /// record.
     private struct Storage {
         var bytes: [UInt8] = []
         var entries: [Entry] = []
@@ -201,7 +206,9 @@ public final class OutputBlock {
         self.storage.entries.removeAll(keepingCapacity: true)
     }
 
-    /// Calls `body` with a record; the bytes are valid until it returns.
+    /// Calls `body` with the record at `index`.
+    ///
+    /// The bytes are valid until `body` returns.
     public func withRecord<Result>(
         _ index: Int,
         _ body: (_ key: UnsafeRawBufferPointer?, _ value: UnsafeRawBufferPointer?, _ timestamp: Int64?) -> Result

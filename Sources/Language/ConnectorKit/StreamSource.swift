@@ -11,25 +11,26 @@ public protocol StreamSource: Source {
     /// - Throws: An error if there are no splits or the system is unreachable. A failed call has no side effects.
     func discoverSplits() throws(ConnectorError) -> [StreamSplit]
 
-    /// Lists the current splits like ``discoverSplits()``, for a job that has already started in this or an earlier
-    /// run.
+    /// Lists the current splits like ``discoverSplits()``, for a job that is already running or has been restored.
     ///
-    /// A split that the job does not know is new, so its position is that of its first record, regardless of where new
-    /// jobs start.
+    /// A split that the job has not read before is new, so it is read from its first record, regardless of the start
+    /// position for new jobs.
     func discoverLaterSplits() throws(ConnectorError) -> [StreamSplit]
 
-    /// Whether the source has an end, as piped input does.
+    /// Whether the source is finite, such as piped input.
     var isBounded: Bool { get }
 
     /// The interval in milliseconds between checks for new splits.
     var discoveryMilliseconds: Int64 { get }
 
-    /// Passes the splits and positions of an earlier run to the source, before it is asked to list any splits.
+    /// Restores the splits and positions of an earlier run.
+    ///
+    /// This is called before any splits are listed.
     func recall(_ splits: [StreamSplit])
 
     /// Returns a copy of the source that reports what it is waiting for during split discovery.
     ///
-    /// It calls `notify` from any thread, any number of times, with a sentence without a full stop.
+    /// The copy may call `notify` from any thread, any number of times. Each message is a sentence without a full stop.
     func telling(_ notify: @escaping @Sendable (String) -> Void) -> any StreamSource
 
     /// Creates the reader for one subtask, which reads nothing until splits are added to it.
@@ -37,7 +38,7 @@ public protocol StreamSource: Source {
     /// The reader calls `wake`, from any thread and any number of times, when there may be new data to poll.
     func makeStreamReader(wake: @escaping @Sendable () -> Void) throws(ConnectorError) -> any StreamReader
 
-    /// Creates a checker that verifies that a running job's positions still refer to the records that it read.
+    /// Creates a checker that detects whether the records at a running job's read positions have been replaced.
     ///
     /// The result is nil if positions always remain valid.
     func makeWitness() -> (any StreamWitness)?
@@ -59,13 +60,15 @@ extension StreamSource {
     }
 }
 
-/// A source that keeps its records until a checkpoint covers them.
+/// A source that retains its records until they are included in a checkpoint.
 package protocol RetainingSource: StreamSource {
-    /// Releases the records before the positions of the checkpoint that a stream writes after its readers have closed.
+    /// Releases the records before the given positions.
+    ///
+    /// The positions come from the final checkpoint, which is written after the stream's readers have closed.
     func acknowledge(_ positions: [StreamSplit]) throws(ConnectorError)
 }
 
-/// An ordered partition of a stream, with a position in it.
+/// An ordered partition of a stream, together with a read position.
 public struct StreamSplit: Hashable, Sendable {
     /// The stable name of the split in checkpoints and messages, such as `clicks/3`.
     public let name: String
@@ -85,17 +88,16 @@ public struct StreamSplit: Hashable, Sendable {
     }
 }
 
-/// A checker that verifies that the records that a job has read are still at the same positions.
+/// A checker that verifies that previously read records are still at the same positions in the source.
 ///
 /// All calls come from one thread, one at a time, and `close` is called last.
 public protocol StreamWitness: AnyObject {
-    /// Looks up the last record read from each split.
+    /// Verifies that the last record read from each split is unchanged.
     ///
-    /// It may block on the external system, with its own timeout.
+    /// This may block on the external system, with its own timeout.
     ///
-    /// - Returns: True if the records were found or the system has evidently removed them under its retention rules,
-    ///   and
-    ///   false if the result is currently unknown.
+    /// - Returns: True if the records were found or have evidently been removed by the system's retention policy, and
+    ///   false if the result cannot be determined yet.
     /// - Throws: An error if different records are at those positions.
     func check(_ splits: [StreamSplit]) throws(ConnectorError) -> Bool
 
@@ -106,12 +108,12 @@ public protocol StreamWitness: AnyObject {
 ///
 /// ## Call sequence
 /// `add` and `poll` may be called in any order, and `close` is called last, exactly once. All calls come from one
-/// thread,
-/// one at a time, and must not block on the external system.
+/// thread, one at a time, and must not block on the external system.
 public protocol StreamReader: AnyObject {
-    /// Starts reading splits at their positions.
+    /// Starts reading the given splits, each from its position.
     ///
-    /// A ``StreamMessage`` identifies its split by the order of addition.
+    /// Splits are numbered in the order in which they are added, and a ``StreamMessage`` refers to its split by that
+    /// number.
     func add(_ splits: [StreamSplit]) throws(ConnectorError)
 
     /// Pauses or resumes a split, so that a split that is far ahead can wait for the others.
@@ -143,9 +145,9 @@ public protocol StreamReader: AnyObject {
     /// It is shown to users who ask why a job is slow.
     var warning: String? { get }
 
-    /// Returns the value of the last header with this name in a message from the last poll, or nil if there is none.
+    /// Returns the value of the last header with the given name, or nil if the message has no such header.
     ///
-    /// The bytes are valid as long as the message is.
+    /// The message must come from the most recent poll. The bytes are valid as long as the message is.
     func header(_ name: UnsafeRawBufferPointer, of message: StreamMessage) -> UnsafeRawBufferPointer?
 
     /// Publishes a checkpoint's positions to the external system for monitoring.
@@ -182,13 +184,13 @@ public struct StreamMessage {
     /// The index of the split, in the order in which splits were added to the reader.
     public let split: Int
 
-    /// An opaque pointer with which the reader can find the message again, or nil if it needs none.
+    /// An opaque pointer that the reader uses to look up the message later, or nil if it is not needed.
     public let handle: UnsafeMutableRawPointer?
 
     /// Whether the value is in the engine's internal encoding instead of the stream's format.
     package var isEncodedValue = false
 
-    /// The length limit that the record exceeds if the value was truncated, and 0 otherwise.
+    /// The exceeded length limit if the value was truncated, and 0 otherwise.
     package var exceededLimit: Int32 = 0
 
     public init(

@@ -1,4 +1,4 @@
-/// A unit of `add-time` and `truncate-time`.
+/// A calendar unit accepted by `add-time` and `truncate-time`.
 package enum CalendarUnit: String, CaseIterable, Sendable {
     case millisecond, second, minute, hour, day, week, month, quarter, year
 

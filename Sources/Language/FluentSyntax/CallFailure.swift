@@ -1,4 +1,4 @@
-/// The reason why a call to a service failed, in the form in which `catch` receives it.
+/// A failed service call, as it is passed to a `catch` clause.
 package struct CallFailure: Error, Hashable, Sendable {
     /// The kind of failure.
     ///
@@ -17,7 +17,7 @@ package struct CallFailure: Error, Hashable, Sendable {
     package let kind: Kind
     package let message: String
 
-    /// The time until an open circuit admits a trial call.
+    /// The time remaining until an open circuit breaker allows a trial call.
     package let retryAfterMilliseconds: Int64?
 
     package init(_ kind: Kind, _ message: String, retryAfterMilliseconds: Int64? = nil) {

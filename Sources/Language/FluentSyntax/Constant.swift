@@ -32,7 +32,7 @@ package struct ConstantEntry: Hashable, Sendable {
     }
 }
 
-/// A lambda with everything that it needs to run in another process.
+/// A lambda together with the values that it needs in order to run in another process.
 package struct Closure: Hashable, Sendable {
     package let lambda: Lambda
     /// The values of `lambda.captured`, in the same order.

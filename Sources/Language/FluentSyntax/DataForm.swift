@@ -9,7 +9,7 @@ package enum DataForm: String, CaseIterable, Sendable {
     /// The maximum length of a name in bytes.
     package static let nameBytesLimit = 100
 
-    /// The default timeout of a call, and the default lease of a lock.
+    /// The default call timeout, which is also the default lease duration of a lock.
     package static let timeoutMilliseconds: Int64 = 30_000
 
     /// The default maximum number of deliveries of a queue item.
@@ -18,7 +18,7 @@ package enum DataForm: String, CaseIterable, Sendable {
     /// The maximum `:replication`, which is the maximum number of nodes in a cluster.
     package static let replicationLimit = 4_096
 
-    /// A problem with part of a call, with advice on fixing it.
+    /// An error in an argument or option, with a hint on fixing it.
     package struct Problem: Error {
         package let message: String
         package let help: String
@@ -122,7 +122,7 @@ extension Expression {
 }
 
 extension Builtin {
-    /// Whether this store builtin also works on eventually consistent data.
+    /// Whether the builtin also works on eventually consistent data structures.
     var acceptsEventual: Bool {
         self.dataForm == .counter || self.dataForm == .set || self == .putEntry || self == .removeEntry
     }

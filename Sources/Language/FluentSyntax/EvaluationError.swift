@@ -1,6 +1,7 @@
-/// An error in evaluating an expression, which is the same in every implementation of the language.
+/// An error that occurs when an expression is evaluated.
 ///
-/// Two evaluations agree if their `code`s are equal and they failed at the same `range`.
+/// Every implementation of the language must raise the same error: two evaluations agree if their `code` and `range`
+/// are equal.
 package struct EvaluationError: Error, Hashable, Sendable {
     package enum Code: Error, Hashable, Sendable {
         /// A value has the wrong type.
@@ -35,7 +36,7 @@ package struct EvaluationError: Error, Hashable, Sendable {
         case host(message: String)
         /// A call to a service, or to another system, failed.
         case call(CallFailure)
-        /// A job could not read a map, for a reason that is unrelated to the record.
+        /// A job could not read a distributed map, for a reason that is unrelated to the current record.
         case lookupFailed(message: String)
         /// No node that has the data is reachable; the same call may succeed later.
         case unavailable(String)
@@ -100,7 +101,7 @@ extension EvaluationError.Code {
         }
     }
 
-    /// Whether the error is a fault of the program rather than of the values that it processes.
+    /// Whether the error is caused by the program rather than by its input data.
     package var isProgramFault: Bool {
         switch self {
         case .undefined, .unsetParameter, .lookupFailed: true
@@ -123,7 +124,7 @@ extension EvaluationError.Code {
     /// A description of the error and how to fix it, in one sentence without a full stop.
     package var message: String { self.message(evaluating: "one record") }
 
-    /// Returns ``message`` for limits that apply to something other than a record, such as `one key`.
+    /// Returns ``message``, using `what` to name the unit of work that exceeded a limit, such as `one key`.
     package func message(evaluating what: String) -> String {
         switch self {
         case .typeMismatch(let operation, let expected, let found):

@@ -13,12 +13,12 @@ package struct Expression: Sendable {
         /// Mutually recursive functions, followed by the body.
         case letrec([FunctionBinding], body: Expression)
         case `if`(condition: Expression, then: Expression, else: Expression)
-        /// A short-circuit operator that returns the deciding value.
+        /// A short-circuit operator that returns the last operand that it evaluated.
         ///
         /// `(and)` is true, and `(or)` is nil.
         case and([Expression])
         case or([Expression])
-        /// A non-empty sequence of expressions, whose value is that of the last one.
+        /// A non-empty sequence of expressions, which evaluates to the value of the last expression.
         case sequence([Expression])
         case lambda(Lambda)
         /// A call of a function value.
@@ -53,10 +53,10 @@ package struct Expression: Sendable {
 }
 
 extension Expression {
-    /// Whether the expression only defines a function, a constant, an actor, an invariant or a data structure in the
-    /// store.
+    /// Whether the expression only defines a function, a constant, an actor, an invariant or a distributed data
+    /// structure.
     ///
-    /// All such forms at the start of a program can be registered before the first other form needs an actor.
+    /// A run of such forms at the start of a program can be registered before any other form needs an actor.
     package var onlyDefines: Bool {
         guard case .define(_, let value) = self.kind else { return false }
         return switch value.kind {

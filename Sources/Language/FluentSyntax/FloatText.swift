@@ -1,4 +1,4 @@
-/// The formatting of floats in FluentAI syntax.
+/// Functions that format floats in FluentAI syntax.
 package enum FloatText {
     /// Returns the shortest text that parses to the same number, always with a decimal point: `0.1`, `2.0`, `1.0e+22`.
     ///

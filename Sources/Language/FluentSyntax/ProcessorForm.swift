@@ -7,13 +7,13 @@ package struct ProcessorForm: Sendable {
         case filter
         case map
         case flatMap = "flat-map"
-        /// Adds the table entry for a value of the record.
+        /// Looks up a key from the record in a table, and adds the matching entry to the record.
         case enrich
-        /// Copies the record to a separate sink, optionally only if a predicate holds, and passes it on.
+        /// Writes a copy of the record to a side output, optionally filtered by a predicate, and passes the record on.
         case side
     }
 
-    /// One `:name (function …)` of `aggregate`.
+    /// One `:name (function …)` entry in an `aggregate` clause.
     package struct Aggregate: Sendable {
         /// The output field name, without the colon.
         package let name: String
@@ -47,16 +47,16 @@ package struct ProcessorForm: Sendable {
         package let hasKeyList: Bool
         package let hasTimer: Bool
 
-        /// The additional settings of a join.
+        /// The additional settings of a join, or nil for other stages.
         ///
-        /// The stage's own key is that of the left side.
+        /// The stage's key is the key of the left side.
         package var join: Join?
 
         /// The source range of the clause.
         package let range: SourceRange
     }
 
-    /// The two sides of a `join`, which are named parts of the source union.
+    /// The two sides of a `join`, each of which is a named member of the source union.
     package struct Join: Sendable {
         package let left: String
         package let right: String
@@ -100,37 +100,37 @@ package struct ProcessorForm: Sendable {
 
     package static func stepOption(_ index: Int) -> String { "step \(index)" }
 
-    /// Returns the option name for the table of an `enrich`.
+    /// Returns the internal option name that stores the table of an `enrich` step.
     ///
-    /// The next two functions cover its `:as` and `:missing`.
+    /// `asOption` and `missingOption` do the same for its `:as` and `:missing`.
     package static func tableOption(_ index: Int) -> String { "table \(index)" }
     package static func asOption(_ index: Int) -> String { "as \(index)" }
     package static func missingOption(_ index: Int) -> String { "missing \(index)" }
 
     static let sideNamePrefix = "side "
 
-    /// Returns the option name that holds the name of a `side`.
+    /// Returns the internal option name that stores the name of a side output.
     package static func sideNameOption(_ index: Int) -> String { "\(Self.sideNamePrefix)\(index)" }
     package static func sideSinkOption(_ index: Int) -> String { "side-sink \(index)" }
 
     package static func keyOption(_ index: Int) -> String { "key \(index)" }
 
-    /// Returns the option name for a setting or function of a stage.
+    /// Returns the internal option name that stores a setting or function of the given stage.
     package static func stageOption(_ index: Int, _ name: String) -> String { "stage \(index) \(name)" }
 
-    /// Returns the option name for a key of the right side of a join.
+    /// Returns the internal option name that stores a key of a join's right side.
     package static func rightKeyOption(_ stage: Int, _ index: Int) -> String { "stage \(stage) right key \(index)" }
 
-    /// Returns the option name for the input field or function of an aggregate.
+    /// Returns the internal option name that stores an aggregate's input field or function.
     package static func inputOption(_ index: Int) -> String { "input \(index)" }
 
-    /// Returns the option name for the numeric parameter of `top` or `quantile`.
+    /// Returns the internal option name that stores the numeric parameter of `top` or `quantile`.
     package static func parameterOption(_ index: Int) -> String { "parameter \(index)" }
 
     /// Returns whether the option was generated from a clause rather than written as `:name value`.
     package static func isClause(_ option: String) -> Bool { option == Self.windowOption || option.contains(" ") }
 
-    /// Returns whether the option is a function that runs in the job and whose result is used.
+    /// Returns whether the option holds a job function that is called for its return value.
     static func isFunction(_ option: String) -> Bool {
         ["step ", "key ", "input "].contains { option.hasPrefix($0) }
             || option.hasPrefix("stage ") && (option.contains(" key ") || option.hasSuffix(" \(Join.functionOption)"))
@@ -144,9 +144,10 @@ package struct ProcessorForm: Sendable {
     /// The fields that are added to each output record automatically.
     package static let windowFields = ["window-start", "window-end"]
 
-    /// Returns the output field names of the group keys, with nil for a name that is not yet known.
+    /// Returns the output field name of each group key, or nil if the key is not known yet.
     ///
-    /// A field keeps its name. A function is named `key`, followed by its position if there are several keys.
+    /// A key that is a field keeps its name. A key that is a function is named `key`, with its position appended if
+    /// there are several keys.
     package static func keyNames(_ keys: [Constant?]) -> [String?] {
         keys.enumerated().map { index, key in
             switch key {
@@ -158,7 +159,7 @@ package struct ProcessorForm: Sendable {
     }
 }
 
-/// The functions of `aggregate`.
+/// The aggregate functions that an `aggregate` clause supports.
 package enum AggregateName: String, CaseIterable, Sendable {
     case count
     case countDistinct = "count-distinct"

@@ -47,13 +47,14 @@ package struct SourceFile: Sendable {
         return self.name[...slash] + path
     }
 
-    /// Returns `file:line:column`.
+    /// Returns the position of an offset as `file:line:column`.
     package func position(of offset: Int) -> String {
         let location = self.location(of: offset)
         return "\(self.fileName(at: offset)):\(location.line):\(location.column)"
     }
 
-    /// Returns `line:column`, preceded by the file if the program has several.
+    /// Returns the position of an offset as `line:column`, prefixed with the file name if the program has several
+    /// files.
     package func shortPosition(of offset: Int) -> String {
         guard self.segments.isEmpty else { return self.position(of: offset) }
         let location = self.location(of: offset)
@@ -83,7 +84,9 @@ package struct SourceFile: Sendable {
         self.segments.isEmpty ? nil : self.segments[Self.lastIndex(in: self.segments) { $0.start <= offset }]
     }
 
-    /// Finds the end of the prefix that satisfies a condition by binary search; 0 if that prefix is empty.
+    /// Returns the index of the last element that satisfies the condition, or 0 if none does.
+    ///
+    /// This is a binary search, so the elements that satisfy the condition must come first.
     private static func lastIndex<Element>(in elements: [Element], where holds: (Element) -> Bool) -> Int {
         var (low, high) = (0, elements.count)
         while high - low > 1 {
@@ -107,7 +110,7 @@ package struct SourceLocation: Hashable, Sendable {
     }
 }
 
-/// A range of bytes of one program text; `end` is exclusive.
+/// A half-open range of bytes in a program's text.
 package struct SourceRange: Hashable, Sendable {
     package let start: Int
     package let end: Int

@@ -12,13 +12,13 @@ package enum StoreConnector: String, CaseIterable, Sendable {
     package var isSink: Bool { self != .changes }
     package var isSource: Bool { self == .queue || self == .changes }
 
-    /// The valid range of `:retain`, which is the number of bytes of changes that the store keeps for one reader.
+    /// The valid range of `:retain`, which limits the change history that the store retains for one reader, in bytes.
     package static let retainedBytes: ClosedRange<Int64> = (1 << 20)...(1 << 30)
     package static let retainedBytesDefault: Int64 = 256 << 20
 
     package static let changesUsage = "(changes (distributed-map \"name\") :retain \"256MiB\")"
 
-    /// Returns the bytes of a value of `:retain`, or nil if it is invalid.
+    /// Returns a `:retain` value in bytes, or nil if it is invalid.
     package static func retainedBytes(of value: Constant) -> Int64? {
         let bytes: Int64? =
             if case .integer(let count) = value { count } else { value.optionText.flatMap(MemorySize.bytes) }

@@ -1,4 +1,4 @@
-/// The policy that decides which siblings restart with their initial state when a supervised actor restarts.
+/// The policy that determines which siblings of a failed actor are also restarted with their initial state.
 package enum SupervisorStrategy: String, CaseIterable, Sendable {
     /// No sibling restarts.
     case oneForOne = "one-for-one"

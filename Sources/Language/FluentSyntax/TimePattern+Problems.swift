@@ -1,4 +1,4 @@
-/// Detects patterns whose letters are all valid, but which would yield a different time than the text means.
+/// Checks for patterns that are syntactically valid but would misinterpret a time.
 extension TimePattern {
     /// A part of a date and time, from the largest to the smallest.
     package enum Component: Int, CaseIterable, Sendable {
@@ -15,9 +15,9 @@ extension TimePattern {
     /// Whether the pattern has a month but no year, so that parsed dates fall in 1970.
     var lacksYear: Bool { self.has(.month) && !self.has(.year) }
 
-    /// The problem with a pattern letter in the wrong case, as in `yyyy-mm-dd`, `HH:MM` or `mm:SS`.
+    /// The error for a pattern letter that has the wrong case, as in `yyyy-mm-dd`, `HH:MM` or `mm:SS`, if any.
     ///
-    /// It is detected from the neighbouring fields.
+    /// The mistake is detected from the neighbouring fields.
     var confusedLetter: Problem? {
         let indices = self.fields.indices.filter { self.fields[$0].component != nil }
         let components = indices.map { self.fields[$0].component }
@@ -60,7 +60,7 @@ extension TimePattern {
         )
     }
 
-    /// The problem with a pattern that skips a component between two others.
+    /// The error for a pattern that omits an intermediate component, such as the month between year and day, if any.
     private var missingComponent: Problem? {
         let present = Component.allCases.filter(self.has)
         for (larger, smaller) in zip(present, present.dropFirst()) where smaller.rawValue > larger.rawValue + 1 {
@@ -73,9 +73,9 @@ extension TimePattern {
         return nil
     }
 
-    /// The problem with two variable-width numbers that have no separator.
+    /// The error for two variable-width numbers without a separator, if any.
     ///
-    /// With `yyyyMd`, `2024111` could be in January or November.
+    /// For example, with `yyyyMd`, `2024111` could be in January or November.
     private var ambiguousWidths: Problem? {
         let runs = self.fields.split { !$0.isNumeric }
         guard runs.contains(where: { $0.count(where: \.hasVariableWidth) > 1 }) else { return nil }

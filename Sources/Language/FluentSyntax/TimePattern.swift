@@ -24,18 +24,18 @@ package struct TimePattern: Hashable, Sendable {
         ///
         /// When parsing, it is optional and may have any number of digits.
         case decimals(separator: UInt8, digits: Int)
-        /// `Feb`, or `February`.
+        /// The month name, such as `Feb` or `February`.
         case monthName(isFull: Bool)
-        /// `Thu`, or `Thursday`.
+        /// The weekday name, such as `Thu` or `Thursday`.
         case weekday(isFull: Bool)
         /// A UTC offset such as `+01`.
         ///
         /// Minutes are included if `hasMinutes` is true or they are non-zero. UTC is written as `Z` if `hasLetter` is
         /// true.
         case offset(hasMinutes: Bool, hasColon: Bool, hasLetter: Bool)
-        /// `CET`.
+        /// A time zone abbreviation, such as `CET`.
         case zoneAbbreviation
-        /// `Europe/Berlin`.
+        /// A time zone name, such as `Europe/Berlin`.
         case zoneName
     }
 
@@ -68,7 +68,7 @@ package struct TimePattern: Hashable, Sendable {
         self.mergeDecimals()
     }
 
-    /// Replaces a separator and a fraction after the seconds by one field, unless a number follows directly.
+    /// Merges a decimal separator and the fraction of a second into one field, unless a number follows directly.
     private mutating func mergeDecimals() {
         var merged: [Field] = []
         for (index, field) in self.fields.enumerated() {

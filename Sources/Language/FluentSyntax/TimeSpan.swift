@@ -2,7 +2,7 @@
 package enum TimeSpan {
     /// The maximum duration, 36,525 days.
     ///
-    /// Adding it to an event time cannot overflow 64 bits.
+    /// Adding this duration to an event time cannot overflow 64 bits.
     package static let millisecondsLimit: Int64 = 36_525 * 86_400_000
 
     package static let advice = "write milliseconds, or a number and a unit, as in \(Self.examples)"
@@ -95,7 +95,7 @@ package enum TimeSpan {
         return months.amount
     }
 
-    /// Returns whether a duration is written in weeks, which start on Monday.
+    /// Returns whether a duration is written in weeks, so that its windows start on a Monday.
     package static func isInWeeks(_ value: Constant) -> Bool {
         Self.amount(value).map { Self.unitMilliseconds($0.unit) == 7 * 86_400_000 } ?? false
     }

@@ -61,19 +61,22 @@ package struct ControlClient: Sendable {
     /// The maximum size of a response body.
     private static let bodyBytesLimit = 64 << 20
 
-    /// The connect timeout that applies if there is another node to try.
+    /// The connect timeout when there is another node to fail over to.
     private static let connectSeconds: Int64 = 3
 
-    /// The wait after which a slow node gets a liveness probe.
+    /// The delay after which a liveness probe is sent to a node that has not responded.
     ///
     /// The request is abandoned if the probe takes longer than ``connectSeconds``.
     private static let probeDelayMilliseconds: Int64 = 1_000
 
-    /// Whether a request to an unresponsive node is abandoned even if there is no other node, because the caller
-    /// retries.
+    /// Whether a request to an unresponsive node is abandoned early even if there is no other node to try.
+    ///
+    /// Callers that retry requests themselves set this.
     package var failsFast = false
 
-    /// The nodes that this process has failed to reach, which are tried last.
+    /// The nodes that this process has failed to reach.
+    ///
+    /// They are tried last.
     private static let unreachable = Mutex<Set<NodeAddress>>([])
     private static let lastResponding = Mutex<NodeAddress?>(nil)
 

@@ -2,7 +2,9 @@ package import ClusterService
 package import DataCore
 package import DataService
 
-/// The client of `/v1/log`. Each call completes before it returns, and there is no local copy to follow.
+/// The client of `/v1/log`.
+///
+/// All calls are synchronous. There is no local replica, so followers are ignored.
 extension RemoteCluster: DataLog {
     package func commit(_ requests: [DataRequest]) {
         for request in requests {

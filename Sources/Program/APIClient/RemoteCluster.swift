@@ -12,7 +12,7 @@ package struct RemoteCluster: ClusterAccess {
 
     package init(_ client: ControlClient) { self.client = client }
 
-    /// A copy that abandons unresponsive nodes early, for requests that the caller retries.
+    /// A copy of this client that abandons unresponsive nodes early, for requests that the caller retries.
     var failingFast: RemoteCluster {
         var cluster = self
         cluster.client.failsFast = true
@@ -23,7 +23,7 @@ package struct RemoteCluster: ClusterAccess {
 
     /// Sends a request and returns the response.
     ///
-    /// Error statuses are thrown, except for 404, 412 and, if `acceptsConflict` is true, 409.
+    /// Throws for any error status except 404, 412 and, if `acceptsConflict` is true, 409.
     func ask(
         _ method: ControlClient.Method,
         _ path: String,
@@ -69,7 +69,7 @@ package struct RemoteCluster: ClusterAccess {
     private static func encoded(_ value: some Encodable) -> [UInt8] {
         guard !(value is Nothing) else { return [] }
         let encoder = JSONEncoder()
-        // A retried request is recognised only if its bytes are identical.
+        // The server recognises a retried request only if its bytes are identical.
         encoder.outputFormatting = .sortedKeys
         guard let data = try? encoder.encode(value) else {
             preconditionFailure("strings and numbers always encode")
@@ -88,7 +88,7 @@ package struct RemoteCluster: ClusterAccess {
             electionTimeout: times?.electionTimeout,
             heartbeatInterval: times?.heartbeatInterval
         )
-        // If the group already exists with different timings, it keeps them.
+        // If the group already exists, it keeps its current timings.
         _ = try self.ask(.put, "/v1/raft/\(name)", body: Self.encoded(body), acceptsConflict: true)
     }
 

@@ -97,7 +97,7 @@ package final class TraceExporter: Sendable {
         self.thread.withLock { $0 = nil }
     }
 
-    /// Waits, and then sends the queued spans.
+    /// Waits for the export interval, and then sends the queued spans.
     ///
     /// Returns false when the exporter should stop.
     private func sendSome() -> Bool {
@@ -205,7 +205,7 @@ struct CollectorAddress {
     /// Reads the endpoint from the environment.
     ///
     /// Source: OpenTelemetry, "Protocol Exporter", which defines the variables and the path that is appended to the
-    /// general endpoint.
+    /// base endpoint.
     init?(variable: (String) -> String?) throws(ControlAccessError) {
         let own = variable("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")
         guard let text = own ?? variable("OTEL_EXPORTER_OTLP_ENDPOINT") else { return nil }

@@ -11,8 +11,8 @@ struct CombinerCheck: Sendable {
 
     /// Evaluates the definitions of a valid program, and tests the combiner of each job.
     ///
-    /// The result contains a report for each job and all errors, which are counter-examples or failures to evaluate the
-    /// jobs.
+    /// The result contains a report for each job, and an error for each counter-example or job that could not be
+    /// evaluated.
     func findings(of program: Program, console: Console) -> Findings {
         var options = RunOptions()
         for parameter in self.parameters { options.parameters[parameter.name] = parameter.value }

@@ -5,11 +5,11 @@ import Foundation
 private import Glibc
 import Platform
 
-/// The entry point of the command-line tool, which turns arguments into an exit code.
+/// The entry point of the command-line tool, which runs a command and returns its exit status.
 package enum CommandLineProgram {
     /// Runs the command given on the command line, and exits.
     ///
-    /// `connectors` are added to the ones that programs can use.
+    /// Programs can use `connectors` in addition to the built-in connectors.
     package static func main(adding connectors: [any ConnectorFactory] = []) -> Never {
         ConnectorCatalog.add(connectors)
         HeapMemory.returnLargeBlocks()
@@ -23,8 +23,8 @@ package enum CommandLineProgram {
             exit(CommandStatus.refused.code)
         }
         let status = self.run(Array(CommandLine.arguments.dropFirst()), console: console)
-        // A detached thread may be stuck in a call to an external system. Skip the exit handlers, which would destroy
-        // state that it uses.
+        // A detached thread may be blocked in a call to an external system. Skip the exit handlers, which would destroy
+        // state that the thread uses.
         if DetachedThread.areRunning { _exit(status.code) }
         exit(status.code)
     }
@@ -74,7 +74,7 @@ package enum CommandLineProgram {
         return try RootCommand.parseAsRoot(arguments)
     }
 
-    /// Prints the outcome of failed argument parsing, which is either help text or a usage error.
+    /// Prints the help text or usage error that the argument parser threw.
     private static func report(_ error: any Error, console: Console) -> CommandStatus {
         let text = RootCommand.fullMessage(for: error, columns: console.columnCount)
         guard RootCommand.exitCode(for: error).isSuccess else {
@@ -88,7 +88,7 @@ package enum CommandLineProgram {
 
     /// Returns an error message if the first argument is neither a command nor an option.
     ///
-    /// The parser would only report it as unexpected.
+    /// The argument parser would only report an unexpected argument.
     private static func unknownCommand(_ arguments: [String]) -> String? {
         guard let first = arguments.first, !first.hasPrefix("-"), !RootCommand.commandNames.contains(first) else {
             return nil

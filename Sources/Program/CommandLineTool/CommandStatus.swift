@@ -1,11 +1,11 @@
 /// The exit status of a command.
 enum CommandStatus: Hashable, Sendable {
     case done
-    /// A job failed, or a file isn't formatted.
+    /// A job failed, or a file is not formatted.
     case failed
     /// The command line is invalid, a file cannot be read, or a program has errors.
     case refused
-    /// The outcome could not be determined within the available time or steps.
+    /// The outcome could not be determined within the time or step limit.
     case undecided
     /// The command was terminated externally, with the exit code that a shell would report.
     case stopped(code: Int32)

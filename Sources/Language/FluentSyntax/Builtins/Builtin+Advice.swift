@@ -1,6 +1,6 @@
 /// Hints for builtins that are called in a context that does not allow them.
 extension Builtin {
-    /// The hint for a call in a function of a job.
+    /// The hint for a call in a job function.
     var adviceInJob: String {
         if self.handler == .http { return Self.httpAdviceInJob }
         if self.handler == .environment {

@@ -17,7 +17,7 @@ extension Builtin {
     package var journaling: BuiltinDefinition.Journaling { Self.definitions[Int(self.rawValue)].journaling }
     var optionNames: [String] { Self.definitions[Int(self.rawValue)].optionNames }
 
-    /// The form of a call, for error messages: `(split text separator)`.
+    /// The call syntax, for error messages, such as `(split text separator)`.
     package var usage: String {
         let arguments = Self.definitions[Int(self.rawValue)].argumentNames
         return arguments.isEmpty ? "(\(self.name))" : "(\(self.name) \(arguments))"
@@ -25,7 +25,7 @@ extension Builtin {
 
     package var hasEffects: Bool { !self.effects.isEmpty }
 
-    /// The form of the first argument if the builtin acts on the transactional store.
+    /// The kind of data structure that the first argument must be, or nil if the builtin does not access the store.
     package var dataForm: DataForm? {
         if case .store(let form) = self.handler { return form }
         return self.handler == .mapLookup ? .map : nil
@@ -36,7 +36,7 @@ extension Builtin {
         self.handler == .mapLookup ? self != .keys : self.dataForm != nil && self.context == .transactional
     }
 
-    /// Whether the builtin adds an effect to an actor's step, which is applied when the step commits.
+    /// Whether the builtin has an effect that is deferred until the actor's current step commits.
     package var isActorEffect: Bool {
         self.handler == .output
             || self.handler == .actors && (self.context == .topLevelOrActor || self.context == .only(.actor))
@@ -53,7 +53,8 @@ extension Builtin {
         [.topLevel, .topLevelOrTask, .blocking, .topLevelOrActor].contains(self.context)
     }
 
-    /// Whether the builtin only builds or reads a service value, so that any host can evaluate it.
+    /// Whether the builtin only builds or reads a value such as a route, request or response, so that any host can
+    /// evaluate it.
     package var isServiceValue: Bool { self.handler == .services && self.context == .outsideJobs }
 
     /// Whether a task or a transient actor delegates the call to its service environment.
@@ -67,7 +68,6 @@ extension Builtin {
     /// Whether the builtin's name refers to a middleware function.
     package var isMiddleware: Bool { [.rateLimit, .requireToken, .logRequests, .cors].contains(self) }
 
-    /// Whether the builtin was added after the release, so that existing programs may use its name for their own
-    /// purposes.
+    /// Whether the builtin is newer than the last release, so that existing programs may already define its name.
     var isAddedAfterRelease: Bool { self.rawValue > Builtin.watchMap.rawValue }
 }

@@ -20,7 +20,9 @@ package struct BuiltinDefinition: Sendable {
         case services
         /// The HTTP client.
         case http
-        /// The transactional store. The first argument has the given form.
+        /// The transactional store.
+        ///
+        /// The first argument must be the given kind of data structure.
         case store(DataForm)
         /// The compiler turns the call into instructions that open and commit a transaction.
         case transaction
@@ -61,7 +63,7 @@ package struct BuiltinDefinition: Sendable {
         case anywhere
         /// In job functions that may emit.
         case emitter
-        /// Only in one kind of function of a job, an actor or an invariant.
+        /// Only in the given kind of function, which belongs to a job, an actor or an invariant.
         case only(LimitedPlace)
         case topLevel
         /// At the top level and in tasks: request handlers, operations, health checks and consumers.
@@ -82,7 +84,7 @@ package struct BuiltinDefinition: Sendable {
         case never
         /// The host records the result and replays it without calling the handler.
         case host
-        /// The handler records what it needs, because a replay must also restore the handler's state.
+        /// The handler writes its own journal entries, because a replay must also restore the handler's state.
         case handler
     }
 
@@ -151,7 +153,7 @@ package struct BuiltinDefinition: Sendable {
         Self(name, count, argumentNames, .services, [effects, .startsActors, .external], .blocking, .host)
     }
 
-    /// Adds the keyword options that may follow the arguments.
+    /// Returns a copy of the row that accepts the given keyword options after its arguments.
     func accepting(options: [String]) -> Self {
         var row = self
         row.optionNames = options

@@ -10,7 +10,7 @@ struct ActorTable {
 
     /// The declared supervisors of each actor or supervisor.
     ///
-    /// A valid program has at most one for each.
+    /// In a valid program, each has at most one.
     private var parents: [String: Set<String>] = [:]
 
     var isEmpty: Bool { self.placements.isEmpty }
@@ -85,7 +85,7 @@ package enum ActorForms {
 }
 
 extension ProcessorParts {
-    /// Returns the unevaluated value of an option.
+    /// Returns the unevaluated value of the given option.
     fileprivate func value(of option: String) -> SyntaxNode? {
         let place = self.options.firstIndex { $0.keywordName == option }
         return place.flatMap { $0 + 1 < self.options.count ? self.options[$0 + 1] : nil }

@@ -1,4 +1,4 @@
-/// The context that an expression belongs to.
+/// The context in which an expression is evaluated, such as the top level, a job function or an actor.
 enum CodeOwner: Hashable {
     /// The top level of the program.
     case program
@@ -13,7 +13,7 @@ enum CodeOwner: Hashable {
     case combiner
     /// A function of a streaming job that is called only for its return value: `:time`, `filter` or `group-by`.
     case valued
-    /// A function that runs with the state of a key.
+    /// A function that has access to keyed state.
     case stateful
     /// A `receive` clause of a durable actor.
     case actor
@@ -29,9 +29,9 @@ enum CodeOwner: Hashable {
     case invariant
     /// The body of a global function.
     case function(String)
-    /// A function that a global function returns.
+    /// A function that is returned by the named global function.
     ///
-    /// Calling the global does not perform its effects.
+    /// Calling the global function does not perform the effects of the returned function.
     case result(of: String)
 
     var isJob: Bool {
@@ -90,7 +90,7 @@ enum CodeOwner: Hashable {
     /// Whether the code may write to side outputs.
     var mayEmitToSideOutput: Bool { self.mayHaveRecord && self != .valued }
 
-    /// Whether alerts from the code have a destination.
+    /// Whether the code may raise alerts.
     var mayAlert: Bool { ![.batchMap, .job, .streamMap, .actorState, .invariant].contains(self) }
 
     /// Whether the code may use builtins that are restricted to actors.

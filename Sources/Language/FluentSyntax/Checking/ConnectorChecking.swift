@@ -7,14 +7,14 @@ package protocol ConnectorChecking: Sendable {
     /// The connector names that programs may call in addition to those built into the language.
     var names: Set<String> { get }
 
-    /// Returns at most one problem for each location in a call, omitting any that can only be detected at run time.
+    /// Returns the problems that can be detected statically in the given call, at most one per location.
     func problems(with use: ConnectorUse) -> [ConnectorProblem]
 
-    /// Returns whether a source's records have their own event times, or true if that is unknown.
+    /// Returns whether the named source provides event times for its records, or true if that is unknown.
     func givesTime(_ name: String) -> Bool
 }
 
-/// A source or sink call, as far as it is known from the program text.
+/// The statically known parts of a source or sink call.
 package struct ConnectorUse: Sendable {
     package enum Value: Sendable {
         /// A value that is not known statically, such as a variable, a parameter or a computed value.
@@ -27,7 +27,7 @@ package struct ConnectorUse: Sendable {
 
     package let name: String
 
-    /// The role in which the call is used, or nil if the program text does not determine it.
+    /// The role of the call, such as batch source or stream sink, or nil if it is not known statically.
     package let role: ConnectorRole?
 
     package let arguments: [Value]

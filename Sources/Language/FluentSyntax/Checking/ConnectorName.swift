@@ -45,7 +45,7 @@ enum ConnectorName: String, CaseIterable {
 
     /// Whether the connector is an unbounded topic.
     ///
-    /// A table built from one contains the records present when the stream starts.
+    /// A lookup table that is built from a topic contains the records that exist when the stream starts.
     var isTopic: Bool { self == .kafkaStream || self == .kafkaTopic }
 
     var isSink: Bool {

@@ -13,9 +13,9 @@ enum DefiningForm: String, CaseIterable {
     case healthCheck = "define-health-check"
     case circuitBreaker = "define-circuit-breaker"
 
-    /// Whether programs are forbidden to bind the form's name.
+    /// Whether the form's name is reserved, so that programs cannot bind it.
     ///
-    /// Only the forms of the last release are reserved, because existing programs may bind the other names.
+    /// Forms added since the last release are not reserved, because existing programs may already bind their names.
     var isReserved: Bool { ![.service, .healthCheck, .circuitBreaker].contains(self) }
 
     /// One row of the table of defining forms.
@@ -26,7 +26,9 @@ enum DefiningForm: String, CaseIterable {
         /// The kind of object that the form defines.
         let role: GlobalTable.Role
 
-        /// Records what other forms must know about this one before any form is lowered.
+        /// A function that records the declarations that other forms depend on.
+        ///
+        /// It runs before any form is lowered.
         let declare: ((inout ActorTable, [SyntaxNode]) -> Void)?
         let lower: (inout Lowering, [SyntaxNode], SourceRange) -> Expression
     }

@@ -7,7 +7,7 @@ struct EmittableValues {
         let range: SourceRange
     }
 
-    /// The type that prevents a value from being emitted.
+    /// The type of a value that cannot be emitted.
     private enum Kind {
         case function
         case regex
@@ -29,11 +29,11 @@ struct EmittableValues {
 
     private struct Finding {
         let kind: Kind
-        /// Whether the finding is an element of the examined value.
+        /// Whether the offending value is nested inside the value that is being checked.
         var isNested = false
-        /// Whether the finding is an element of the named variable's value.
+        /// Whether the offending value is nested inside the value of the variable `name`.
         var isInside = false
-        /// The name of the global or local variable that holds the finding.
+        /// The name of the global or local variable that holds the offending value.
         var name: String?
         let range: SourceRange
     }

@@ -1,6 +1,7 @@
-/// The checks that need the call graph, such as for `emit` outside jobs and values that cannot be sent to workers.
+/// The checks that require the call graph, such as detecting `emit` outside a job or values that cannot be sent to
+/// workers.
 ///
-/// They run on lowered forms. A function is *in* a job if `:map` or `:reduce` refers to it, directly or indirectly.
+/// They run on lowered forms. A function belongs to a job if `:map` or `:reduce` refers to it, directly or indirectly.
 struct FunctionUseCheck {
     private struct Use {
         let owner: CodeOwner
@@ -27,7 +28,7 @@ struct FunctionUseCheck {
 
     /// Whether the code being visited is in a transaction, and so is retried on conflict.
     private var isInTransaction = false
-    /// The variables whose values are bound to this process, with a description of each value.
+    /// The global variables whose values are valid only in this process, with a description of each value.
     private var boundGlobals: [String: String] = [:]
     private var boundLocals: [Int: String] = [:]
     private var namesEventual = false
@@ -55,7 +56,7 @@ struct FunctionUseCheck {
         self.visit(value, .program, tail: .defines(name))
     }
 
-    /// The role that a function in tail position would have.
+    /// The meaning of a lambda in tail position: the value of a definition, the result of a function, or neither.
     private enum Tail {
         case nothing
         case defines(String)
@@ -216,7 +217,7 @@ struct FunctionUseCheck {
 
     /// Visits a service, health check or consumer.
     ///
-    /// Its functions run as tasks, and its other options at the top level.
+    /// Its functions run as tasks, and its other options are evaluated at the top level.
     private mutating func visitTaskDefinition(_ options: Expression, _ owner: CodeOwner) {
         guard case .let(let bindings, _) = options.kind, case .map(let entries)? = bindings.first?.value.kind else {
             return
@@ -251,7 +252,7 @@ struct FunctionUseCheck {
         }
     }
 
-    /// Returns a description of `value` if it is certain to be bound to the running program, such as a job handle.
+    /// Returns a description of `value` if it is known to be valid only in this process, such as a job handle.
     private func boundWord(_ value: Expression) -> String? {
         switch value.kind {
         case .builtin(.submitJob, _): "a job handle"
@@ -339,7 +340,8 @@ struct FunctionUseCheck {
         }
     }
 
-    /// Returns the functions that reach one of the sites, directly or indirectly, with the location of that site.
+    /// Returns the functions that directly or indirectly reach one of the given call sites, with the location of that
+    /// site.
     private func functions(reaching sites: [Site]) -> [String: SourceRange] {
         var found: [String: SourceRange] = [:]
         var pending: [String] = []
@@ -358,7 +360,7 @@ struct FunctionUseCheck {
         return found
     }
 
-    /// Returns, for each global, the functions that refer to it when they are called.
+    /// Returns a map from each global to the functions whose bodies refer to it.
     private func callers() -> [String: [String]] {
         var callers: [String: [String]] = [:]
         for use in self.uses {
@@ -413,7 +415,8 @@ struct FunctionUseCheck {
         self.checkHosts(final, in: "a transaction", "not-in-transaction", advice: \.adviceInTransaction) { $1 }
     }
 
-    /// Reports builtins that are allowed at the top level but are used in a context that `isRestricted` selects.
+    /// Reports each builtin that is allowed at the top level but is used in a context for which `isRestricted` returns
+    /// true.
     private mutating func checkHosts(
         _ hosts: [Site],
         in place: String,

@@ -6,7 +6,9 @@ struct GlobalTable {
         case value
         case job
         case actor
-        /// A name defined by an unknown form, which has already been reported.
+        /// A name that is defined by an unknown form.
+        ///
+        /// The form has already been reported as an error.
         case unavailable
     }
 
@@ -18,14 +20,14 @@ struct GlobalTable {
     private(set) var globals: [String: Global] = [:]
     /// The names in order of definition.
     private(set) var names: [String] = []
-    /// The second and later definitions of any name.
+    /// The definitions of names that were already defined.
     private(set) var redefinitions: [(name: String, range: SourceRange)] = []
     private(set) var actors = ActorTable()
     private(set) var healthChecks: Set<String> = []
     private(set) var definesServices = false
 
     init(_ forms: [SyntaxNode]) {
-        // A program's own definition of a form's name wins, even if it follows the first use.
+        // A program's own definition of a form's name takes precedence, even if it appears after the first use.
         let bound = Set(forms.lazy.compactMap(\.nameBoundByDefine))
         for form in forms { self.collect(form, bound: bound) }
     }

@@ -54,7 +54,7 @@ package enum LimitedPlace: CaseIterable, Sendable {
         }
     }
 
-    /// A phrase that describes what a function does by calling one of the restricted builtins.
+    /// A verb phrase for error messages that describes a call of a restricted builtin, such as "uses keyed state".
     var action: String {
         switch self {
         case .window: "accesses the current window"

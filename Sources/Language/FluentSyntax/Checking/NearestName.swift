@@ -2,9 +2,9 @@ import CoreTypes
 
 /// Spelling suggestions for misspelt names.
 package enum NearestName {
-    /// The name lengths that get suggestions.
+    /// The range of name lengths for which suggestions are made.
     ///
-    /// Shorter names are close to too many others, and longer ones are not compared.
+    /// Shorter names resemble too many other names, and longer names are not compared.
     private static let lengths = 3...64
 
     /// Returns the candidate with the smallest edit distance to `name`, if it is close enough to be a typo.
@@ -19,6 +19,6 @@ package enum NearestName {
 }
 
 extension String {
-    /// Returns the candidate of which this string is probably a misspelling, or nil if none is close.
+    /// Returns the most likely intended spelling among the candidates, or nil if no candidate is close.
     package func nearest(among candidates: [String]) -> String? { NearestName.find(self, among: candidates) }
 }

@@ -45,7 +45,7 @@ struct Scope {
         return variable
     }
 
-    /// Removes the bindings made since `mark`, and returns the unused ones that should produce a warning.
+    /// Removes the bindings created since `mark`, and returns those that need an unused-variable warning.
     mutating func leave(_ mark: Int) -> [Local] {
         var unused: [Local] = []
         while self.locals.count > mark {
@@ -65,7 +65,9 @@ struct Scope {
         self.functions.removeLast().captured
     }
 
-    /// Returns the innermost local with this name, and marks it as used and as captured by the intervening functions.
+    /// Returns the innermost local variable with the given name, and marks it as used.
+    ///
+    /// Every function between the binding and the use captures the variable.
     mutating func resolve(_ name: String) -> Local? {
         guard let index = self.indicesByName[name]?.last else { return nil }
         self.locals[index].isUsed = true
@@ -79,12 +81,12 @@ struct Scope {
 
     func contains(_ name: String) -> Bool { self.indicesByName[name]?.isEmpty == false }
 
-    /// Returns the innermost local with this name without marking it as used.
+    /// Returns the innermost local variable with the given name, without marking it as used.
     func local(_ name: String) -> Local? {
         self.indicesByName[name]?.last.map { self.locals[$0] }
     }
 
-    /// Marks a name as used by code that is not lowered.
+    /// Marks a variable as used, for references in code that is not lowered.
     mutating func noteUse(of name: String) {
         guard let index = self.indicesByName[name]?.last else { return }
         self.locals[index].isUsed = true

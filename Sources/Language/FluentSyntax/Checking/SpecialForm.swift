@@ -34,7 +34,7 @@ enum SpecialForm: String, CaseIterable {
         SpecialForm(rawValue: name)?.usage ?? DefiningForm(rawValue: name)?.usage
     }
 
-    /// Returns the form in which a word such as `else` is meaningful, or nil for other words.
+    /// Returns the form that a keyword belongs to, such as `cond` for `else`, or nil for other words.
     static func form(containing word: String) -> String? {
         switch word {
         case "else": "cond"

@@ -30,7 +30,7 @@ package enum StreamSetting: String, CaseIterable, Sendable {
         }
     }
 
-    /// A constraint on a value.
+    /// A constraint on an argument or option value.
     fileprivate enum Rule {
         case span(atLeast: Int64)
         /// A duration or a number of months.
@@ -68,7 +68,7 @@ package enum StreamSetting: String, CaseIterable, Sendable {
         return min(all, 1)...all
     }
 
-    /// A problem with a value.
+    /// A validation error in an argument or option value.
     package struct Problem {
         package enum Place {
             case argument(Int)
@@ -80,7 +80,7 @@ package enum StreamSetting: String, CaseIterable, Sendable {
         package let help: String
     }
 
-    /// Validates the values of a call whose structure is correct.
+    /// Validates the argument and option values of a well-formed call.
     ///
     /// - Parameters:
     ///   - arguments: The arguments, with nil for each one that is not known yet.

@@ -1,8 +1,8 @@
-/// A collection of the diagnostics for one program, up to a limit.
+/// A size-limited collection of the diagnostics for one program.
 struct DiagnosticList {
-    /// The maximum number of diagnostics that are kept.
+    /// The maximum number of diagnostics that are stored.
     ///
-    /// Further ones are only counted.
+    /// Any further diagnostics are only counted.
     static let countLimit = 200
 
     private(set) var diagnostics: [Diagnostic] = []

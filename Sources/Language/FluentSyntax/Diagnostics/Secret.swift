@@ -1,4 +1,4 @@
-/// The detection and masking of secrets, which must never appear in a plan, a log or a web page.
+/// Functions that detect and mask secrets, which must never appear in a plan, a log or a web page.
 package enum Secret {
     package static let mask = "********"
 
@@ -25,10 +25,10 @@ package enum Secret {
             + String(decoding: bytes[at...], as: UTF8.self)
     }
 
-    /// Returns a source line in which each string literal that follows the name of a secret is masked character by
-    /// character.
+    /// Returns the given source line with the values of secrets masked.
     ///
-    /// `former` is the previous line, which may end with such a name.
+    /// Each character of a string literal that follows the name of a secret is replaced. `former` is the previous line,
+    /// which may end with such a name.
     static func masking(_ line: [Unicode.Scalar], after former: [Unicode.Scalar]) -> [Unicode.Scalar] {
         var scanner = SecretScanner()
         _ = scanner.masked(former)
@@ -48,7 +48,7 @@ package enum Secret {
 
 /// A scanner that tokenises source lines for ``Secret/masking(_:after:)``.
 private struct SecretScanner {
-    /// Whether the last word names a secret.
+    /// Whether the previous word is the name of a secret.
     private var isAfterSecretName = false
 
     mutating func masked(_ line: [Unicode.Scalar]) -> [Unicode.Scalar] {

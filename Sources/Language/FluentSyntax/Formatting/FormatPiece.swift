@@ -23,14 +23,14 @@ enum FormatEntry {
     case comment(String, before: FormatGap)
 }
 
-/// The whitespace by which the author separated two entries.
+/// The kind of whitespace between two entries in the original source.
 enum FormatGap {
     case sameLine
     case newLine
     case blankLine
 }
 
-/// A builder of the format pieces of a file that has no syntax errors.
+/// A builder that converts a syntactically valid file to format pieces.
 struct FormatPieceBuilder {
     private let source: SourceFile
     private let comments: [SourceRange]

@@ -22,7 +22,7 @@ struct FormatStyle {
     }
 
     let indentation: Indentation
-    /// The number of elements after the head that stay on its line when the form is broken.
+    /// The number of elements that stay on the same line as the head when the form is split across lines.
     let headerCount: Int
     /// Whether each keyword starts a new line, together with its value.
     let breaksBeforeOptions: Bool
@@ -61,7 +61,7 @@ struct FormatStyle {
         self.isPaired = isPaired
     }
 
-    /// The number of header elements of each form that has a body.
+    /// For each form that has a body, the number of elements between the head and the body.
     private static let bodyForms = [
         "define": 1, "lambda": 1, "fn": 1, "let": 1, "letrec": 1, "for": 1, "when": 1, "unless": 1, "match": 1,
         "catch": 1, "window": 1, "process": 1, "deduplicate": 1, "on-event": 0, "on-timer": 0, "cond": 0, "do": 0,

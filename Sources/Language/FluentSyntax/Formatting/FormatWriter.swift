@@ -1,4 +1,4 @@
-/// A writer of format pieces that tracks the current column.
+/// A writer that outputs format pieces and tracks the current column.
 struct FormatWriter {
     /// The maximum line length, which is exceeded only if a line cannot be broken.
     static let columnLimit = 100
@@ -121,7 +121,7 @@ struct FormatLayout {
     private let node: SyntaxNode
     private let formRole: FormatStyle.Role
     private let style: FormatStyle
-    /// Whether the form was written on one line that is too long, so that the formatter chooses the breaks.
+    /// Whether the form was written on a single overlong line, so that the formatter must choose the line breaks.
     private let breaksItself: Bool
     private let breaksEveryElement: Bool
     private let start: Int
@@ -130,7 +130,7 @@ struct FormatLayout {
     private var argumentColumn: Int?
 
     var hasBroken = false
-    /// The role of the element that was placed last.
+    /// The role of the most recently written element.
     private(set) var role = FormatStyle.Role.code
 
     init(_ piece: FormatPiece, role: FormatStyle.Role, column: Int) {

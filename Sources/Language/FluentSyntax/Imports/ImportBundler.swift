@@ -1,14 +1,14 @@
-/// A bundler that resolves the `import` forms of a program into a single text.
+/// A bundler that inlines the imports of a program to produce a single source text.
 ///
 /// The caller reads the files, and only command-line tools do so. A node checks the text that it receives and never
-/// opens a path that an `import` names.
+/// opens an imported path.
 package struct ImportBundler {
     /// A file of the program.
     package struct File: Sendable {
         package let source: SourceFile
         /// The path relative to the directory of the main file, or an absolute path; empty for the main file.
         package let path: String
-        /// A value that is equal for all paths to the same file.
+        /// A value that identifies the file, regardless of the path used to reach it.
         package let identity: String
 
         package init(source: SourceFile, path: String, identity: String) {
@@ -25,13 +25,13 @@ package struct ImportBundler {
         package init(_ message: String) { self.message = message }
     }
 
-    /// Errors in one of the files.
+    /// The errors in one source file.
     package struct Failure: Error, Sendable {
         package let source: SourceFile
         package let diagnostics: [Diagnostic]
     }
 
-    /// A function that reads the file that an `import` in `importer` names.
+    /// A function that reads the file at `path`, which is imported by `importer`.
     package typealias Loader = (_ path: String, _ importer: File) throws(Unreadable) -> File
 
     static let formName = "import"
@@ -121,7 +121,8 @@ package struct ImportBundler {
 }
 
 extension Lowering {
-    /// Reports an `import` that is still in the text, because it is nested or the text was not bundled.
+    /// Reports an unresolved `import`, which is either nested in another form or part of a program that was not
+    /// bundled.
     mutating func refuseImport(isTopLevel: Bool, at range: SourceRange) -> Expression {
         guard isTopLevel else {
             let message = "import is allowed only at the top level of a file"

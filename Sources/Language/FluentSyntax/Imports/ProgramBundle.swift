@@ -1,8 +1,8 @@
 /// The text of a program in which each `import` is replaced by the imported file.
 ///
-/// A bundle is an ordinary program, so it is submitted, stored and sent to workers like one. It is a sequence of
-/// segments. Each has a header comment, `;#source BYTES LINE PATH`, then that many bytes and a newline. The path is
-/// relative to the main file and is empty for the main file, so the bytes do not depend on the working directory.
+/// A bundle is submitted, stored and sent to workers like any other program. It is a sequence of segments. Each has a
+/// header comment, `;#source BYTES LINE PATH`, then that many bytes and a newline. The path is relative to the main
+/// file and is empty for the main file, so the bytes do not depend on the working directory.
 struct ProgramBundle {
     /// A range of bytes that was copied from one file.
     struct Segment: Sendable {
@@ -17,7 +17,7 @@ struct ProgramBundle {
 
     private(set) var bytes: [UInt8] = []
 
-    /// Appends a part of a file, indented so that its first line keeps its columns.
+    /// Appends a byte range of a file, indenting its first line to preserve the original column numbers.
     mutating func append(_ range: Range<Int>, of source: SourceFile, path: String) {
         let location = source.location(of: range.lowerBound)
         let startsLine = location.line == 1 && range.lowerBound == ProgramText.markLength(of: source.bytes)
@@ -31,7 +31,7 @@ struct ProgramBundle {
         self.bytes.append(TextByte.newline)
     }
 
-    /// Returns the segments, or nil unless the whole text is a bundle.
+    /// Returns the segments of the given text, or nil if it is not a well-formed bundle.
     ///
     /// An edited bundle is treated as a single file.
     static func segments(of bytes: [UInt8]) -> [Segment]? {

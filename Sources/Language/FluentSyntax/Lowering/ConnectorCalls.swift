@@ -6,7 +6,7 @@ struct ConnectorCalls {
         let name: String
         let arguments: [Expression]
         let options: [JobForm.Option]
-        /// The source ranges of the keywords, in option order.
+        /// The source range of each option's keyword, in the same order as `options`.
         let keywords: [SourceRange]
         let range: SourceRange
     }
@@ -34,7 +34,7 @@ struct ConnectorCalls {
         self.values[name] = value
     }
 
-    /// Returns the expression that a global name was defined as, or the value itself.
+    /// Returns the definition of `value` if it is a global name, and otherwise `value` itself.
     func definition(of value: Expression) -> Expression {
         guard case .global(let name) = value.kind else { return value }
         return self.values[name] ?? value
@@ -43,9 +43,9 @@ struct ConnectorCalls {
     /// Records the source of a stream that does not specify the event time of its records.
     mutating func noteUntimed(_ source: Expression) { self.untimedSources.append(source) }
 
-    /// Returns the calls that a source is known to consist of, each with the location for diagnostics.
+    /// Returns the statically known connector calls that make up a source, each with its location for diagnostics.
     ///
-    /// If `followsNames` is true, global names are resolved to their definitions, but only by one level.
+    /// If `followsNames` is true, global names are resolved to their definitions, but not recursively.
     func parts(of source: Expression, followsNames: Bool = true) -> [(name: String, range: SourceRange)] {
         switch source.kind {
         case .connector(ConnectorName.union.rawValue, let arguments, let options):
@@ -70,7 +70,7 @@ struct ConnectorCalls {
         }
     }
 
-    /// Returns the known roles of a call.
+    /// Returns the roles in which the given call is used, such as batch source or stream sink.
     ///
     /// A nil element means that the role is unknown.
     func roles(of call: Call) -> [ConnectorRole?] {

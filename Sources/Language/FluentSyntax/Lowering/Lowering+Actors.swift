@@ -132,8 +132,8 @@ extension Lowering {
         return found
     }
 
-    /// Lowers `(receive ((increment n) …)…)` to a function of the state and a message that returns whether a clause
-    /// matched.
+    /// Lowers `(receive ((increment n) …)…)` to a function that takes the state and a message, and returns whether a
+    /// clause matched.
     private mutating func lowerReceive(_ clause: SyntaxNode, of name: String) -> Expression {
         let items = clause.elements ?? []
         guard items.count > 1 else {

@@ -27,10 +27,10 @@ extension Lowering {
         let range: SourceRange
         /// Whether unused parameters produce warnings.
         ///
-        /// It is false if the caller dictates the parameters.
+        /// This is false if the caller dictates the parameter list.
         var warnsWhenUnused = true
 
-        /// Whether the function tries to declare variadic parameters, as other languages allow.
+        /// Whether the function declares variadic parameters, which FluentAI does not support.
         var hasRest: Bool { self.parameters.contains(where: \.isRestMarker) }
     }
 
@@ -153,7 +153,9 @@ extension Lowering {
 
     // MARK: let
 
-    /// Returns the name and value of each binding in either syntax, or nil after reporting an error.
+    /// Returns the name and value of each binding, or nil after reporting an error.
+    ///
+    /// The bindings may be written as pairs or as alternating names and values.
     private mutating func bindingPairs(
         _ node: SyntaxNode,
         of form: SpecialForm

@@ -62,7 +62,7 @@ extension Lowering {
         case .consume: return self.lowerConsume(items, range: range)
         case .response where items.count == 2: return self.lowerResponseWithoutBody(items[1], range: range)
         case .response, .httpPost:
-            // In `(response 302 :headers {…})`, the name of the option is not the body.
+            // In `(response 302 :headers {…})`, `:headers` starts an option and must not be mistaken for the body.
             guard items.count.isMultiple(of: 2), items.count > 2, let name = items[2].keywordName,
                 builtin.optionNames.contains(name)
             else { break }
@@ -148,7 +148,7 @@ extension Lowering {
 extension Builtin {
     fileprivate var takesSubmittedJob: Bool { self.handler == .jobs && self != .submitJob }
 
-    /// The number of arguments that the builtin passes to its function argument, or nil if it has none.
+    /// The number of arguments that the builtin passes to its function argument, or nil if it does not take a function.
     var calledArgumentCount: Int? {
         switch self {
         case .map, .filter, .flatMap, .groupBy, .sortBy, .any, .all, .forEachCall, .clusterOnNodeJoin,

@@ -10,7 +10,7 @@ extension Lowering {
     ) -> Expression {
         let positionalCount = (builtin.signature.maximumCount ?? 1) - 1
         let given = items.dropFirst()
-        // A form in the position of a positional argument is an argument, even if it is a keyword.
+        // A form that occupies a positional slot is an argument, even if it is a keyword.
         let rest = given.dropFirst(positionalCount)
         let isMapGiven = rest.count == 1 && rest.first?.keywordName == nil
         guard given.count >= positionalCount, rest.isEmpty || isMapGiven || rest.first?.keywordName != nil else {

@@ -153,7 +153,7 @@ extension Lowering {
         return self.lowerConnector(items, range: value.range)
     }
 
-    /// Lowers an option value that must be one of `words` to a symbol.
+    /// Lowers an option value to a symbol, and checks that it is one of `words`.
     ///
     /// The value may be a quoted symbol, a keyword or a string.
     private mutating func lowerWord(
@@ -200,7 +200,7 @@ extension Lowering {
         let found: String
         switch value.kind {
         case .connector(let name, _, _):
-            // Added connectors are checked against their declarations instead.
+            // Connectors that are not built in are checked against their declarations instead.
             if self.addedConnectors.contains(name) { return }
             if let connector = ConnectorName(rawValue: name), isAllowed(connector) { return }
             found = name

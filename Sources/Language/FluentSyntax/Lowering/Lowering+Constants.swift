@@ -75,7 +75,7 @@ extension Expression {
 extension Constant {
     /// Whether the constant can be a map key.
     ///
-    /// A function cannot, which causes an error when the map is built.
+    /// Using a function as a key causes an error when the map is built.
     fileprivate var canBeKey: Bool {
         switch self {
         case .builtin, .function, .connector: false
@@ -98,7 +98,7 @@ extension Constant {
         }
     }
 
-    /// A normalised form that is equal for two constants if `=` considers them equal.
+    /// The constant in normalised form, so that constants that are equal under `=` have the same representation.
     var asComparedKey: Constant {
         switch self {
         case .float, .nil, .boolean, .integer, .longInteger, .string, .symbol, .regex, .builtin, .function, .connector:

@@ -1,4 +1,4 @@
-/// Forms that refer to data in the transactional store, and transactions.
+/// The lowering of distributed data structures and transactions.
 extension Lowering {
     /// Lowers `(distributed-map "name" :consistency 'strong)`.
     mutating func lowerDataForm(_ form: DataForm, _ items: [SyntaxNode], range: SourceRange) -> Expression {
@@ -39,7 +39,8 @@ extension Lowering {
 
     private static let transactionUsage = "(distributed-transaction :timeout 30000 (lambda () body…))"
 
-    /// Lowers `(distributed-transaction :timeout t (lambda () …))` to a call with a timeout, or nil, and a function.
+    /// Lowers `(distributed-transaction :timeout t (lambda () …))` to a call whose arguments are the timeout (or nil)
+    /// and the function.
     mutating func lowerTransaction(_ items: [SyntaxNode], range: SourceRange) -> Expression {
         let name = Builtin.transaction.name
         guard items.count.isMultiple(of: 2), let last = items.last, last.keywordName == nil else {
@@ -55,7 +56,7 @@ extension Lowering {
         for option in self.optionPairs(items[1..<(items.count - 1)], of: name) {
             let value = self.lower(option.value)
             switch option.name {
-            // The option is ignored, because the leader of the log coordinates all transactions.
+            // The option is ignored, because the Raft leader coordinates all transactions.
             case "coordinator": break
             case "timeout":
                 timeout = value
@@ -112,6 +113,6 @@ extension Builtin {
     /// Such a builtin cannot be used as a function value.
     var repeatsCode: Bool { self == .updateEntry || self == .transaction }
 
-    /// The index of the argument that is retried, or nil if the builtin does not retry.
+    /// The index of the function argument that is retried, or nil if the builtin does not retry.
     var repeatedArgument: Int? { self.repeatsCode ? (self == .updateEntry ? 2 : 1) : nil }
 }

@@ -1,9 +1,9 @@
 /// Patterns in `let`, `for` and parameters, which are lowered to calls of `nth`, `drop` and `get`.
 extension Lowering {
-    /// The state of binding the patterns of one form.
+    /// The state that is accumulated while the patterns of one form are bound.
     struct Destructuring {
         var warnsWhenUnused = true
-        /// The bindings of the parts, in the order of their evaluation.
+        /// The bindings of the destructured parts, in evaluation order.
         fileprivate(set) var bindings: [Binding] = []
         /// The names bound so far, which must not be bound again.
         var names: Set<String> = []
@@ -91,10 +91,11 @@ extension Lowering {
 
     // MARK: The two shapes of bindings
 
-    /// Whether bindings alternate between targets and values, instead of being `(target value)` pairs.
+    /// Returns whether bindings alternate between targets and values, instead of being `(target value)` pairs.
     ///
-    /// `[[a b] (f x)]` has both shapes. The reading in which all names are defined wins. If both qualify, they
-    /// are pairs, as in released programs, unless `b` is a builtin, as in `[[word count] (first xs)]`.
+    /// `[[a b] (f x)]` is ambiguous, so the interpretation in which all names are defined is chosen. If both qualify,
+    /// the
+    /// bindings are pairs for backward compatibility, unless `b` is a builtin, as in `[[word count] (first xs)]`.
     mutating func areAlternating(_ items: [SyntaxNode]) -> Bool {
         guard let first = items.first, first.elements != nil else { return true }
         let targets = stride(from: 0, to: items.count, by: 2).map { items[$0] }
@@ -142,7 +143,7 @@ extension SyntaxNode {
         }
     }
 
-    /// An upper bound on the number of bindings that the node adds as a pattern.
+    /// An upper bound on the number of bindings that the node introduces when it is used as a pattern.
     var partCount: Int {
         switch self.kind {
         case .vector(let items), .map(let items): items.reduce(items.count) { $0 + $1.partCount }

@@ -1,4 +1,4 @@
-/// `fnil`, which returns the only kind of function that accepts any number of arguments.
+/// The lowering of `fnil`, the only builtin that returns a variadic function.
 extension Lowering {
     /// Lowers `(fnil f default…)` to a closure that follows the convention of ``Lambda/packedArgumentsMarker``.
     ///
@@ -33,7 +33,7 @@ extension Lowering {
         return make(.let(zip(captured, arguments).map { Binding($0, $1) }, body: make(.lambda(lambda))))
     }
 
-    /// Creates a variable that the program cannot name.
+    /// Creates a temporary variable that the program cannot refer to.
     mutating func temporary(_ name: String, at range: SourceRange) -> Variable {
         let mark = self.scope.mark
         defer { self.leaveScope(mark) }
@@ -44,10 +44,10 @@ extension Lowering {
 extension Lambda {
     fileprivate static let packedArguments = "packed arguments"
 
-    /// The symbol that marks packed arguments, if the function accepts any number of arguments.
+    /// The symbol that marks packed arguments, or nil if the function is not variadic.
     ///
-    /// Such a function has one parameter, and a call with one argument is an ordinary call. For any other count,
-    /// the caller passes the list `[marker arguments]`.
+    /// A variadic function has one parameter, and a call with one argument is an ordinary call. For any other argument
+    /// count, the caller passes the list `[marker arguments]`.
     package var packedArgumentsMarker: String? {
         guard self.parameters.count == 1, self.parameters[0].name == Self.marker else { return nil }
         return Self.marker

@@ -1,4 +1,4 @@
-/// `define-invariant`, which declares a condition that must always hold in simulations of a program.
+/// The lowering of `define-invariant`, which declares a condition that must always hold when the program is simulated.
 extension Lowering {
     mutating func lowerInvariant(_ items: [SyntaxNode], range: SourceRange) -> Expression {
         guard items.count == 3 else {

@@ -124,7 +124,8 @@ extension Lowering {
         )
     }
 
-    /// Reports a builtin that cannot be a combiner because its result cannot replace its input values.
+    /// Reports a builtin that cannot be used as a combiner because it gives a wrong result when applied to partial
+    /// results.
     private mutating func checkCombiner(_ value: Expression) {
         guard case .constant(.builtin(let builtin)) = value.kind else { return }
         let reason: String

@@ -73,7 +73,9 @@ extension Lowering {
         return JoinSide(name: name, keyCount: keys.names.count, hasKeyList: keys.isList, range: parts[0].range)
     }
 
-    /// Checks that the two sides are compatible and, if the source is known statically, that they match its parts.
+    /// Checks that the two sides of a join are compatible.
+    ///
+    /// If the source union is known statically, the sides must also match the names of its members.
     private mutating func checkSides(_ left: JoinSide, _ right: JoinSide, _ source: Expression?) -> Bool {
         if left.name == right.name {
             self.diagnostics.error(
@@ -197,9 +199,9 @@ extension Lowering.FunctionShape {
 }
 
 extension Expression {
-    /// The names of the parts of a source, with an empty string for each unnamed part.
+    /// The names of the members of a source union, with an empty string for each unnamed member.
     ///
-    /// The value is nil if they are not known statically.
+    /// The value is nil if the names are not known statically.
     fileprivate var unionNames: [String]? {
         guard case .connector(let name, let arguments, let options) = self.kind else { return nil }
         guard name == ConnectorName.union.rawValue else { return [""] }

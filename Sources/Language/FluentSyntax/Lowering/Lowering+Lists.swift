@@ -64,7 +64,7 @@ extension Lowering {
         "def", "defn", "defn-", "defun", "defmacro", "defvar", "defparameter", "let*", "loop", "setq",
     ]
 
-    /// Marks the names in forms that are not lowered as used.
+    /// Marks every variable that the given nodes refer to as used, without lowering the nodes.
     private mutating func noteUses(in nodes: ArraySlice<SyntaxNode>) {
         for node in nodes {
             switch node.kind {

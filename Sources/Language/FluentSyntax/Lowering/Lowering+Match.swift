@@ -1,5 +1,5 @@
 extension Lowering {
-    /// The maximum number of earlier clauses that the reachability check compares a clause with.
+    /// The maximum number of earlier clauses that are examined when checking whether a clause is reachable.
     private static let comparedClauseLimit = 256
 
     mutating func lowerMatch(_ items: [SyntaxNode], range: SourceRange) -> Expression {

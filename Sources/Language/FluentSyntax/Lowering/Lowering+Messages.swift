@@ -1,8 +1,8 @@
-/// Actor messages.
+/// The lowering of actor messages.
 ///
 /// In `(! counter (increment 5))`, `(increment 5)` is data, although it looks like a call.
 extension Lowering {
-    /// The interpretation of the form in the message position.
+    /// The way in which the message argument of a send is interpreted.
     private enum Sent {
         /// An expression whose value is sent.
         case value
@@ -10,9 +10,9 @@ extension Lowering {
         /// A message with this name, possibly with arguments.
         case message(String)
 
-        /// A name of both a message and a function.
+        /// A name that refers to both a message and a function.
         ///
-        /// The form is a message if sent to an actor, and is evaluated if sent as a reply.
+        /// The form is a message if it is sent to an actor, and a function call if it is sent as a reply.
         case either(String)
     }
 
@@ -49,7 +49,7 @@ extension Lowering {
         }
     }
 
-    /// Builds a message, which is a list of the name and the arguments, or a symbol if it has no parentheses.
+    /// Builds a message: a list of the name and the arguments, or just a symbol if `arguments` is nil.
     private static func message(_ name: String, _ arguments: [Expression]?, at range: SourceRange) -> Expression {
         guard let arguments else { return Expression(.constant(.symbol(name)), range: range) }
         let constants = arguments.compactMap(\.constant)
@@ -67,7 +67,7 @@ extension Lowering {
             if self.globals.actors.takes(name, asks ? 1 : 0) {
                 return asks || self.globals[name] == nil ? .message(name) : .either(name)
             }
-            // A function can't be sent.
+            // A function cannot be sent.
             let isFunction = self.globals[name] == nil && Builtin(name: name) != nil
             return isFunction ? .message(name) : .value
         }
@@ -98,18 +98,18 @@ extension Lowering {
         if let builtin = Builtin(name: name), self.isMessageName(builtin) { return nil }
         return Builtin(name: name).map { builtin in
             let signature = builtin.signature
-            // These gained an optional argument; with that many arguments, released programs send a message.
+            // These builtins gained an optional argument. For backward compatibility, a form that passes it is a
+            // message.
             if [.round, .sort, .sortBy, .setTimer].contains(builtin) { return count == signature.minimumCount }
             return !builtin.optionNames.isEmpty || builtin.takesZone
                 || count >= signature.minimumCount && count <= signature.maximumCount ?? count
         }
     }
 
-    /// Returns whether the name of a builtin denotes a message at the head of a message form, as it did before the
-    /// builtin was added.
+    /// Returns whether the builtin's name is treated as a message name, as it was before the builtin was added.
     ///
-    /// Earlier releases rejected the names from the specification in that position, so those can be called like any
-    /// other builtin.
+    /// Names from the language specification are an exception. Earlier releases rejected them as message names, so they
+    /// can be called like any other builtin.
     private func isMessageName(_ builtin: Builtin) -> Bool {
         guard builtin.isAddedAfterRelease else { return false }
         return !Self.namesOfSpecification.contains(builtin.name)
@@ -122,12 +122,11 @@ extension Lowering {
 
     /// Warns about a message that is probably a mistake.
     ///
-    /// It is not an error, because actors of other programs may accept it.
+    /// This is not an error, because actors in other programs may accept the message.
     private mutating func checkMessage(_ name: String, _ count: Int, asks: Bool, at range: SourceRange) {
         let messages = self.globals.actors.messages
         guard let counts = messages[name] else {
-            // A program written for an earlier release has no services, and may legitimately send a message called
-            // `response`.
+            // A program for an earlier release has no services, and may legitimately send a message called `response`.
             if let builtin = Builtin(name: name), builtin.isAddedAfterRelease,
                 builtin.handler == .http || builtin.handler == .pure || self.globals.definesServices
             {
@@ -158,9 +157,10 @@ extension Lowering {
 
     // MARK: Message names that are also functions
 
-    /// Lowers `(! target (get m k))` if an actor handles `(get m k)`.
+    /// Lowers a send such as `(! target (get m k))`, in which `get` is both a function and a message name.
     ///
-    /// An actor receives the message, and a reply address receives the result of the call.
+    /// If the target is an actor, it receives the message. If it is a reply address, it receives the result of the
+    /// call.
     private mutating func lowerEither(
         _ name: String,
         _ message: SyntaxNode,
@@ -244,7 +244,10 @@ extension Lowering {
         }
     }
 
-    /// Reports a clause such as `(get …)` that is meant for one message but would match all messages.
+    /// Reports a clause such as `(get …)`, whose pattern looks like a message name but is a variable that matches any
+    /// message.
+    ///
+    /// Returns whether an error was reported.
     mutating func refusesName(_ parts: [SyntaxNode]) -> Bool {
         guard let name = parts[0].symbol, !name.hasPrefix("_"), name != "else",
             !parts.dropFirst().contains(where: { $0.mentions(name) })

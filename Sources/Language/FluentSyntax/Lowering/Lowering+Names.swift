@@ -93,7 +93,7 @@ extension Lowering {
         return "did you mean \(nearest)?"
     }
 
-    /// Hints for names that users may know from other languages.
+    /// Hints for unknown names that are common in other languages.
     private static let otherLanguages = [
         "def": "use define",
         "defn": "use (define (name a b) body…)",

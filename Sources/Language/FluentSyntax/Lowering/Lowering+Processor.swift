@@ -189,7 +189,7 @@ extension Lowering {
         return nil
     }
 
-    /// Lowers a key, which is one field or function, or several in brackets.
+    /// Lowers a key, which is a single field or function, or a vector of them.
     mutating func lowerKeys(
         _ node: SyntaxNode,
         of form: String,

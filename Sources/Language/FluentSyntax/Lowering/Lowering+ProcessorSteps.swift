@@ -12,7 +12,7 @@ extension Lowering {
         }
         let table = self.lower(items[1])
         if case .connector(StoreConnector.map.rawValue, _, _) = table.kind {
-            // A map is looked up like a table.
+            // A distributed map can be used in place of a table.
         } else {
             self.checkConnector(table, isAllowed: { $0 == .table }, role: "the table of enrich")
         }

@@ -1,4 +1,4 @@
-/// Services, health checks, consumers and circuit breakers.
+/// The lowering of services, health checks, consumers and circuit breakers.
 extension Lowering {
     // MARK: Definitions
 
@@ -73,7 +73,9 @@ extension Lowering {
         return self.definedName(items[1])
     }
 
-    /// Builds a call of `builtin` whose options are captured by one closure (``ServiceOption/closureKey(of:)``).
+    /// Builds a call of `builtin` in which a single closure captures all of the options.
+    ///
+    /// See ``ServiceOption/closureKey(of:)``.
     private mutating func definition(
         _ builtin: Builtin,
         called name: String,
@@ -134,7 +136,7 @@ extension Lowering {
         case (.idempotent, .vector(let items)):
             return Expression(.list(items.map { self.lowerOperationName($0) }), range: node.range)
         case (.health, .vector(let items)):
-            // A check may be defined below the service.
+            // A health check may be defined after the service that uses it.
             let names = items.map { item in
                 guard let name = item.symbol, self.globals.healthChecks.contains(name) else { return self.lower(item) }
                 return Self.text(name, at: item.range)
@@ -148,9 +150,9 @@ extension Lowering {
         node.symbol.map { Self.text($0, at: node.range) } ?? self.lower(node)
     }
 
-    /// Lowers a function that a task calls, and checks its parameters unless `parameters` is nil.
+    /// Lowers a function that runs as a task, and checks its parameter count unless `parameters` is nil.
     ///
-    /// A global function is looked up when it is called, so it may be defined below the form.
+    /// A global function is looked up when it is called, so it may be defined later in the program.
     private mutating func lowerTaskFunction(_ node: SyntaxNode, of noun: String, parameters: [String]?) -> Expression {
         let count = self.parameterCount(of: node)
         if let parameters, let count, count != parameters.count {

@@ -1,6 +1,6 @@
 import CoreTypes
 
-/// Maps, queues and actor types as the sources and sinks of jobs.
+/// The lowering of job sources and sinks that are distributed maps, queues or actor types.
 extension Lowering {
     /// Lowers `(changes MAP :retain SIZE)`.
     mutating func lowerChanges(_ items: [SyntaxNode], range: SourceRange) -> Expression {
@@ -32,7 +32,9 @@ extension Lowering {
         return Expression(.connector(name: name, arguments: arguments, options: options), range: range)
     }
 
-    /// Checks a value if it is known to be a map, a queue, changes or an actor type, and returns whether it is.
+    /// Validates a source or sink that is known to be a map, a queue, a `changes` call or an actor type.
+    ///
+    /// Returns whether the value is one of these.
     mutating func checkStoreConnector(_ value: Expression, role: String, as use: ConnectorRole) -> Bool {
         let defined = self.connectorCalls.definition(of: value)
         if case .symbol(let name)? = defined.constant { return !use.isSource && ConnectorName(rawValue: name) == nil }
@@ -54,7 +56,8 @@ extension Lowering {
         return true
     }
 
-    /// Turns a map that is written in a call of `lookup` into a constant, because a job's functions create no maps.
+    /// Converts an inline `distributed-map` argument of `lookup` to a constant, because job functions cannot create
+    /// maps.
     mutating func lookedUpMap(_ value: Expression) -> Expression {
         self.checkIsStrong(self.connectorCalls.definition(of: value), "read with lookup", at: value.range)
         guard case .connector(StoreConnector.map.rawValue, let arguments, let options) = value.kind else {

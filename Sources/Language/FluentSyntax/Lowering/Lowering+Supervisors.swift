@@ -1,4 +1,5 @@
-/// `define-supervisor`, which resembles an actor definition but has a failure handler instead of `receive`.
+/// The lowering of `define-supervisor`, which resembles an actor definition but has a failure handler instead of
+/// `receive`.
 extension Lowering {
     private static let supervisorOptionNames = ["strategy", "max-restarts", "within", "children", "supervisor"]
 
@@ -102,7 +103,7 @@ extension Lowering {
         return .list(names.map { .string(Array($0.utf8)) })
     }
 
-    /// Reports an actor or supervisor whose own supervisor is ambiguous.
+    /// Reports an actor or supervisor that has more than one supervisor or is part of a supervision cycle.
     mutating func checkSupervision(of name: String, at range: SourceRange) {
         guard let problem = self.globals.actors.supervisionProblem(of: name) else { return }
         let help =

@@ -1,4 +1,4 @@
-/// The builtins that take a time zone.
+/// The lowering of builtins that take a time zone.
 extension Lowering {
     /// Lowers the arguments of a time builtin.
     ///
@@ -21,7 +21,7 @@ extension Lowering {
         return arguments
     }
 
-    /// Checks a pattern or a unit that is written as a constant.
+    /// Validates the time pattern or calendar unit of a call, if it is a constant.
     mutating func checkTimeArguments(_ builtin: Builtin, _ arguments: [Expression]) {
         if builtin == .addTime || builtin == .truncateTime {
             let unit = arguments[builtin.signature.minimumCount - 1]

@@ -16,7 +16,9 @@ struct Lowering {
     ///
     /// Using them does not cause further errors.
     var refusedNames: Set<String> = []
-    /// The `let` names whose values are being lowered, and which are not yet in scope.
+    /// The `let` variables whose initialisers are being lowered.
+    ///
+    /// They are not yet in scope.
     var namesBeingBound: [String] = []
     /// Whether a function with keyed state is being lowered.
     var isStateful = false
@@ -66,7 +68,7 @@ struct Lowering {
         return defining.definition.lower(&self, items, form.range)
     }
 
-    /// Returns the defining form with this name, unless the program defines the name itself.
+    /// Returns the defining form with the given name, or nil if there is none or the program shadows it.
     func definingForm(_ name: String) -> DefiningForm? {
         DefiningForm(rawValue: name).flatMap { $0.isReserved || self.globals[name] == nil ? $0 : nil }
     }
@@ -131,7 +133,7 @@ struct Lowering {
 
     /// Lowers the forms of a body.
     ///
-    /// An empty body is an error that names `form`.
+    /// If the body is empty, an error is reported for `form`.
     mutating func lowerBody(_ forms: ArraySlice<SyntaxNode>, of form: String, range: SourceRange) -> Expression {
         guard let first = forms.first, let last = forms.last else {
             return self.fail("malformed-form", "\(form) needs a body", help: self.usage(of: form), at: range)
@@ -166,7 +168,7 @@ struct Lowering {
         SpecialForm.usage(of: form).map { "write \($0)" } ?? ""
     }
 
-    /// Removes the bindings made since `mark`, and warns about the unused ones.
+    /// Removes the bindings created since `mark`, and warns about unused variables.
     mutating func leaveScope(_ mark: Int) {
         for local in self.scope.leave(mark) {
             let name = local.variable.name

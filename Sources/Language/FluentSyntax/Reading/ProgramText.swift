@@ -1,4 +1,4 @@
-/// Handling of the text encodings in which editors save programs.
+/// Functions that detect and convert the text encoding of a program file.
 enum ProgramText {
     /// Returns the length of the UTF-8 byte order mark at the start of `bytes`, or 0 if there is none.
     static func markLength(of bytes: [UInt8]) -> Int { bytes.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0 }

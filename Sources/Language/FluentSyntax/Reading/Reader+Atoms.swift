@@ -128,7 +128,7 @@ extension Reader {
         }
     }
 
-    /// Consumes the bytes that can continue a symbol.
+    /// Consumes and returns the longest run of bytes that are valid inside a symbol.
     private mutating func takeWord() -> String {
         let start = self.position
         while let byte = self.peek(), TextByte.continuesSymbol(byte) { self.position += 1 }
@@ -137,12 +137,12 @@ extension Reader {
 
     // MARK: Encoding
 
-    /// A file is treated as binary if more than one in this many bytes is zero.
+    /// The threshold for binary files: a file is treated as binary if more than one byte in this many is zero.
     private static let zeroShare = 16
 
-    /// Reports a file with many zero bytes as binary, to avoid one error per byte.
+    /// Reports a single error if the file appears to be binary, instead of one error per zero byte.
     ///
-    /// Returns whether it did so.
+    /// Returns whether the error was reported.
     mutating func reportsBinary() -> Bool {
         guard let zero = self.bytes.firstIndex(of: 0),
             self.bytes.count(where: { $0 == 0 }) > self.bytes.count / Self.zeroShare
@@ -158,7 +158,7 @@ extension Reader {
 
     /// The maximum number of encoding errors to report.
     ///
-    /// In a file with another encoding, every non-ASCII character would be one.
+    /// Without a limit, a file in another encoding would produce an error for every non-ASCII character.
     private static let shownInvalidCount = 3
 
     mutating func reportInvalidEncoding() {

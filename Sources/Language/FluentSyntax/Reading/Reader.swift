@@ -40,11 +40,12 @@ package struct Reader {
     private var comments: [SourceRange] = []
     private var frames = [Frame(opening: .program, start: 0)]
     private var openCounts = [Int](repeating: 0, count: Opening.allCases.count)
-    /// The number of surplus closing brackets to ignore, because the mismatch that causes them has been reported.
+    /// The number of unmatched closing brackets to ignore, because they result from a mismatch that was already
+    /// reported.
     private var excusedCloserCount = 0
     private var exceededNesting = false
     private var isInUnterminatedText = false
-    /// The first sign of a missing bracket inside the open top-level form.
+    /// The first indication of a missing closing bracket in the current top-level form.
     private var suspicion: Suspicion?
     /// The start of the line that ``column(of:)`` last examined.
     ///
@@ -260,10 +261,10 @@ package struct Reader {
 
     /// Uses indentation to guess which bracket is unclosed.
     ///
-    /// The evidence is the first form that starts a line and is indented no further than the line on which its
-    /// enclosing bracket was opened. Until one is found, the first form that is no further right than the bracket
-    /// itself is kept as weak evidence. That is significant if arguments are aligned with their form, but not if each
-    /// level has a fixed indent.
+    /// Strong evidence is a form that starts a line and is indented no further than the line on which its enclosing
+    /// bracket was opened. Until such a form is found, the first form that starts no further right than the bracket
+    /// itself serves as weak evidence. Weak evidence is meaningful if arguments are aligned with their form, but not if
+    /// each level has a fixed indent.
     private mutating func noteIndentation(of byte: UInt8) {
         guard self.suspicion?.isVague != false, self.frames.count > 1, let top = self.frames.last,
             top.opening != .quote
@@ -311,7 +312,7 @@ package struct Reader {
 
     /// Records an unterminated string or regular expression.
     ///
-    /// It consumed the rest of the file, so open brackets are not reported.
+    /// The literal extends to the end of the file, so unclosed brackets are not reported.
     mutating func noteUnterminatedText() {
         self.isInUnterminatedText = true
         self.isBalanced = false
@@ -319,7 +320,7 @@ package struct Reader {
 }
 
 extension Reader {
-    /// An open bracket, or a quote that waits for its form.
+    /// An open bracket, or a quote whose form has not been read yet.
     private struct Frame {
         let opening: Opening
         let start: Int
@@ -336,7 +337,7 @@ extension Reader {
     private struct Suspicion {
         let opening: Opening
         let start: Int
-        /// The offset of that form.
+        /// The offset of the form whose indentation suggests that the bracket is unclosed.
         let place: Int
 
         /// Whether the evidence is weak because it depends on the indentation style.

@@ -45,7 +45,7 @@ package struct RoutePattern: Hashable, Sendable {
         self.segments = segments
     }
 
-    /// The segments without parameter names.
+    /// The segments with their parameter names removed.
     ///
     /// Two patterns with the same shape match the same paths.
     package var shape: [Segment] {

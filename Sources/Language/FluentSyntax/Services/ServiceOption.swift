@@ -27,7 +27,7 @@ package enum ServiceOption: String, Sendable {
     case expose
     case credentials
 
-    // The lowering adds these two.
+    // These two options are added during lowering and are not written in programs.
     case function
     case queue
 
@@ -39,14 +39,15 @@ package enum ServiceOption: String, Sendable {
     static let ofConsumer: [Self] = [.concurrency, .timeout]
     static let ofCircuitBreaker: [Self] = [.failureThreshold, .successThreshold, .timeout, .halfOpenAfter]
 
-    /// Returns the key under which a definition passes all its options, captured by one closure.
+    /// Returns the map key for the single closure that captures all options of a definition.
     ///
-    /// A closure is serialised with the globals that it uses, so all functions of a definition share one copy of them.
+    /// A closure is serialised with the globals that it uses, so a single closure lets all functions in the definition
+    /// share one copy of the globals.
     package static func closureKey(of builtin: Builtin) -> String { " " + builtin.name }
 
     private static let longestMilliseconds: Int64 = 366 * 86_400_000
 
-    /// Returns the value of a numeric option in milliseconds, bytes or units, or nil if it is invalid.
+    /// Returns the value of a numeric option as milliseconds, bytes or a count, or nil if it is invalid.
     package func number(in value: Constant) -> Int64? {
         // Command-line parameters are strings.
         let integer: Int64? =
@@ -109,6 +110,6 @@ extension Constant {
         if case .map(let entries) = self { entries } else { nil }
     }
 
-    /// The value of a map at a keyword, string or symbol.
+    /// The value in this map whose key is a keyword, string or symbol with the given text.
     package subscript(text name: String) -> Constant? { self.mapEntries?.first { $0.key.optionText == name }?.value }
 }

@@ -14,16 +14,20 @@ package struct CSVDialect: Hashable, Sendable {
 
     /// The character that escapes a quote inside a quoted field.
     ///
-    /// The quote itself means that quotes are escaped only by doubling.
+    /// If it is the quote character, quotes are escaped only by doubling.
     package var escape: UInt8?
 
-    /// Whether quotes can enclose fields; nil means that they can, with a warning if that looks wrong.
+    /// Whether fields may be enclosed in quotes.
+    ///
+    /// If nil, quoting is enabled, and a warning is issued if that appears to be wrong for the data.
     package var quotes: Bool?
 
-    /// Whether written text that a spreadsheet would evaluate gets a leading apostrophe; nil means no, with a warning.
+    /// Whether output text that a spreadsheet would evaluate as a formula is prefixed with an apostrophe.
+    ///
+    /// If nil, such text is written unchanged and a warning is issued.
     package var escapesFormulas: Bool?
 
-    /// The number of lines to skip before the table.
+    /// The number of lines to skip at the start of each file.
     package var skippedLines: Int?
 
     /// The character that starts a comment line.
@@ -53,7 +57,7 @@ package struct CSVDialect: Hashable, Sendable {
     package static let quote = UInt8(ascii: "\"")
     package static let standardSeparator = UInt8(ascii: ",")
 
-    /// The highest column number that a name such as `column5` may have.
+    /// The highest column number allowed in a positional name such as `column5`.
     private static let positionLimit = 65_536
 
     /// Returns the column index for a name such as `column5` in a table without a header.

@@ -1,10 +1,10 @@
 import FluentSyntax
 
 extension Closure {
-    /// Creates a function that only calls a builtin, with the fewest parameters that both the builtin and
-    /// `parameterCounts` allow.
+    /// Creates a closure that wraps the given builtin.
     ///
-    /// Fails if there is no such count.
+    /// The closure has the fewest parameters that both the builtin and `parameterCounts` allow. The initialiser fails
+    /// if there is no such count.
     init?(calling builtin: Builtin, parameterCounts: ClosedRange<Int>, range: SourceRange) {
         let signature = builtin.signature
         let fitting = parameterCounts.first { count in

@@ -12,12 +12,12 @@ import FluentSyntax
 package struct EmittedNames: Hashable, Sendable {
     package let key: String?
 
-    /// The name of the value, or of each element if it is a list.
+    /// The column name of the emitted value, or of each element if the value is a list.
     ///
-    /// Nil if any of them has no name.
+    /// This is nil if any name cannot be derived.
     package let values: [String]?
 
-    /// The name of each element, if it has one, of a key that is written as a list.
+    /// The column name of each element if the emitted key is a list, with nil for an element that has no name.
     package private(set) var keyParts: [String?]?
 
     package init(key: String?, values: [String]?) {
@@ -25,9 +25,9 @@ package struct EmittedNames: Hashable, Sendable {
         self.values = values
     }
 
-    /// Derives the names from the first `emit` in a function, and fails if there is none.
+    /// Derives the names from the first `emit` in the given function, and fails if there is none.
     ///
-    /// If a reduce function emits its key unchanged, the parts of the key are taken from `map`.
+    /// If a reduce function emits its key unchanged, the names of the key's elements come from `map`.
     init?(in function: Lambda?, after map: Lambda? = nil) {
         guard let function, let arguments = Self.firstEmission(in: function.body), arguments.count == 2 else {
             return nil

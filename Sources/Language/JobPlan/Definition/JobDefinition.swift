@@ -10,7 +10,7 @@ package struct JobDefinition: Sendable {
     /// The map function, which takes either a record or a key and a record.
     package let map: Closure
 
-    /// A builtin or a closure of one parameter, the list of values.
+    /// The combiner, which is a builtin or a closure that takes the list of values.
     package let combiner: Constant?
 
     /// The reduce function, which takes a key and its values.
@@ -49,7 +49,7 @@ package struct JobDefinition: Sendable {
     package static let partitionLimit = 65_536
     package static let memoryMinimumBytes = MemorySize.jobMinimumBytes
 
-    /// A copy of the job that writes JSON lines instead of stored values, so that outputs can be compared.
+    /// A copy of the job that writes JSON lines instead of writing to the store, so that outputs can be compared.
     package var writingLines: JobDefinition {
         var definition = self
         if case .stored = self.sinkFormat { definition.sinkFormat = .json }

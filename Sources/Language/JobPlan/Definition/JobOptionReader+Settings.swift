@@ -1,8 +1,7 @@
 import FluentSyntax
 
 extension JobOptionReader {
-    /// Validates and returns the combiner, a function that reduces some values of a key to one value that can replace
-    /// them.
+    /// Validates and returns the combiner, which reduces a subset of a key's values to a single equivalent value.
     mutating func combiner() -> Constant? {
         guard let value = self.values["combiner"], value != .nil else { return nil }
         if self.values["reduce"] == nil {
@@ -141,7 +140,7 @@ extension JobOptionReader {
 
     /// Returns the record format of a source or sink.
     ///
-    /// Its own `:format` takes precedence over the job's.
+    /// The call's own `:format` takes precedence over the job's `:format`.
     mutating func format(
         of call: ConnectorCall,
         fallback: Constant?,

@@ -1,22 +1,22 @@
 import FluentSyntax
 
-/// Maps, queues and actor types among the evaluated options of a job.
+/// The handling of job options whose values are distributed maps, queues or actor types.
 extension JobOptionReader {
-    /// Returns the sink for the name of an actor type.
+    /// Returns a sink that sends to the actor type that `value` names, or nil if `value` is not a symbol.
     func actorSink(_ value: Constant?, option: String) -> ConnectorCall? {
         guard case .symbol(let type)? = value else { return nil }
         let name = StoreConnector.actorType.rawValue
         return ConnectorCall(name: name, arguments: [.symbol(type)], options: [], range: self.place(of: option))
     }
 
-    /// Returns the format in which a job writes to a sink.
+    /// Returns the format in which a job writes to the given sink.
     ///
-    /// The store takes values rather than text.
+    /// Sinks in the transactional store accept values rather than text.
     mutating func sinkFormat(of sink: ConnectorCall) -> RecordFormat {
         sink.isStoreSink ? .stored : self.format(of: sink, fallback: nil)
     }
 
-    /// Reports a map or a queue that is given to an option whose records are written as JSON.
+    /// Reports an error if a store sink, such as a map or queue, is used for an option that writes JSON records.
     mutating func refuseStore(_ sink: ConnectorCall?, option: String) {
         guard let sink, sink.isStoreSink else { return }
         self.report(
@@ -27,9 +27,9 @@ extension JobOptionReader {
         )
     }
 
-    /// Returns the format of one source of a stream.
+    /// Returns the record format of a stream source.
     ///
-    /// The store delivers values, which are planned like JSON records.
+    /// Sources in the transactional store deliver values, which the planner treats as JSON records.
     mutating func sourceFormat(of source: ConnectorCall, fallback: Constant?) -> RecordFormat {
         guard !source.isStoreSource else { return .json }
         let format = self.format(of: source, fallback: fallback, standard: .json)
@@ -46,9 +46,9 @@ extension JobOptionReader {
 extension ConnectorCall {
     fileprivate var isStoreSink: Bool { StoreConnector(rawValue: self.name)?.isSink == true }
 
-    /// Whether the call reads from the store.
+    /// Whether the call reads from the transactional store.
     ///
-    /// A connector from another package may also be called `changes`, but it cannot take a map.
+    /// A third-party connector may also be named `changes`, but it cannot take a map as its argument.
     var isStoreSource: Bool {
         if case .connector? = self.arguments.first { return self.name == StoreConnector.changes.rawValue }
         return self.name == StoreConnector.queue.rawValue

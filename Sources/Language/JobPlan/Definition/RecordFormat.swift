@@ -36,7 +36,7 @@ package enum RecordFormat: Hashable, Sendable {
 package enum ErrorPolicy: Hashable, Sendable {
     /// Fails the job with a message that includes the location.
     case fail
-    /// Counts the record and continues.
+    /// Skips the record, counts it and continues.
     case skip
     /// Writes the record, with its location and error, to a separate sink.
     case deadLetter(ConnectorCall)

@@ -89,7 +89,7 @@ struct StreamStep {
     let name: String
     let summary: String
 
-    /// Whether the step is a branch off the main path, for late records or alerts.
+    /// Whether the step is a side output for late records or alerts.
     var isSide: Bool { self.name == "late" || self.name == "alerts" }
 
     init(_ name: String, _ summary: String) {
@@ -180,7 +180,7 @@ extension StreamPlan {
 }
 
 extension StreamStage {
-    /// The stage's own step, followed by the map that processes its output.
+    /// The steps that describe this stage: its operation, followed by the map that processes its output.
     fileprivate var steps: [StreamStep] {
         let printer = ExpressionPrinter()
         let map = StreamStep("map", printer.text(self.map.lambda))

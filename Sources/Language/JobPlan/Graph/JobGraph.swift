@@ -5,9 +5,9 @@ package import FluentSyntax
 package struct JobGraph: Sendable {
     package let name: String
 
-    /// The stages in topological order, so that the stage with index `i` is element `i`.
+    /// The stages in topological order, which is also the order of their indices.
     ///
-    /// A job without a reduce has one stage, and any other job has two.
+    /// A job with a reduce function has two stages, and any other job has one.
     package let stages: [Stage]
 
     /// The number of output partitions, each of which is a file.

@@ -2,7 +2,7 @@ package import FluentSyntax
 
 /// The map function of a job, ready to be compiled.
 package struct MapFunction: Sendable {
-    /// The function.
+    /// The map closure.
     ///
     /// It takes the record's key if ``takesKey`` is true, followed by either one parameter for each of ``fields`` or
     /// the whole record.
@@ -12,9 +12,9 @@ package struct MapFunction: Sendable {
     /// The fields that the decode step must extract, in parameter order, or nil for the whole record.
     package let fields: [ProjectedField]?
 
-    /// The map without projection, for records that are not maps and so have no fields.
+    /// The original map function, which is used for records that are not maps and so cannot be projected.
     ///
-    /// It equals ``closure`` if nothing was projected.
+    /// It equals ``closure`` if no fields were projected.
     package let whole: WholeMap
 
     package init(closure: Closure, takesKey: Bool, fields: [ProjectedField]?, whole: WholeMap) {
@@ -31,7 +31,7 @@ package struct MapFunction: Sendable {
 
 /// A map function that takes the whole record.
 package struct WholeMap: Sendable {
-    /// The function.
+    /// The map closure.
     ///
     /// It takes the key if ``takesKey`` is true, followed by the record.
     package let closure: Closure
@@ -55,7 +55,7 @@ package struct ProjectedField: Hashable, Sendable {
     /// Whether the program gives a default for the field.
     package internal(set) var isOptional: Bool
 
-    /// The source range of the first read of the field.
+    /// The source range of the first access to the field.
     package let range: SourceRange
 
     package init(name: String, absentValue: Constant, isOptional: Bool = false, range: SourceRange) {
@@ -78,7 +78,7 @@ package enum LineCutting: Hashable, Sendable {
 
 /// The loop `(for (element (split record separator)) …)` that forms the entire body of a map function.
 package struct ElidedSplit: Hashable, Sendable {
-    /// A string or a regex.
+    /// The separator, which is a string or a regular expression.
     package let separator: Constant
     package let element: Variable
 

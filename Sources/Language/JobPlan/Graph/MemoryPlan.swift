@@ -1,6 +1,6 @@
-/// The division of a job's memory limit.
+/// The division of a job's memory limit among its buffers and tables.
 ///
-/// If functions use lookup tables, those get a quarter of the limit, and the shares below apply to the remainder.
+/// If the job uses lookup tables, they get a quarter of the limit, and the shares below apply to the remainder.
 ///
 /// | share of the limit         | use                                              |
 /// | -------------------------- | ------------------------------------------------ |

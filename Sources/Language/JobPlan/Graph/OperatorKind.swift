@@ -6,9 +6,9 @@ package enum OperatorKind: Sendable {
     case decode(DecodeStep)
     case map(MapFunction)
     case combine(CombineFunction)
-    /// In a plan, the exchange.
+    /// A shuffle.
     ///
-    /// In a stage of a job graph, the operator that routes pairs into the exchange.
+    /// In a plan, this is the whole exchange. In a job graph, it is the operator that routes pairs into the exchange.
     case shuffle(Exchange)
     /// The receiving end of a shuffle.
     case merge(ShufflePayload)

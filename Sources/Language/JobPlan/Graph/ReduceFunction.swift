@@ -21,9 +21,7 @@ package enum AggregateKind: String, CaseIterable, Hashable, Sendable {
         }
     }
 
-    /// Whether the aggregate accepts any value.
-    ///
-    /// The others fail on values of the wrong type.
+    /// Whether the aggregate accepts values of any type, and so cannot fail.
     var neverFails: Bool {
         switch self {
         case .count, .countDistinct: true
@@ -36,10 +34,11 @@ package enum AggregateKind: String, CaseIterable, Hashable, Sendable {
 package struct AggregateCall: Sendable {
     package let kind: AggregateKind
 
-    /// A function that is applied to each value first, or nil to use the value itself.
+    /// A function that is applied to each value before aggregation, or nil to use the value itself.
     ///
-    /// It has one parameter and no side effects. If it or the aggregate fails, the error becomes the partial state. The
-    /// reduce for that key then fails with the same error as it would without partial aggregation.
+    /// The function has one parameter and no side effects. If the function or the aggregate fails, the error is stored
+    /// as the partial state. The reduce for that key then fails with the same error as it would without partial
+    /// aggregation.
     package let input: Closure?
 
     /// The source range of the call, at which its errors are reported.
@@ -74,7 +73,9 @@ package struct AggregateReduce: Sendable {
     /// A function that takes the key and the result of each aggregate.
     package let closure: Closure
 
-    /// The equivalent function of the key and the sequence of its values, for use when the engine has the raw values.
+    /// The original reduce function, which takes the key and its values.
+    ///
+    /// It is used when the engine has the raw values.
     package let whole: Closure
 
     package init(aggregates: [AggregateCall], closure: Closure, whole: Closure) {

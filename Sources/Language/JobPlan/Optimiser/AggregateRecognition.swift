@@ -6,7 +6,7 @@ import FluentSyntax
 /// An aggregate that could fail qualifies only if it is evaluated unconditionally. Otherwise, precomputing it could
 /// fail for keys whose reduce never evaluates it.
 struct AggregateRecognition {
-    /// Returns the reduce function rewritten to take the results of its aggregates, or the first obstacle.
+    /// Rewrites the reduce function to take the results of its aggregates, or returns the first reason why it cannot.
     static func recognised(_ reduce: Closure) -> Result<AggregateReduce, RewriteObstacle> {
         let lambda = reduce.lambda
         var recognition = AggregateRecognition(values: lambda.parameters[1], nextID: lambda.largestVariableID + 1)
@@ -42,7 +42,7 @@ struct AggregateRecognition {
         self.nextID = nextID
     }
 
-    /// Collects the aggregates that the body evaluates unconditionally.
+    /// Collects the aggregates that the given expression evaluates unconditionally.
     private mutating func findCertain(_ expression: Expression) {
         if let call = AggregateCall(expression, of: self.values) {
             self.certain.append(call)
@@ -88,7 +88,7 @@ extension Closure {
         return emissions.map { printer.text($0.numbering(&names)) }.joined(separator: " ")
     }
 
-    /// A string that is equal for functions that differ only in variable ids and source positions.
+    /// A canonical form of the function's text that ignores variable ids and source positions.
     var canonicalText: String {
         var renaming = VariableRenaming(nextID: 0)
         return ExpressionPrinter(showsIDs: true).text(renaming.copy(self.lambda))

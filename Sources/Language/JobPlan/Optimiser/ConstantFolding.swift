@@ -26,8 +26,9 @@ enum ConstantFolding {
         return constants.count == elements.count ? .list(constants) : nil
     }
 
-    /// Simplifies an `and` (`stopsAt` is false) or an `or` by removing neutral constants and all terms after a decisive
-    /// one.
+    /// Simplifies an `and` or an `or` by removing neutral constants and any terms after a constant that short-circuits.
+    ///
+    /// `stopsAt` is false for `and` and true for `or`.
     static func junction(_ terms: [Expression], stopsAt: Bool, range: SourceRange) -> Expression {
         var kept: [Expression] = []
         for (position, term) in terms.enumerated() {

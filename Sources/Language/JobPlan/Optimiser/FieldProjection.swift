@@ -1,6 +1,6 @@
 import FluentSyntax
 
-/// A pass that finds the fields that a map function reads, and rewrites it to take those instead of the record.
+/// A pass that rewrites a map function to take only the fields that it reads, instead of the whole record.
 ///
 /// It applies if every use of the record is `(get record FIELD)`, `(get record FIELD DEFAULT)` or `(:field record)`
 /// with constant field names and defaults.
@@ -45,7 +45,9 @@ struct FieldProjection {
 }
 
 extension RecordFormat {
-    /// Returns this format with the columns that `map` requires, even if it also uses whole records.
+    /// Returns this format with its required columns set to the fields that `map` reads without a default.
+    ///
+    /// This applies even if `map` also uses the whole record.
     func requiringFields(of map: WholeMap) -> RecordFormat {
         guard case .csv(var dialect) = self, dialect.hasHeader else { return self }
         dialect.requiredNames = map.namedFields.filter { !$0.isOptional }.map(\.name)
@@ -78,7 +80,9 @@ private struct FieldFinder {
     private(set) var parameters: [Variable] = []
     private(set) var wholeUse: SourceRange?
 
-    /// Whether `get-in` is treated as a read of its first field, in which case the rewritten expression is unusable.
+    /// Whether a `get-in` call is treated as a read of the first field in its path.
+    ///
+    /// If so, only the collected fields are valid, and the rewritten expression must be discarded.
     var includesPaths: Bool = false
 
     init(_ map: WholeMap) {

@@ -16,7 +16,7 @@ extension Inliner {
 
     /// Rewrites `(for-each f xs)` to `(for (x xs) (f x))` if its value is unused and `xs` is known to be a sequence.
     ///
-    /// For other values of `xs`, the two forms would name different operations in the error message.
+    /// If `xs` were not a sequence, the rewrite would change the operation that the type error names.
     mutating func visitLoop(_ arguments: [Expression], at range: SourceRange) -> Expression {
         let sequence = self.visit(arguments[1])
         guard self.isSequence(sequence), let callee = self.callee(arguments[0], argumentCount: 1, at: range) else {
@@ -45,7 +45,7 @@ extension Inliner {
     /// A function that may be inlined, and its origin.
     struct Callee {
         let lambda: Lambda
-        /// The closure, or nil if the function is a lambda in the tree being rewritten.
+        /// The closure, or nil if the function is a lambda inside the expression being rewritten.
         let closure: Closure?
         let name: String
     }

@@ -15,7 +15,7 @@ extension Inliner {
         return Expression(.forEach(element, sequence: source, body: inner, isNested: isNested), range: range)
     }
 
-    /// Builds a loop whose value is unused, and fuses the operations that produce its sequence into its body.
+    /// Builds a loop whose value is unused, fusing any `map` and `filter` calls on its sequence into the loop body.
     mutating func fusedLoop(
         _ element: Variable,
         _ sequence: Expression,
@@ -129,10 +129,11 @@ extension Inliner {
 }
 
 extension Constant {
-    /// Whether a separator matches at the same positions before and after case conversion.
+    /// Whether this separator matches at the same positions in a string before and after case conversion.
     ///
     /// Case conversion maps letters to letters and leaves other ASCII unchanged. However, `'`, `.`, `:`, `^` and the
-    /// backquote do not end a word for letters whose lower case depends on their position in the word.
+    /// backquote are excluded: the lower case of some letters depends on their position in a word, and these characters
+    /// do not end a word.
     fileprivate var isCaseless: Bool {
         switch self {
         case .string(let bytes):

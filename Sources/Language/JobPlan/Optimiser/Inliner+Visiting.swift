@@ -142,13 +142,13 @@ extension Inliner {
         return nil
     }
 
-    /// Records that the result still refers to a global.
+    /// Records that the rewritten function still refers to the given global.
     private mutating func keep(_ name: String, _ constant: Constant) {
         if let previous = self.keptGlobals[name], previous != constant { self.hasGlobalConflict = true }
         self.keptGlobals[name] = constant
     }
 
-    /// Converts an external function that is used as a value to a lambda, if it can be inlined.
+    /// Converts a closure that is used as a value to an inline lambda, if the inlining limits allow it.
     private mutating func functionValue(
         _ closure: Closure,
         at range: SourceRange,
@@ -175,7 +175,9 @@ extension Expression {
 }
 
 extension Constant {
-    /// Whether the constant is truthy, which is every value except nil and false.
+    /// Whether the constant is truthy.
+    ///
+    /// Every value except nil and false is truthy.
     var isTrue: Bool {
         self != .nil && self != .boolean(false)
     }

@@ -4,7 +4,7 @@ import FluentSyntax
 /// across them.
 ///
 /// It preserves behaviour and evaluation order. An argument that could fail or have side effects is bound with `let` at
-/// its original point of evaluation. Only other expressions are moved, duplicated or removed.
+/// its original point of evaluation, and is never moved, duplicated or removed.
 struct Inliner {
     /// The maximum size of an inlined function, in expression nodes.
     static let functionSizeLimit = 200
@@ -20,18 +20,18 @@ struct Inliner {
         case constant(Constant)
         /// An alias of another variable.
         case alias(Variable)
-        /// A lambda in the tree being rewritten.
+        /// A lambda inside the expression being rewritten.
         case lambda(Lambda)
-        /// A function defined outside the tree.
+        /// A function defined outside the expression being rewritten.
         case closure(Closure)
     }
 
-    /// The facts about a function that follow from how it is used.
+    /// The information about a function that is known from its role in the job.
     struct Context {
         /// The parameters that are known to be sequences.
         var sequences: Set<Variable> = []
 
-        /// The parameter types that hold for every record.
+        /// The statically known types of the parameters.
         var types: [Variable: StaticType] = [:]
 
         /// The values that `param` returns, or nil if they are unknown.
@@ -64,7 +64,7 @@ struct Inliner {
     /// The values of the globals that were not inlined.
     var keptGlobals: [String: Constant] = [:]
 
-    /// The values of all globals seen so far.
+    /// The values of all globals encountered so far.
     var seenGlobals: [String: Constant]
 
     /// Whether one global name has different values in two functions.
@@ -138,7 +138,7 @@ struct Inliner {
         var needed: [String: Constant] = [:]
         var waiting = body.globalNames
         while let name = waiting.popLast() {
-            // A global that a remaining function needs may have been seen only in an inlined function.
+            // A function that was not inlined may need a global that was encountered only in an inlined function.
             let known = self.keptGlobals[name] ?? self.scopes[0][name] ?? self.seenGlobals[name]
             guard needed[name] == nil, let value = known else { continue }
             needed[name] = value

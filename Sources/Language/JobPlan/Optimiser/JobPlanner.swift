@@ -35,7 +35,7 @@ package struct PlannedJob: Sendable {
 
 /// The driver of the optimisation passes.
 ///
-/// Each pass is a pure function that records what it did.
+/// Each pass is a pure function that records the rewrites that it applied.
 struct Optimiser {
     let definition: JobDefinition
     let partitionCount: Int
@@ -78,7 +78,7 @@ struct Optimiser {
         return OptimisedPlan(operators: operators, rewrites: rewrites)
     }
 
-    /// Describes operator fusion.
+    /// Returns the rewrite record that describes operator fusion.
     ///
     /// The operators before the shuffle run as one pass, and those after it as another.
     private static func fusion(of operators: [OperatorKind]) -> Rewrite {

@@ -1,7 +1,8 @@
 import FluentSyntax
 
-/// A pass that detects map functions that are a single loop over `(split record SEPARATOR)`, so that the input need not
-/// be split into lines.
+/// A pass that determines whether line splitting can be skipped.
+///
+/// It can if the map function is a single loop over `(split record SEPARATOR)`.
 struct LineElision {
     let lines: LineCutting
     let rewrite: Rewrite

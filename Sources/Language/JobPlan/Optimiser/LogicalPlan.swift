@@ -31,7 +31,9 @@ package struct LogicalPlan: Sendable {
 package struct OptimisedPlan: Sendable {
     package let operators: [OperatorKind]
 
-    /// The rewrites in pass order, with at least one for each pass.
+    /// The rewrites in the order in which the passes ran.
+    ///
+    /// Each pass records at least one, even if it changed nothing.
     package let rewrites: [Rewrite]
 }
 
@@ -40,7 +42,7 @@ extension WholeMap {
         self.init(closure: closure, takesKey: closure.lambda.parameters.count == 2)
     }
 
-    /// The record parameter.
+    /// The parameter that receives the record.
     var record: Variable {
         self.closure.lambda.parameters[self.takesKey ? 1 : 0]
     }
@@ -58,7 +60,7 @@ extension MapFunction {
 }
 
 extension CombineFunction {
-    /// Converts the validated combiner of a definition, and fails if there is none.
+    /// Converts a job's validated combiner, and fails if the job has none.
     init?(_ combiner: Constant?) {
         switch combiner {
         case .some(.builtin(let builtin)): self = .builtin(builtin)

@@ -1,4 +1,4 @@
-/// The planning options that the job runner supplies.
+/// The planning options supplied by the job runner.
 package struct PlanOptions: Hashable, Sendable {
     /// The number of subtasks per stage, at least 1.
     package let parallelism: Int
@@ -8,12 +8,12 @@ package struct PlanOptions: Hashable, Sendable {
     /// If neither is set, ``memoryStandardBytes`` applies.
     package let memoryBytes: Int64?
 
-    /// The maximum size of each table.
+    /// The maximum size of each combine or reduce table.
     ///
-    /// If nil, each table gets its share of the job's limit.
+    /// If nil, each table gets its share of the job's memory limit.
     package let tableBytes: Int64?
 
-    /// Whether lambdas may run as kernels.
+    /// Whether lambdas may run as optimised kernels.
     ///
     /// If false, everything runs on the virtual machine.
     package let kernelsEnabled: Bool
@@ -42,8 +42,8 @@ package struct PlanOptions: Hashable, Sendable {
 
     /// The default number of partitions.
     ///
-    /// There are two per subtask, so that one skewed partition does not delay half of the job. There are at most 64
-    /// unless there are more subtasks, so that small jobs do not create many files.
+    /// There are two per subtask, which limits the impact of a skewed partition. The count is capped at 64, or at the
+    /// subtask count if that is higher, so that small jobs do not create many files.
     package var partitionsStandard: Int {
         max(self.parallelism, min(2 * self.parallelism, Self.partitionsStandardLimit))
     }

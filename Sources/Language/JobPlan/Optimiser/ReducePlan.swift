@@ -61,7 +61,7 @@ struct ReducePlan {
         )
     }
 
-    /// Returns an obstacle for the first aggregate that has no partial state.
+    /// Returns the reason why partial aggregation is impossible, or nil if every aggregate has a partial state.
     private static func missingState(among aggregates: [AggregateCall]) -> RewriteObstacle? {
         guard let call = aggregates.first(where: { !$0.hasPartialState }) else { return nil }
         let what = call.input == nil ? call.kind.rawValue : "\(call.kind.rawValue) of a part of each value"
@@ -70,8 +70,7 @@ struct ReducePlan {
 }
 
 extension CombineFunction {
-    /// Returns whether combining before aggregating gives the same result as aggregating alone, as with a `sum` of
-    /// `sum`s.
+    /// Returns whether this combiner is redundant with the given aggregates, as a `sum` combiner is before a `sum`.
     fileprivate func isSame(as aggregates: [AggregateCall]) -> Bool {
         guard case .builtin(let builtin) = self, let kind = AggregateKind(builtin) else { return false }
         return !aggregates.isEmpty && aggregates.allSatisfy { $0.kind == kind && $0.input == nil }

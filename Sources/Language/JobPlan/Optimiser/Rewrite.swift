@@ -1,6 +1,6 @@
 package import FluentSyntax
 
-/// A record of what an optimiser pass did, or why it did nothing.
+/// A record of a rewrite that an optimiser pass applied, or of the reason why it was not applied.
 package struct Rewrite: Hashable, Sendable {
     package enum Name: String, CaseIterable, Sendable {
         case inlining = "inline"

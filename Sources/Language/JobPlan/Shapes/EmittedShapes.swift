@@ -1,6 +1,6 @@
 import FluentSyntax
 
-/// The shapes of the keys and values that a map function emits, as far as static analysis can determine them.
+/// The statically inferred types of the keys and values that a map function emits.
 package struct EmittedShapes: Sendable {
     /// The union of the shapes of all emitted keys, or unknown if they cannot be determined.
     package let key: ValueShape
@@ -31,7 +31,8 @@ package struct EmittedShapes: Sendable {
     }
 }
 
-/// A visitor that collects the emitted shapes of a map function while tracking the shapes of its variables.
+/// A visitor that collects the shapes of a map function's emitted keys and values, tracking the shapes of its
+/// variables.
 private struct EmissionCollector {
     var shapes: [Variable: ValueShape] = [:]
     var keys: [ValueShape] = []
@@ -116,7 +117,7 @@ private struct EmissionCollector {
 }
 
 extension ValueShape {
-    /// The shape of the elements of a sequence with this shape.
+    /// The element shape, if this shape describes a sequence.
     fileprivate var element: ValueShape {
         switch self {
         case .list(let element): element

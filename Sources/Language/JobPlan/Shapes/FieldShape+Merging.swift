@@ -1,7 +1,7 @@
 extension FieldShape {
     /// The maximum number of distinct field names to track.
     ///
-    /// Beyond it, the names are assumed to be data, such as user ids.
+    /// If there are more, the names are assumed to be data, such as user ids.
     private static let fieldLimit = 2_000
 
     /// Returns a shape that describes both this shape and `other`.
@@ -16,7 +16,7 @@ extension FieldShape {
         }
     }
 
-    /// Returns this shape with a field that a step adds.
+    /// Returns this shape with the given field added.
     ///
     /// A nil `name` means that the field name is unknown.
     func adding(field name: String?) -> FieldShape {

@@ -4,7 +4,7 @@ import FluentSyntax
 package indirect enum FieldShape: Hashable, Sendable {
     case text
     case number
-    /// A record or nested map with the fields seen in the sampled records.
+    /// A record or nested map, with the fields that occur in the sampled records.
     case fields([String: FieldShape])
     /// A list whose elements have this shape.
     case elements(FieldShape)
@@ -91,7 +91,7 @@ extension Builtin {
 }
 
 extension FieldShape {
-    /// Infers the shape of the records of a source.
+    /// Infers the record shape of the given source.
     ///
     /// `format` is the job's format, which applies if the source has none. `definitions` contains the definitions of
     /// globals.

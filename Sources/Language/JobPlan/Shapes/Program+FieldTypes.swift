@@ -1,11 +1,11 @@
 package import FluentSyntax
 
 extension Program {
-    /// Returns warnings for jobs that use text as a number, access a list by field name, or read a field that no record
-    /// has.
+    /// Returns warnings for jobs that use text as a number, access a list by field name, or read a missing field.
     ///
-    /// Only definite mistakes are reported. CSV fields are assumed to be text, and other records to resemble those that
-    /// `sampler` reads. `parameters` contains the command-line parameters.
+    /// Only definite mistakes are reported. CSV fields are assumed to be text. Other records are assumed to resemble
+    /// the
+    /// records that `sampler` reads. `parameters` contains the command-line parameters.
     package func mistakenFields(
         sampling sampler: (any RecordSampling)? = nil,
         parameters: [String: String] = [:]
@@ -23,7 +23,7 @@ extension Program {
     }
 }
 
-/// A checker that compares the functions of a job with the known shape of its records.
+/// A checker that validates a job's functions against the known shape of its records.
 private struct FieldCheck {
     private let job: JobForm
     private let known: KnownValues
@@ -128,7 +128,7 @@ private struct FieldCheck {
         }
     }
 
-    /// Returns the shape that a field or function yields for a record.
+    /// Returns the shape of the result of applying a field accessor or function to a record.
     private mutating func shape(of function: Expression?, calledWith record: FieldShape) -> FieldShape {
         if case .constant(.keyword(let name)) = function?.kind, let function {
             if record == .texts { self.reportName(":\(name)", at: function.range) }
@@ -235,7 +235,7 @@ private struct FieldCheck {
 
     // MARK: Diagnostics
 
-    /// Returns the shape of a field in the sampled records, and reports a field that none of them has.
+    /// Returns the shape of the field at the given path, and warns if no sampled record has that field.
     private mutating func field(
         at keys: [Expression],
         of record: FieldShape,
@@ -261,7 +261,7 @@ private struct FieldCheck {
         return shape == .missing ? .unknown : shape
     }
 
-    /// Returns the path of field names that leads to a nested map, as far as the expression shows it.
+    /// Returns the statically known path of field names that an expression uses to reach a nested map.
     private static func path(to expression: Expression) -> [String] {
         guard case .builtin(.get, let arguments) = expression.kind,
             case .some(.field(let name)) = arguments[1].constant.flatMap(ElementKey.init)
@@ -281,7 +281,8 @@ private struct FieldCheck {
         )
     }
 
-    /// Returns a spelling variant of the name, such as `user_id` for `user-id`, or else a similar name.
+    /// Returns the closest field name, preferring one that differs only in case or punctuation, such as `user_id` for
+    /// `user-id`.
     private static func nearest(to name: String, among names: [String]) -> String? {
         let letters = { (name: String) in name.lowercased().filter { $0.isLetter || $0.isNumber } }
         return names.first { letters($0) == letters(name) } ?? name.nearest(among: names)
@@ -332,7 +333,7 @@ private struct FieldCheck {
         )
     }
 
-    /// Reports a list that is accessed by field name, and returns whether it did so.
+    /// Warns if the given key is a field name, which cannot index a list, and returns whether it is.
     private mutating func checkName(_ key: Expression) -> Bool {
         guard let constant = key.constant, case .some(.field) = ElementKey(constant) else { return false }
         self.reportName(ExpressionPrinter().text(key), at: key.range)

@@ -1,7 +1,7 @@
 package import FluentSyntax
 
 extension Program {
-    /// The warnings for reads such as `(get record 'user)`, in which a symbol can never equal a field name.
+    /// The warnings for lookups such as `(get record 'user)`, which use a symbol and so never match a field name.
     ///
     /// Maps may have symbol keys, so there is no warning for a symbol that also occurs elsewhere in the program.
     package var symbolsAsFields: [Diagnostic] {

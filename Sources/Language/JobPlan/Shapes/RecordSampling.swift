@@ -1,14 +1,14 @@
 package import FluentSyntax
 
-/// A reader of the first records of a source, against which a program's field accesses are checked before it runs.
+/// A sampler of the first records in a source, which is used to check a program's field accesses before it runs.
 package protocol RecordSampling {
     /// Returns a sample, or nil if the source has no data yet or is unreadable.
     ///
-    /// The run itself reports read errors.
+    /// Read errors are reported later, when the job runs.
     func sample(_ source: ConnectorCall, _ format: RecordFormat) -> RecordSample?
 }
 
-/// The common shape of the first records of a source.
+/// The shape inferred from the first records of a source.
 package struct RecordSample: Sendable {
     /// The resource that was sampled.
     package let resource: String

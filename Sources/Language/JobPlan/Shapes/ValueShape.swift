@@ -111,7 +111,9 @@ extension ValueShape {
         }
     }
 
-    /// Generates a float, including quarters, which are exact in binary, and tenths, which are not.
+    /// Generates a random float.
+    ///
+    /// The values include multiples of 0.25, which are exact in binary, and multiples of 0.1, which are not.
     private static func float(_ random: inout SplitMix64) -> Double {
         switch random.next(in: 0..<10) {
         case 0..<5: Double(random.next(in: -40..<41)) / 4

@@ -47,10 +47,10 @@ extension ClockWindow {
 }
 
 extension WindowSpecification {
-    /// Monday, 5 January 1970, to which windows measured in weeks are aligned.
+    /// The timestamp of Monday, 5 January 1970, which is the origin for windows measured in weeks.
     private static let firstMonday: Int64 = 4 * 86_400_000
 
-    /// Creates the specification of a `sliding-window` with a time zone, and fails if it has none.
+    /// Creates the specification of a `sliding-window` with a time zone, and fails if the call has no time zone.
     init?(slidingByClock call: ConnectorCall) {
         let spans = call.arguments.compactMap { TimeSpan.milliseconds(of: $0) }
         guard let zone = call.option("zone")?.optionText, spans.count == 2 else { return nil }

@@ -1,6 +1,7 @@
 import FluentSyntax
 
-/// A pass that makes a stream's map function emit the inputs of the aggregates instead of the whole value.
+/// A pass that rewrites a stream's map function to emit only the aggregates' inputs (columns) instead of the whole
+/// value.
 ///
 /// Code that is moved into the map also runs for late records that never reach a window, so it is moved only if it
 /// cannot fail.
@@ -27,7 +28,7 @@ struct ColumnPlacement {
         self.context = context
     }
 
-    /// Returns the columns, or nil if there is an ``obstacle``.
+    /// Returns the rewritten map function and its columns, or nil if ``obstacle`` prevents the rewrite.
     mutating func placed() -> Columns? {
         let inputs = self.distinctInputs
         let counted = self.calls.filter { $0.kind == .count }.compactMap(\.input)
@@ -41,7 +42,7 @@ struct ColumnPlacement {
             types: self.context.types
         )
         guard let map = emissions.rewritten(in: self.context) else {
-            // The aggregates need no part of the emitted values, so it is safe to shuffle them unchanged.
+            // No aggregate applies a function to the emitted values, so it is safe to shuffle them unchanged.
             if self.calls.allSatisfy({ $0.input == nil }) { return self.unchanged(inputs) }
             self.obstacle = emissions.obstacle
             return nil

@@ -7,7 +7,9 @@ struct EmissionRewriting {
     /// A nil element denotes the value itself.
     private let columns: [Closure?]
 
-    /// The functions whose results are not shuffled, but which also must not fail.
+    /// The functions whose results are not shuffled.
+    ///
+    /// Like the column functions, they must be unable to fail.
     private let checked: [Closure]
     private let map: WholeMap
     private let types: [Variable: StaticType]
@@ -52,9 +54,10 @@ struct EmissionRewriting {
 
     // MARK: Traversal
 
-    /// Rewrites an expression.
+    /// Rewrites the `emit` calls in an expression.
     ///
-    /// A field has already been read from each `known` variable, so reading another cannot fail.
+    /// `known` contains the variables from which a field has already been read, so that reading another field cannot
+    /// fail.
     private mutating func rewritten(_ expression: Expression, _ known: Set<Variable>) -> Expression {
         guard self.obstacle == nil else { return expression }
         switch expression.kind {
@@ -158,7 +161,7 @@ struct EmissionRewriting {
         return Expression(.variable(variable), range: value.range)
     }
 
-    /// Whether every column only reads elements of the value.
+    /// Whether every column function accesses only individual elements of the emitted value.
     private var readsElements: Bool {
         (self.columns.compactMap { $0 } + self.checked).allSatisfy { column in
             let lambda = column.lambda
@@ -197,7 +200,7 @@ struct EmissionRewriting {
 }
 
 extension Constant {
-    /// Returns whether the constant contains a function that emits.
+    /// Returns whether the constant contains a function that calls `emit`.
     fileprivate func emits(_ seen: Set<SourceRange>) -> Bool {
         switch self {
         case .builtin(let builtin): builtin == .emit
@@ -210,7 +213,7 @@ extension Constant {
 }
 
 extension Closure {
-    /// Returns whether the closure, or a function that it refers to, emits.
+    /// Returns whether the closure, or any function that it refers to, calls `emit`.
     ///
     /// `seen` contains the functions being visited.
     fileprivate func emits(_ seen: Set<SourceRange>) -> Bool {

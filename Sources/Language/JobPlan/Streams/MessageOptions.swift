@@ -4,7 +4,7 @@ package import FluentSyntax
 package struct MessageOptions: Sendable {
     package enum HeaderValue: Sendable {
         case text([UInt8])
-        /// The value of this field of the record.
+        /// The value of the named record field.
         ///
         /// The header is omitted if the value is nil.
         case field([UInt8])
@@ -16,7 +16,7 @@ package struct MessageOptions: Sendable {
         case named([[UInt8]])
     }
 
-    /// Whether a message keeps the key of its source message instead of the key of a keyed stage.
+    /// Whether an output message keeps the key of its source message, instead of using the key of a keyed stage.
     package var keepsKey = false
     package var keptHeaders = KeptHeaders.nothing
     package var headers: [(name: [UInt8], value: HeaderValue)] = []
@@ -51,7 +51,7 @@ extension ConnectorCall {
 }
 
 extension StreamDefinition {
-    /// The options of the stream's output.
+    /// The message key and header options of the stream's main output.
     package var outputMessages: MessageOptions {
         self.messageOptions(of: self.output, isRekeyed: self.window != nil || self.stages.contains(where: \.isKeyed))
     }
@@ -70,7 +70,7 @@ extension StreamDefinition {
 }
 
 extension JobOptionReader {
-    /// Reports the options for keys and headers that would have no effect.
+    /// Reports message key and header options that would have no effect.
     mutating func checkMessageOptions(of stream: StreamDefinition) {
         let joins = stream.stages.contains { if case .join = $0.operation { true } else { false } }
         if let sink = stream.output, stream.window != nil || joins, MessageOptions(sink, isRekeyed: true).usesSource {

@@ -1,6 +1,6 @@
 package import FluentSyntax
 
-/// An evaluated step of a processor, before its window.
+/// An evaluated per-record step of a stream processor, such as a filter or a map.
 enum ProcessingStep {
     enum FunctionKind {
         case filter
@@ -8,7 +8,7 @@ enum ProcessingStep {
         case flatMap
     }
 
-    /// The lookup that an `enrich` performs.
+    /// The table lookup that an `enrich` step performs.
     struct Enrichment {
         let table: ConnectorCall
         let key: RecordFunction
@@ -37,7 +37,7 @@ enum ProcessingStep {
 
 /// A sink that a stream writes to in addition to its main output.
 package struct SideOutput: Sendable {
-    /// The name from the program, which identifies the output in checkpoints.
+    /// The name given in the program, which identifies the output in checkpoints.
     package let name: String
     package let sink: ConnectorCall
     package let format: RecordFormat
@@ -135,7 +135,7 @@ extension JobOptionReader {
 }
 
 extension SideOutput {
-    /// Returns whether `text` is valid as the name of a state directory.
+    /// Returns whether `text` is a valid side output name, which must be usable as a directory name.
     fileprivate static func isName(_ text: String) -> Bool {
         let allowed: (UInt8) -> Bool = { byte in
             switch byte {

@@ -1,6 +1,6 @@
 import FluentSyntax
 
-/// A run of consecutive processor steps, and the key and value that are emitted after them.
+/// A sequence of consecutive processor steps, together with the key and value that are emitted after the last step.
 struct RecordMapping {
     let steps: ArraySlice<ProcessingStep>
 
@@ -9,10 +9,10 @@ struct RecordMapping {
     /// If the group has no keys, nil is emitted.
     let group: RecordGroup
 
-    /// The sides of the join that follows, if any.
+    /// The sides of the join that follows these steps, if any.
     ///
-    /// In that case ``group`` is the key of left records, and the emitted value is a right-side flag followed by the
-    /// record.
+    /// For a join, ``group`` is the key of the left side, and the emitted value is a pair of a Boolean (true for the
+    /// right side) and the record.
     let sides: JoinSides?
 
     /// The columns that are emitted, or nil to emit the record itself.
@@ -25,14 +25,15 @@ struct RecordMapping {
         return builder.map()
     }
 
-    /// A function of a record that emits nothing, and returns the number of steps that the record passes.
+    /// A diagnostic variant of the map function, which returns the number of steps that a record passes instead of
+    /// emitting.
     var trace: Closure {
         var builder = MapBuilder(self, isTrace: true)
         return builder.map()
     }
 }
 
-/// A builder of the map function of a processor.
+/// A builder that generates a processor's map function from its steps.
 private struct MapBuilder {
     private let mapping: RecordMapping
     private var captured: [(variable: Variable, closure: Closure)] = []
@@ -96,12 +97,12 @@ private struct MapBuilder {
         }
     }
 
-    /// Returns the result for a record that the first of `steps` drops.
+    /// Returns the expression that is evaluated when the first of `steps` drops a record.
     private func dropped(before steps: ArraySlice<ProcessingStep>, at range: SourceRange) -> Expression {
         .constant(self.isTrace ? .integer(Int64(self.mapping.steps.count - steps.count)) : .nil, at: range)
     }
 
-    /// Builds a table lookup, followed by the remaining steps on the enriched record.
+    /// Builds a table lookup, followed by the remaining steps, which are applied to the enriched record.
     private mutating func body(
         _ enrichment: ProcessingStep.Enrichment,
         _ steps: ArraySlice<ProcessingStep>,
@@ -175,7 +176,7 @@ private struct MapBuilder {
             ? Expression(.list(keys), range: range) : keys.first ?? Expression(.constant(.nil), range: range)
     }
 
-    /// Builds the emission for each side of a join, selected by the source name.
+    /// Builds an expression that emits the record for the left or right side of a join, depending on its source name.
     private mutating func emission(of record: Variable, _ sides: JoinSides) -> Expression {
         let range = self.mapping.range
         let isLeft = sides.leftSources.map { name in

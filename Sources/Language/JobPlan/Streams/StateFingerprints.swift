@@ -1,20 +1,22 @@
 import FluentSyntax
 
-/// Hashes the parameters, values and helper functions that some functions depend on.
+/// A collector of hashes for the parameters, values and helper functions that the given functions depend on.
 ///
-/// Checkpoints store the hashes, so they must not depend on the positions or the names of local variables.
+/// Checkpoints store the hashes, so they must not depend on source positions or the names of local variables.
 struct StateFingerprints {
     /// The maximum number of dependencies that are recorded for an operator.
     private static let countLimit = 1_000
 
     private let parameters: [String: String]
 
+    /// The canonical texts of each dependency, by name.
+    ///
     /// Several functions may capture different values under one name.
     private var texts: [String: Set<String>] = [:]
     private var seen: Set<Closure> = []
     private var pending: [(closure: Closure, outer: [String: Constant])] = []
 
-    /// Returns a hash for each dependency, by a name such as `the parameter by` or `the function amount`.
+    /// Returns a hash for each dependency, keyed by a description such as `the parameter by` or `the function amount`.
     static func of(_ functions: [Closure], parameters: [String: String]) -> [String: UInt64] {
         var search = StateFingerprints(parameters: parameters, pending: functions.map { ($0, [:]) })
         while search.texts.count < self.countLimit, let (closure, outer) = search.pending.popLast() {
@@ -67,7 +69,7 @@ struct StateFingerprints {
         self.texts["the parameter \(name)", default: []].insert(self.parameters[name] ?? fallback ?? "")
     }
 
-    /// Returns a canonical text of a function, in which local variables are numbered and captures are identified by
+    /// Returns a function's canonical text, in which local variables are numbered and captures are identified by
     /// position.
     static func text(of lambda: Lambda) -> String {
         let whole = lambda.with(parameters: lambda.captured + lambda.parameters, body: lambda.body)
@@ -75,7 +77,9 @@ struct StateFingerprints {
         return ExpressionPrinter(showsIDs: true).text(renaming.copy(whole))
     }
 
-    /// Source: Fowler, Noll and Vo, FNV-1a with 64 bits.
+    /// Returns the 64-bit FNV-1a hash of the text.
+    ///
+    /// Source: Fowler, Noll and Vo.
     private static func hash(_ text: String) -> UInt64 {
         text.utf8.reduce(0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x0000_0100_0000_01B3 }
     }
@@ -117,7 +121,8 @@ extension StreamProcessing {
 }
 
 extension RecordFunction {
-    /// A closure that refers to this function by name if it has one, so that a named function is itself a dependency.
+    /// A closure that refers to this function, by name if possible, so that a named function is recorded as a
+    /// dependency.
     fileprivate var asClosure: Closure {
         let closure = self.closure(named: "record")
         guard !closure.lambda.name.isEmpty else { return closure }
@@ -128,7 +133,7 @@ extension RecordFunction {
 }
 
 extension Closure {
-    /// The part of a `:map` that computes what it emits, without the conditions that decide whether it emits.
+    /// The parts of a `:map` function that compute its emitted keys and values, excluding any conditions around `emit`.
     var emittedPart: Closure {
         var parts: [Expression] = []
         self.collectEmitted(self.lambda.body, into: &parts)

@@ -1,10 +1,12 @@
 package import FluentSyntax
 
-/// Consecutive processor steps, in a form that identifies the step that drops a record.
+/// A sequence of processor steps, prepared for determining which step drops a record.
 struct StepTrace: Sendable {
     let steps: [StepProbe.Step]
 
-    /// The function from ``RecordMapping/trace``, or nil if no step can drop a record.
+    /// A function that returns the number of steps that a record passes, or nil if no step can drop a record.
+    ///
+    /// See ``RecordMapping/trace``.
     let function: Closure?
 
     init(_ steps: ArraySlice<ProcessingStep>, range: SourceRange) {
@@ -22,7 +24,8 @@ struct StepTrace: Sendable {
     }
 }
 
-/// The checks that the engine runs on a sample of a map's records, so that `weir why` can explain missing output.
+/// The checks that the engine runs on a sample of a map function's input, so that `weir why` can explain missing
+/// output.
 package struct StepProbe: Sendable {
     package struct Step: Sendable {
         package let name: String
@@ -32,7 +35,7 @@ package struct StepProbe: Sendable {
         package let drops: Bool
     }
 
-    /// The maximum number of fields to check, so that a set of them fits in one machine word.
+    /// The maximum number of fields to check, chosen so that a bit set of the fields fits in one machine word.
     package static let fieldLimit = 64
 
     /// The fields that the map reads without a default.

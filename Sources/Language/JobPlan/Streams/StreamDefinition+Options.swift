@@ -145,7 +145,7 @@ extension JobOptionReader {
         }
     }
 
-    /// Returns the setting call that is the value of an option, after validating its arguments.
+    /// Validates and returns an option's value, which must be a setting such as a window, watermark or trigger.
     private mutating func setting(
         _ option: String,
         noun: String,

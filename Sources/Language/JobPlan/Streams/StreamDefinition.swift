@@ -12,12 +12,12 @@ package struct StreamDefinition: Sendable {
 
     /// The map function, which takes either a record or a key and a record.
     ///
-    /// It emits a key and ``columnCount`` values. A single value is emitted as it is, several as a list, and none as
-    /// nil.
+    /// It emits a key and ``columnCount`` values. One value is emitted directly, several values as a list, and no
+    /// values as nil.
     package let map: Closure
     package let columnCount: Int
 
-    /// A builtin or a closure that takes a list of values.
+    /// The combiner, which is a builtin or a closure that takes a list of values.
     ///
     /// It is not guaranteed to run.
     package let combiner: Constant?
@@ -31,14 +31,14 @@ package struct StreamDefinition: Sendable {
     /// includes the group's fields.
     package let reduce: WindowReduce?
 
-    /// The window.
+    /// The window, or nil if there is none.
     ///
-    /// If nil, there is at least one stage, and the output of the last one goes to the sink.
+    /// A stream without a window has at least one stage, and its last stage writes to the sink.
     package let window: WindowSpecification?
 
-    /// A canonical description of the grouping key of the window.
+    /// A canonical description of the window's grouping key.
     ///
-    /// Equal strings mean equal groupings.
+    /// Two streams with equal descriptions group records in the same way.
     package let grouping: String
     package let settings: Settings
 
@@ -50,10 +50,11 @@ package struct StreamDefinition: Sendable {
     /// Another process can rebuild the definition from these and the program source.
     package internal(set) var optionValues: [String: Constant] = [:]
 
-    /// The functions that compute the keys and values of each stateful operator, by the operator's name in checkpoints.
+    /// The functions that compute each stateful operator's keys and values, indexed by the operator's name in
+    /// checkpoints.
     var stateInputs: [String: [Closure]] = [:]
 
-    /// For a processor, the steps before the first keyed stage and after each of them.
+    /// The step traces of a processor: one for the steps before the first keyed stage, and one after each stage.
     var traces: [StepTrace] = []
 
     /// The name of the window operator in checkpoints.
@@ -95,25 +96,29 @@ package struct StreamDefinition: Sendable {
         /// If nil, the source provides the time.
         package var time: Closure?
 
-        /// The maximum time in milliseconds by which a record may be out of order.
+        /// The maximum out-of-orderness of event times, in milliseconds.
         ///
         /// If nil, the source's default applies.
         package var outOfOrdernessBound: Int64?
 
-        /// The idle time in milliseconds after which a fully read split no longer holds back the watermark.
+        /// The idle timeout in milliseconds, after which a split that has caught up no longer holds back the watermark.
         package var idleAfter: Int64 = 10_000
 
-        /// The maximum time in milliseconds by which a split may run ahead of the slowest one, or nil for no limit.
+        /// The maximum event-time drift in milliseconds between a split and the slowest split, or nil for no limit.
         package var driftLimit: Int64?
 
-        /// The maximum time in milliseconds by which a record may be ahead of the clock and still advance event time.
+        /// The maximum number of milliseconds that a record's time may be ahead of the wall clock and still advance
+        /// event time.
         package var futureLimit: Int64 = 86_400_000
 
-        /// The time in milliseconds after the end of a window during which late records still update its result.
+        /// The allowed lateness in milliseconds.
+        ///
+        /// Late records still update a window's result for this long after the window ends.
         package var allowedLateness: Int64 = 0
         package var trigger = TriggerSpecification()
 
-        /// Whether the slide of the window was omitted and defaults to ``WindowSpecification/slideStandard(ofSize:)``.
+        /// Whether the program omitted the window's slide, so that ``WindowSpecification/slideStandard(ofSize:)``
+        /// applies.
         package var hasStandardSlide = false
 
         /// The sink for records that arrive too late.
@@ -140,7 +145,7 @@ package struct StreamDefinition: Sendable {
     }
 }
 
-/// The way in which a stream is divided into windows.
+/// The specification of a stream's windows.
 ///
 /// Times are in milliseconds.
 package enum WindowSpecification: Hashable, Sendable {
@@ -152,9 +157,11 @@ package enum WindowSpecification: Hashable, Sendable {
     ///
     /// `slide` is positive and may exceed `size`.
     case sliding(size: Int64, slide: Int64)
-    /// A window that ends when its key has had no record for `gap`, which is positive.
+    /// A session window, which ends when no record has arrived for its key within `gap` milliseconds.
+    ///
+    /// `gap` is positive.
     case session(gap: Int64)
-    /// The newest `count` records of a key, after every `slide` records.
+    /// A window that contains a key's last `count` records and fires after every `slide` records.
     case count(count: Int64, slide: Int64)
     /// A single window that lasts until the end of the input.
     case global
@@ -165,7 +172,9 @@ package enum WindowSpecification: Hashable, Sendable {
 
 /// The conditions under which a window fires before and after the watermark passes its end.
 package struct TriggerSpecification: Hashable, Sendable {
-    /// The interval between early firings in wall-clock milliseconds, while records are arriving.
+    /// The wall-clock interval in milliseconds between early firings.
+    ///
+    /// Early firings occur only while records are arriving.
     package var earlyMilliseconds: Int64?
 
     /// The number of records per key and window between early firings.
@@ -198,14 +207,16 @@ package struct WindowAggregate: Hashable, Sendable {
         case min
         case max
         case mean
-        /// `first` and `last` compare event times, and break ties by arrival order.
+        /// The value with the earliest event time.
+        ///
+        /// Both `first` and `last` break ties by arrival order.
         case first
         case last
         /// A list of the values in arrival order.
         case collect
-        /// The given number of largest values, in descending order.
+        /// The N largest values, in descending order.
         case top(Int)
-        /// The quantile at a fraction from 0 to 1.
+        /// The given quantile, expressed as a fraction from 0 to 1.
         case quantile(Double)
     }
 
@@ -214,7 +225,7 @@ package struct WindowAggregate: Hashable, Sendable {
     /// The index of the input column, or nil if `count` counts the records themselves.
     package let column: Int?
 
-    /// The input as source text, or nil if the input is the record itself or the value that a job emits.
+    /// The source text of the input function, or nil if the whole record or emitted value is aggregated.
     package let input: String?
 
     /// Whether nil values, such as those of missing fields, are ignored instead of being aggregated.

@@ -8,9 +8,13 @@ struct StreamFunctions {
     var stages: [StreamStage] = []
     let reduce: WindowReduce?
 
+    /// A canonical description of the window's grouping key.
+    ///
     /// See ``StreamDefinition/grouping``.
     let grouping: String
 
+    /// The functions that compute each stateful operator's keys and values.
+    ///
     /// See ``StreamDefinition``.
     var stateInputs: [String: [Closure]] = [:]
     var traces: [StepTrace] = []
@@ -113,7 +117,9 @@ extension JobOptionReader {
         return WindowAggregate.Function(aggregate.function, parameter: parameter)
     }
 
-    /// Returns the value of an option that must be a function of a record or a keyword that names a field.
+    /// Returns an option's value as a record function.
+    ///
+    /// The value must be a one-parameter function or a keyword that names a field.
     mutating func recordFunction(_ option: String, label: String) -> RecordFunction? {
         guard let value = self.values[option], value != .nil else { return nil }
         let place = self.place(of: option)

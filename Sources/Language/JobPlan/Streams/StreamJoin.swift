@@ -1,14 +1,14 @@
 package import FluentSyntax
 
-/// The interval and the function with which a `join` pairs two records of the same key.
+/// The time interval and join function of a `join`, which pairs records that have the same key.
 package struct StreamJoin: Sendable {
-    /// The minimum time in milliseconds by which the right record follows the left one.
+    /// The lower bound on the right record's event time minus the left record's, in milliseconds.
     ///
-    /// `to` is the maximum.
+    /// `to` is the upper bound.
     package let from: Int64
     package let to: Int64
 
-    /// A function of the left and the right record.
+    /// The join function, which takes the left and right records.
     ///
     /// If it returns nil, nothing is emitted.
     package let function: Closure
@@ -29,19 +29,17 @@ package struct StreamJoin: Sendable {
 ///
 /// The key of the left side is the key of the stage.
 struct JoinSides {
-    /// The name of the left side in the clause.
-    ///
-    /// ``sourceNames`` gives the names of the sources.
+    /// The name of the left side, as written in the `join` clause.
     let left: String
     let right: String
 
-    /// The values of `source-name` for left records, of which there is at least one.
+    /// The names of the left side's sources, as returned by `source-name`.
     ///
-    /// All other records belong to the right side.
+    /// There is at least one. Records from all other sources belong to the right side.
     let leftSources: [String]
     let rightGroup: RecordGroup
 
-    /// Returns whether a source belongs to a side, because it has that name or is part of a union with that name.
+    /// Returns whether a source belongs to the given side, either directly or as a member of a nested union.
     static func includes(_ source: String, in side: String) -> Bool {
         source == side || source.hasPrefix(side + ":")
     }

@@ -1,8 +1,8 @@
 import FluentSyntax
 
 extension StreamPlan {
-    /// Whether the map or time function needs more than the record itself: tables, side outputs, the message or its
-    /// source.
+    /// Whether the map or time function needs context beyond the record: lookup tables, side outputs or message
+    /// metadata.
     package var usesRecordContext: Bool {
         self.map.whole.closure.uses(\.isAboutRecord, []) || self.time?.whole.uses(\.isAboutRecord, []) ?? false
     }
@@ -16,7 +16,7 @@ extension JobDefinition {
 }
 
 extension Closure {
-    /// Returns whether the closure, or a function that it refers to, uses a matching builtin.
+    /// Returns whether the closure, or any function that it refers to, uses a builtin that satisfies `matches`.
     ///
     /// `seen` contains the functions being visited.
     func uses(_ matches: (Builtin) -> Bool, _ seen: Set<SourceRange>) -> Bool {

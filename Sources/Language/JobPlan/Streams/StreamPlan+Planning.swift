@@ -52,7 +52,7 @@ struct StreamInlining {
 
     /// The context in which the map function was inlined.
     ///
-    /// Code that is added to it later is inlined in the same context.
+    /// Code that is later added to the map function is inlined in the same context.
     let mapContext: Inliner.Context
     let rewrites: [Rewrite]
 
@@ -105,7 +105,8 @@ struct StreamInlining {
 
 /// The field projection of a stream, which applies if its map and time functions read only named fields.
 struct StreamProjection {
-    /// The fields of the map function followed by those of the time function, or nil for whole records.
+    /// The fields that the map function reads, followed by those that the time function reads, or nil for whole
+    /// records.
     let fields: [ProjectedField]?
     let map: MapFunction
     let time: TimeFunction?

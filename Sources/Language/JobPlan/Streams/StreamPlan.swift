@@ -1,12 +1,12 @@
 package import FluentSyntax
 
-/// A stream job, ready for the engine.
+/// The optimised plan of a streaming job, which the engine compiles and runs.
 package struct StreamPlan: Sendable {
     package let definition: StreamDefinition
 
     /// The decode step.
     ///
-    /// If fields are projected, those of the map function come first, followed by those of the time function.
+    /// If fields are projected, the map function's fields come first, followed by the time function's.
     package let decode: DecodeStep
 
     /// The map function after inlining and constant folding.
@@ -32,13 +32,13 @@ package struct StreamPlan: Sendable {
     /// The reduce function, converted to aggregates if they were recognised, or nil if there is no window.
     package let reduce: WindowReduce?
 
-    /// The record of the optimisation passes.
+    /// The rewrites that the optimisation passes applied or rejected.
     package let rewrites: [Rewrite]
 
-    /// The diagnostic probes for the map function and then for the map of each stage.
+    /// The diagnostic probes: one for the map function, followed by one for each stage's map.
     package internal(set) var probes: [StepProbe] = []
 
-    /// A hash of each parameter and definition on which the keys and values of a stateful operator depend, by operator.
+    /// For each stateful operator, the hashes of the parameters and definitions that its keys and values depend on.
     package internal(set) var fingerprints: [String: [String: UInt64]] = [:]
 
     package init(
@@ -61,15 +61,15 @@ package struct StreamPlan: Sendable {
     }
 }
 
-/// The `:time` of a stream.
+/// A stream's event time function, as specified by `:time`.
 package struct TimeFunction: Sendable {
-    /// The function with one parameter per field, or nil if it needs the whole record.
+    /// The projected function, which has one parameter per field, or nil if the function needs the whole record.
     package let overFields: Closure?
 
     /// The number of parameters of ``overFields``.
     package let fieldCount: Int
 
-    /// The function of the whole record, which also accepts records that are not maps.
+    /// The original function, which takes the whole record and also accepts records that are not maps.
     package let whole: Closure
 
     package init(overFields: Closure?, fieldCount: Int, whole: Closure) {

@@ -1,9 +1,9 @@
 import FluentSyntax
 
-/// A function of a record, as used by `:time` and the clauses of a processor.
+/// A function that takes a record, as used by `:time` and the clauses of a processor.
 struct RecordFunction {
     enum Kind: Hashable {
-        /// Reads this field.
+        /// An accessor for the named field.
         case field(String)
         /// A closure with one parameter.
         case closure(Closure)
@@ -47,7 +47,7 @@ struct RecordGroup {
     static let none = RecordGroup(keys: [], isList: false)
 }
 
-/// The clauses of a `define-stream-processor`, evaluated.
+/// The evaluated clauses of a `define-stream-processor`.
 struct StreamProcessing {
     struct Aggregate {
         let name: String
@@ -69,7 +69,7 @@ struct StreamProcessing {
                 .if(condition: body, then: .constant(yes, at: body.range), else: .constant(no, at: body.range)),
                 range: body.range
             )
-            // Closures are identified by source range, so use a different range to distinguish this one from the `F` in
+            // Closures are identified by source range, so a different range distinguishes this one from the `F` in
             // `(sum F)`.
             let lambda = Lambda(
                 name: closure.lambda.name,
@@ -82,7 +82,7 @@ struct StreamProcessing {
         }
     }
 
-    /// A keyed stage among the steps.
+    /// A keyed stage and its position among the processor's steps.
     struct Stage {
         let operation: StreamStage.Operation
         /// The number of steps that precede the stage.
@@ -114,10 +114,10 @@ struct StreamProcessing {
         return columns
     }
 
-    /// The functions of the processor, with one map function before each stage and one after the last.
+    /// The functions that implement the processor, with one map function before each stage and one after the last.
     ///
-    /// With a window, the last map emits the group and the columns, and the reduce emits the group and the output
-    /// record. Without a window, the last map emits nil and the record.
+    /// With a window, the last map emits the group key and the columns, and the reduce emits the group key and the
+    /// output record. Without a window, the last map emits the record with a nil key.
     var functions: StreamFunctions {
         let stages = self.stages.isEmpty && self.aggregates.isEmpty ? [self.passing] : self.stages
         let starts = [0] + stages.map(\.stepCount)
@@ -173,7 +173,8 @@ struct StreamProcessing {
         }
     }
 
-    /// The function that emits the group and a map of the group's fields, the aggregates and the window bounds.
+    /// The function that emits the group key and an output record containing the key fields, aggregates and window
+    /// bounds.
     private var result: Closure {
         let key = Variable(id: 0, name: "group")
         let results = self.aggregates.enumerated().map { Variable(id: $0 + 1, name: $1.name) }
@@ -227,7 +228,7 @@ extension StreamProcessing.Stage {
 }
 
 extension RecordGroup {
-    /// A canonical string that is equal for groups that are written the same way.
+    /// A canonical description of the grouping key, which is the same for identically written keys.
     fileprivate var text: String {
         let keys = self.keys.map { $0.function.text }.joined(separator: " ")
         return self.isList ? "[\(keys)]" : keys
@@ -235,7 +236,7 @@ extension RecordGroup {
 }
 
 extension RecordFunction {
-    /// A canonical string that is equal for functions that are written the same way.
+    /// A canonical description of the function, which is the same for identically written functions.
     var text: String {
         switch self.kind {
         case .field(let name): ":\(name)"

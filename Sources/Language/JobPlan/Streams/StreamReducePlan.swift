@@ -85,7 +85,7 @@ struct StreamReducePlan {
         }
     }
 
-    /// Returns a count-only form of a reduce function that never reads its values, and nil for any other.
+    /// Returns a count-only form of the reduce function if it never reads its values, and otherwise nil.
     private static func counting(_ reduce: Closure) -> WindowReduce? {
         let lambda = reduce.lambda
         guard lambda.body.useCount(of: lambda.parameters[1]) == 0 else { return nil }

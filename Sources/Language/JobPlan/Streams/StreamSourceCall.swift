@@ -1,10 +1,10 @@
 package import FluentSyntax
 
-/// One source of a stream, which is either its only source or a part of a `union`.
+/// One source of a stream, which is either its only source or a member of a `union`.
 package struct StreamSourceCall: Sendable {
     /// The name of the source, or an empty string if it has none.
     ///
-    /// The name is `eu` in `(union … :eu SOURCE)`, and `eu:cards` if that source is itself a union with the part
+    /// The name is `eu` in `(union … :eu SOURCE)`, and `eu:cards` if that source is itself a union with the member
     /// `:cards`.
     package let name: String
 
@@ -24,7 +24,7 @@ extension StreamSourceCall {
     /// The maximum number of sources of one stream.
     static let countLimit = 256
 
-    /// Flattens a source into its parts.
+    /// Flattens nested unions into a list of individual sources.
     ///
     /// Elements of a union that are not sources are omitted.
     static func parts(of call: ConnectorCall, name: String = "") -> [StreamSourceCall] {

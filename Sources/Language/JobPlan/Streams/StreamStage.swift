@@ -5,13 +5,13 @@ package struct StreamStage: Sendable {
     package enum Operation: Sendable {
         /// Passes every record on.
         case pass
-        /// Passes on only the first of the records of a key whose event times are less than `within` milliseconds
-        /// apart.
+        /// Drops a record if an earlier record had the same key and their event times differ by less than `within`
+        /// milliseconds.
         case deduplicate(within: Int64)
         case process(ProcessFunctions)
         /// Joins two sides.
         ///
-        /// Each input is a list of a right-side flag and the record.
+        /// Each input is a pair of a Boolean (true for the right side) and the record.
         case join(StreamJoin)
     }
 
@@ -25,9 +25,9 @@ package struct StreamStage: Sendable {
     /// The name of the stage in checkpoints, which is unique within the stream, or nil if the stage has no state.
     package let operatorID: String?
 
-    /// A description of the stage's state.
+    /// A description of the stage's state layout.
     ///
-    /// Two stages can read each other's state only if their shapes are equal.
+    /// A stage can restore state only from a stage with the same shape.
     package let shape: String
 
     /// The function applied to the stage's output.
@@ -96,7 +96,7 @@ extension Closure {
     }
 }
 
-/// The functions with which a `process` stage handles the records and timers of a key.
+/// The functions that a `process` stage calls for each key's records and timers.
 package struct ProcessFunctions: Sendable {
     /// The event handler, which takes the record and emits records with a nil key.
     package let onEvent: Closure
@@ -104,7 +104,8 @@ package struct ProcessFunctions: Sendable {
     /// The timer handler, which takes the scheduled time and, optionally, the timer's name.
     package let onTimer: Closure?
 
-    /// The event time in milliseconds after the last write at which a key's state expires, or nil if it never does.
+    /// The time to live of a key's state, in event-time milliseconds since the last write, or nil if state never
+    /// expires.
     package let timeToLive: Int64?
 
     package init(onEvent: Closure, onTimer: Closure?, timeToLive: Int64?) {

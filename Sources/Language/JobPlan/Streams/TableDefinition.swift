@@ -1,6 +1,6 @@
 package import FluentSyntax
 
-/// An evaluated `(table SOURCE :key :field)`, whose records functions look up by one field.
+/// An evaluated `(table SOURCE :key :field)` form, which defines a lookup table indexed by one field.
 package struct TableDefinition: Sendable {
     package let source: ConnectorCall
     package let format: RecordFormat

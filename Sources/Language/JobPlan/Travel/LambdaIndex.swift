@@ -1,6 +1,6 @@
 package import FluentSyntax
 
-/// An index of a program's lambdas by source position, which lets processes with the same source refer to the same
+/// An index of a program's lambdas by source position, which lets processes that share the source refer to the same
 /// lambda.
 package struct LambdaIndex: Sendable {
     /// The identity of a lambda.

@@ -1,12 +1,12 @@
 package import FluentSyntax
 package import WireFormat
 
-/// A codec for the evaluated options of a job, for sending them to a process that has the program source.
+/// A codec that encodes a job's evaluated options for another process that has the program source.
 ///
-/// A lambda is encoded as its source position and its captured values. The receiver compiles it locally, and sees the
-/// values that `(now)` or the results of an earlier job had when the job was defined.
+/// A lambda is encoded as its source position and its captured values, and the receiver compiles it locally. Values
+/// such as `(now)` or the results of an earlier job are therefore fixed at the time when the job was defined.
 package struct OptionValues: Sendable {
-    /// The maximum nesting depth, which covers the deepest values and closures that the virtual machine allows.
+    /// The maximum nesting depth, which is sufficient for any value or closure that the virtual machine allows.
     private static let depthLimit = 1_024
 
     private let index: LambdaIndex

@@ -1,7 +1,7 @@
 package import FluentSyntax
 
 extension Closure {
-    /// The fields of a record whose values this map may pass to `min` or `max` unconverted, for a warning about them.
+    /// The record fields that this map function may pass to `min` or `max` without conversion, for use in a warning.
     ///
     /// These are the fields in the arguments of `min` and `max` and in the emitted values.
     package var comparedFields: [String] {

@@ -1,7 +1,7 @@
 package import FluentSyntax
 
 extension Constant {
-    /// The tables and collections that the functions in this value refer to.
+    /// The lookup tables and distributed data structures that are referenced by functions in this value.
     package var capturedConnectors: [ConnectorCall] {
         var found: [ConnectorCall] = []
         var seen: Set<Closure> = []

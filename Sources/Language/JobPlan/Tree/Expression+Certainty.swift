@@ -1,9 +1,9 @@
 import FluentSyntax
 
 extension Expression {
-    /// The direct subexpressions that are always evaluated with the expression, unless an earlier one fails.
+    /// The direct subexpressions that are evaluated unconditionally, unless an earlier one fails.
     ///
-    /// An `attempt` has none, because moving a failure out of it would change whether the failure is caught.
+    /// An `attempt` has none, because moving an expression out of it would change whether a failure is caught.
     var certainChildren: [Expression] {
         switch self.kind {
         case .constant, .variable, .global, .lambda, .attempt, .defineJob: []

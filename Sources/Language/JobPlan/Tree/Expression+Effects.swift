@@ -3,9 +3,8 @@ import FluentSyntax
 extension Expression {
     /// Whether evaluating the expression can have a side effect.
     ///
-    /// Failure and non-termination are not side effects.
-    ///
-    /// Calls of unknown functions, and side effects inside nested lambdas, are included.
+    /// Calls of unknown functions and side effects inside nested lambdas are included. Failure and non-termination are
+    /// not side effects.
     var hasEffects: Bool {
         self.containsAny { expression in
             switch expression.kind {
@@ -19,8 +18,9 @@ extension Expression {
         }
     }
 
-    /// Whether the expression is a keyword, a pure builtin, or a lambda, whose body is checked for side effects
-    /// separately.
+    /// Whether the expression is a keyword, a pure builtin or a lambda.
+    ///
+    /// A lambda's body is checked for side effects separately.
     private var isPureFunction: Bool {
         switch self.kind {
         case .lambda, .constant(.keyword): true

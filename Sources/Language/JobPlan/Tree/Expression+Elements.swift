@@ -1,7 +1,7 @@
 import FluentSyntax
 
 extension Expression {
-    /// The variables from which a field is always read when the expression is evaluated.
+    /// The variables from which the expression unconditionally reads a field.
     var fieldOwners: Set<Variable> {
         var owners: Set<Variable> = []
         if case .builtin(.get, let arguments) = self.kind, case .variable(let owner) = arguments[0].kind,
@@ -65,8 +65,8 @@ extension Expression {
         return self.mapChildren { $0.replacing(variable, with: value) }
     }
 
-    /// Returns the expression with each `(get variable KEY)` replaced by that element, or by the default if it is
-    /// missing.
+    /// Returns the expression with each `(get variable KEY)` replaced by the matching element, or by its default if
+    /// there is none.
     func replacingElements(of variable: Variable, _ elements: [(key: ElementKey, value: Expression)]) -> Expression {
         if case .builtin(.get, let arguments) = self.kind, case .variable(variable) = arguments[0].kind,
             let key = arguments[1].constant.flatMap(ElementKey.init),

@@ -1,6 +1,6 @@
 import FluentSyntax
 
-/// A copier that gives trees fresh variables, so that ids stay unique when a function is inlined twice.
+/// A copier that gives expression trees fresh variables, so that ids stay unique when a function is inlined twice.
 struct VariableRenaming {
     private(set) var nextID: Int
     private var renamed: [Variable: Variable] = [:]

@@ -7,7 +7,7 @@ extension Program {
 
     package var definesRaftNode: Bool { self.forms.contains { $0.containsAny { $0.builtin == .raftNode } } }
 
-    /// Whether the program has handlers for map or cluster changes, whose calls another run does not repeat.
+    /// Whether the program has handlers for map or cluster events, which a later run does not replay.
     package var hasEventHandlers: Bool {
         let builtins: [Builtin?] = [.watchMap, .clusterOnNodeJoin, .clusterOnNodeLeave]
         return self.forms.contains { $0.containsAny { builtins.contains($0.builtin) } }
@@ -19,12 +19,12 @@ extension Program {
         }
     }
 
-    /// Whether, for each form, the actors defined above it must be running before it is evaluated.
+    /// For each top-level form, whether the actors defined before it must be running when it is evaluated.
     ///
-    /// Actors start as late as possible, so that they see all definitions up to that point and run in the cluster that
-    /// the program has joined.
+    /// Actors start as late as possible, so that they see all preceding definitions and run in the cluster that the
+    /// program has joined.
     package var needActors: [Bool] {
-        // Whether an earlier definition can reach actors when it is called.
+        // Whether calling an earlier definition may access actors.
         var hasReachingFunction = false
         let hasActorSink = self.forms.contains(where: \.mayWriteToActors)
         return self.forms.map { form in
@@ -39,9 +39,9 @@ extension Program {
         }
     }
 
-    /// The globals that the program uses other than by calling them.
+    /// The globals that the program uses as values rather than calling them.
     ///
-    /// Functions among them may end up in messages.
+    /// Any such function may be sent in a message.
     package var passedGlobalNames: Set<String> {
         var names: Set<String> = []
         for form in self.forms { form.addPassedGlobals(to: &names) }

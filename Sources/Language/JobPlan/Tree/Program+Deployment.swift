@@ -1,13 +1,15 @@
 package import FluentSyntax
 
 extension Program {
-    /// Whether a cluster publishes actors or services for the program, under a name that only one job may hold.
+    /// Whether the program defines actors or services.
+    ///
+    /// A cluster publishes them under a name that only one job may hold at a time.
     package var definesActors: Bool { self.calls { $0 != .invariant && $0.effects.contains(.defines) } }
 
     /// Whether the program has a service, a consumer or a health check.
     package var definesTasks: Bool { self.calls { $0.handler == .services && $0.effects.contains(.defines) } }
 
-    /// Whether the program needs a service that nodes have and worker processes lack, such as actors or the store.
+    /// Whether the program needs a facility that only nodes provide, such as actors or the transactional store.
     package var usesNodeServices: Bool {
         self.keepsData
             || self.calls { builtin in

@@ -1,6 +1,6 @@
 package import FluentSyntax
 
-/// The parameters that a program may read, whichever of its branches are taken.
+/// The command-line parameters that a program may read on any execution path.
 package struct ProgramParameters: Hashable, Sendable {
     /// The parameter names that appear as literals, sorted.
     package let names: [String]
@@ -15,7 +15,7 @@ package struct ProgramParameters: Hashable, Sendable {
 }
 
 extension Program {
-    /// The parameters that `param` is called with in any form, including job definitions.
+    /// The parameters that the program reads with `param`, including those in job definitions.
     package var parameters: ProgramParameters {
         var search = ParameterSearch()
         for form in self.forms { search.visit(form) }
@@ -48,10 +48,10 @@ private struct ParameterSearch {
 }
 
 extension PlannedJob {
-    /// The parameters that the job's functions read unconditionally but that have neither a value nor a default, each
-    /// with its first use.
+    /// The required parameters that have neither a value nor a default, each with the location of its first use.
     ///
-    /// A missing parameter that is read only in a branch is detected when the branch is taken.
+    /// A parameter is required if the job's functions read it unconditionally. A missing parameter that is read only in
+    /// a branch is detected when the branch is taken.
     package var unsetParameters: [(name: String, range: SourceRange)] {
         UnsetParameters.find(in: self.lambdas)
     }
@@ -69,6 +69,8 @@ extension PlannedJob {
 }
 
 extension StreamPlan {
+    /// The required parameters that have neither a value nor a default.
+    ///
     /// See ``PlannedJob/unsetParameters``.
     package var unsetParameters: [(name: String, range: SourceRange)] {
         var lambdas = [self.map.closure.lambda]
@@ -87,7 +89,7 @@ extension StreamPlan {
     }
 }
 
-/// A search for `(param "name")` calls that a function always evaluates and that have no value.
+/// A search for unconditional `(param "name")` calls that have neither a value nor a default.
 private enum UnsetParameters {
     static func find(in lambdas: [Lambda]) -> [(name: String, range: SourceRange)] {
         var found: [(name: String, range: SourceRange)] = []

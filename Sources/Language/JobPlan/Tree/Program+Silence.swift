@@ -1,7 +1,7 @@
 package import FluentSyntax
 
 extension Program {
-    /// The warnings for each `:map` and `:reduce` that can never emit, so that its job would write nothing.
+    /// The warnings for `:map` and `:reduce` functions that never call `emit` and therefore produce no output.
     package var silentFunctions: [Diagnostic] {
         var definitions: [String: Expression] = [:]
         for form in self.forms {

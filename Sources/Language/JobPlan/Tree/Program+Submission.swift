@@ -13,12 +13,12 @@ extension Program {
         }
     }
 
-    /// Whether the program uses actors or the transactional store, whose data `--state` persists.
+    /// Whether the program uses actors or the transactional store, and therefore has data that `--state` persists.
     package var keepsData: Bool { self.usesStore(includingServices: true) }
 
-    /// Whether the program has its own actors or data.
+    /// Whether the program stores actor state or data.
     ///
-    /// Services alone keep only their code in the store.
+    /// A program that only defines services stores nothing but its code.
     package var hasStoredValues: Bool { self.usesStore(includingServices: false) }
 
     private func usesStore(includingServices: Bool) -> Bool {
@@ -38,9 +38,9 @@ extension Program {
     /// Whether the program refers to data that may be eventually consistent.
     package var mayUseEventual: Bool { self.forms.contains { $0.containsAny { $0.mayBeEventual } } }
 
-    /// Returns a diagnostic at the first job if the program defines several jobs but submits none, and otherwise nil.
+    /// Returns a diagnostic if the program defines several jobs but submits none, and otherwise nil.
     ///
-    /// A program's only job is submitted automatically.
+    /// The diagnostic points to the first job. If a program has only one job, it is submitted automatically.
     package func submissionProblem(_ severity: Diagnostic.Severity) -> Diagnostic? {
         let jobs = self.forms.compactMap { form -> (name: String, range: SourceRange)? in
             if case .defineJob(let job) = form.kind { (job.name, form.range) } else { nil }

@@ -17,7 +17,7 @@ package struct TimeZoneNames: Sendable {
 
     /// Returns whether a string looks like a zone name such as `Europe/Berlin`, `EST5EDT` or `GB`.
     ///
-    /// Paths that escape a directory are rejected.
+    /// Names that would allow path traversal are rejected.
     package static func isPossible(_ name: String) -> Bool {
         (2...64).contains(name.utf8.count) && name.utf8.first.map { (0x41...0x5A).contains($0) } == true
             && name.utf8.allSatisfy { byte in
@@ -68,7 +68,7 @@ package struct TimeZoneNames: Sendable {
 }
 
 extension Program {
-    /// The zones that are passed to time builtins and windows in any form, including job definitions.
+    /// The time zones that the program passes to time builtins and windows, including those in job definitions.
     package var timeZoneNames: TimeZoneNames {
         var names = TimeZoneNames()
         for form in self.forms { names.visit(form) }

@@ -1,8 +1,8 @@
 import FluentSyntax
 
-/// The way in which a map function uses its records, as far as static analysis shows.
+/// The statically inferred way in which a map function accesses its records.
 ///
-/// It decides whether a line that contains an array is one list or several records.
+/// This determines whether a line that contains an array is treated as one list or as several records.
 package enum RecordUse: Sendable {
     /// The function reads fields by name and never accesses elements.
     case fields
@@ -22,7 +22,7 @@ private struct RecordUseFinder {
     private(set) var readsFields = false
     private(set) var readsElements = false
 
-    /// The maximum depth to which calls are followed.
+    /// The maximum call depth that the analysis follows.
     private static let depthLimit = 8
 
     /// Visits an expression.
@@ -82,7 +82,7 @@ private struct RecordUseFinder {
         }
     }
 
-    /// Analyses a function to which the record is passed.
+    /// Analyses a function that receives the record as an argument.
     private mutating func follow(
         _ function: Expression,
         argument: Int,

@@ -4,9 +4,9 @@ package import JobManagement
 package import JobsCore
 import Platform
 
-/// A job as `/v1/jobs` returns it.
+/// The JSON representation of a job in `/v1/jobs` responses.
 ///
-/// A field that an older node does not send is optional.
+/// Fields that older nodes do not send are optional.
 package struct JobDocument: Codable, Sendable {
     package enum State: String, Codable, CaseIterable, Sendable, CustomStringConvertible {
         case submitted, running, finished, failed, cancelled
@@ -43,22 +43,22 @@ package struct JobDocument: Codable, Sendable {
     /// The restart history, or nil if the job has never restarted.
     package let restarts: Restarts?
 
-    /// The trace id, or nil if an older version accepted the job.
+    /// The trace id, or nil if the job was submitted to an older version of Weir.
     package let trace: String?
 
     /// The submission time in milliseconds since 1970.
     package let submittedAt: Int64?
 
-    /// Whether the job has been cancelled but has not ended yet.
+    /// Whether cancellation has been requested but the job has not ended yet.
     package let isStopping: Bool?
 
-    /// The start-up state, which is set until the job has registered its actors and its streams have reached their
+    /// The start-up state, which is nil once the job has registered its actors and its streams have connected to their
     /// sources.
     package var starting: JobStartup?
 
-    /// The job that this one is replacing.
+    /// The id of the job that this job is replacing.
     ///
-    /// It is set until this job's streams are running or it has ended.
+    /// It is set until this job's streams are running or this job has ended.
     package let replacing: String?
 
     /// The warnings about input that some nodes cannot access, one sentence each.
@@ -68,7 +68,7 @@ package struct JobDocument: Codable, Sendable {
 
     /// The result, or nil until the job has ended.
     ///
-    /// The server leaves it nil and appends the JSON that the catalog stores.
+    /// The server leaves this property nil and instead appends the result's JSON directly from the job catalog.
     package private(set) var result: ProgramResult?
 
     package var hasEnded: Bool { self.state != .submitted && self.state != .running }
@@ -124,7 +124,7 @@ package struct JobDocument: Codable, Sendable {
 
         /// The operators of each stream.
         ///
-        /// They are separate from `streams`, in which older clients accept only strings and numbers.
+        /// They are separate from `streams` because older clients accept only strings and numbers there.
         package let operators: [[OperatorStatus]]?
         package let diagnoses: [[Diagnosis]]?
 
@@ -141,7 +141,7 @@ package struct JobDocument: Codable, Sendable {
         }
     }
 
-    /// The number of restarts of a job, and the most recent reasons.
+    /// A job's restart count and its most recent restart reasons.
     package struct Restarts: Codable, Sendable {
         package struct Reason: Codable, Sendable {
             package let reason: String
@@ -152,7 +152,7 @@ package struct JobDocument: Codable, Sendable {
             package let firstAt: Int64
             package let lastAt: Int64
 
-            /// Whether the job failed, as opposed to being moved from a lost or stopped node.
+            /// Whether the restart was caused by a job failure, rather than by a node being lost or stopped.
             package let isFailure: Bool
         }
 

@@ -2,10 +2,10 @@
 package struct ResultPageDocument: Codable, Sendable {
     package let lines: [String]
 
-    /// The `cursor` of the next page.
+    /// The `cursor` query parameter for requesting the next page.
     package let next: String
 
-    /// Whether more lines may follow.
+    /// Whether the job may still produce more lines.
     package let isOpen: Bool
 
     package init(lines: [String], next: String, isOpen: Bool) {
@@ -34,7 +34,7 @@ package struct LogsDocument: Codable, Sendable {
     }
 }
 
-/// The savepoints that a request has written.
+/// The response to a savepoint request, which lists the savepoints that were written.
 package struct SavepointsDocument: Codable, Sendable {
     package let savepoints: [String]
 

@@ -1,4 +1,4 @@
-/// The timing of a Raft key-value group, in milliseconds.
+/// The election timeout and heartbeat interval of a Raft key-value group, in milliseconds.
 package struct GroupTimesDocument: Codable, Sendable {
     package static let fields = ["electionTimeout", "heartbeatInterval"]
 
@@ -11,15 +11,15 @@ package struct GroupTimesDocument: Codable, Sendable {
     }
 }
 
-/// A page of the keys of a Raft key-value group.
+/// A page of the entries in a Raft key-value group.
 package struct KeyPageDocument: Codable, Sendable {
     package struct Item: Codable, Sendable {
         /// The key, percent-encoded as in the path of a request.
         package let key: String
 
-        /// The value if it is UTF-8.
+        /// The value if it is valid UTF-8.
         ///
-        /// Otherwise it is in ``base64``.
+        /// Otherwise, the value is in ``base64``.
         package let value: String?
         package let base64: String?
         package let version: UInt64
@@ -34,7 +34,7 @@ package struct KeyPageDocument: Codable, Sendable {
 
     package let items: [Item]
 
-    /// The `after` of the next page; nil on the last page.
+    /// The `after` query parameter for requesting the next page, or nil on the last page.
     package let next: String?
 
     package init(items: [Item], next: String?) {

@@ -1,4 +1,4 @@
-/// The size of each space of the transactional store: `GET /v1/data`.
+/// The response to `GET /v1/data`, which gives the size of each space (namespace) in the transactional store.
 package struct DataSizesDocument: Codable, Sendable {
     package struct Space: Codable, Sendable {
         package let name: String
@@ -23,7 +23,7 @@ package struct DataSizesDocument: Codable, Sendable {
     }
 }
 
-/// The size of a space that was removed.
+/// The response to removing a space (namespace) from the store, which gives its size in bytes.
 package struct RemovalDocument: Codable, Sendable {
     package let bytes: Int64
 

@@ -1,6 +1,6 @@
 package import JobsCore
 
-/// The metrics of a stream as JSON, with the members that `weir why --json` prints.
+/// The JSON representation of a stream's metrics, with the same members that `weir why --json` prints.
 package struct StreamStatusDocument: Codable, Sendable {
     private struct Key: CodingKey {
         let stringValue: String

@@ -49,7 +49,7 @@ package struct SubmissionDocument: Codable, Sendable {
 
     /// The run settings.
     ///
-    /// A value of 0 is treated like a missing member.
+    /// A value of 0 is treated as unset.
     package var settings: RunSettings {
         let given = { (number: UInt32?) in number == 0 ? nil : number }
         var settings = RunSettings()

@@ -1,7 +1,7 @@
 package import CoreTypes
 package import Telemetry
 
-/// The trace of a job, as a node returns it.
+/// The JSON representation of a job's trace.
 package struct TraceDocument: Codable, Sendable {
     package struct Span: Codable, Sendable {
         package let id: String
@@ -38,7 +38,7 @@ package struct TraceDocument: Codable, Sendable {
         }
     }
 
-    /// The trace id, by which a collector identifies the trace.
+    /// The trace id, which identifies the trace in a collector.
     package let trace: String
 
     /// The spans in order of start time.

@@ -116,7 +116,7 @@ struct ActorCommand: ToolCommand {
         }
     }
 
-    /// Redelivers the dead letters and returns their number.
+    /// Redelivers the actor's dead letters and returns the number of redelivered messages.
     private func redeliverDeadLetters() throws(ServerProblem) -> Int {
         func send(_ key: String?) throws(ServerProblem) -> Int {
             let key = key.map { "key=\(URLText.encoded($0))" }
@@ -131,7 +131,7 @@ struct ActorCommand: ToolCommand {
         return count > 0 ? count : (try? send(key)) ?? 0
     }
 
-    /// A response whose contents are decoded elsewhere.
+    /// A partially decoded response, which is used only to check whether it lists any actors.
     private struct AnyReply: Decodable {
         struct Anything: Decodable { init(from decoder: any Decoder) {} }
 
