@@ -130,7 +130,7 @@ extension EvaluationError.Code {
         case .typeMismatch(let operation, let expected, let found):
             "\(operation) needs \(expected), got \(found)\(Self.advice(expected: expected, found: found))"
         case .integerOverflow(let operation):
-            "\(operation) overflows a 64-bit integer; use floats if approximate values are fine"
+            "\(operation) overflows a 64-bit integer; use floats if approximate values are acceptable"
         case .divisionByZero(let operation):
             "\(operation) by zero; test the divisor first"
         case .indexOutOfRange("substring", let index, let count):

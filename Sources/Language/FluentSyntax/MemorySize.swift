@@ -4,8 +4,8 @@ package enum MemorySize {
     package static let jobMinimumBytes: Int64 = 16 << 20
 
     package static let advice =
-        "write a number and a unit, as in \"512 MiB\", \"1.5 GiB\" or \"500 MB\": "
-        + "K, M, G and T, also KiB to TiB, are powers of 1024, and KB to TB are powers of 1000"
+        "write a number and a unit, as in \"512 MiB\", \"1.5 GiB\" or \"500 MB\": K, M, G, T and KiB to TiB are powers "
+        + "of 1024, and KB to TB are powers of 1000"
 
     /// The units in which sizes are shown.
     private static let units: [(suffix: String, bytes: Int64)] = [

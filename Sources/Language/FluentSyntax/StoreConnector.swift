@@ -31,8 +31,8 @@ package enum StoreConnector: String, CaseIterable, Sendable {
     ///
     /// `use` describes how the job uses the map.
     package static func consistencyProblem(_ use: String) -> String {
-        "an eventually consistent map cannot be \(use), because it has no transactions and no order of changes; use a "
-            + "map with :consistency 'strong"
+        "an eventually consistent map cannot be \(use), because it has no transactions and its changes are unordered; "
+            + "use a map with :consistency 'strong"
     }
 }
 

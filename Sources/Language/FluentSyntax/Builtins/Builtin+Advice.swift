@@ -14,7 +14,7 @@ extension Builtin {
             return "call it at the top level, using the job's results: a job's functions may be re-run"
         }
         return self.handler == .output
-            ? "use emit to produce output: a job's functions run in parallel, and only what they emit is collected"
+            ? "use emit to produce output: a job's functions run in parallel, and only emitted values are collected"
             : "wait for the job at the top level and use its results there"
     }
 
@@ -49,7 +49,8 @@ extension Builtin {
         case .httpGet, .httpPost, .httpRequest: Self.httpAdviceInActor
         case .withLock, .leaseItem: self.adviceInTransaction
         case .remoteCall, .withCircuitBreaker:
-            "a durable actor's step may be retried; use :durable false, or enqueue! the work and consume the queue"
+            "a durable actor may retry a message; use :durable false, or add the work to a queue with enqueue! and "
+                + "process it with consume"
         default: "call it at the top level, and send the result to the actor"
         }
     }

@@ -69,7 +69,7 @@ struct EmittableValues {
         let subject = finding.name ?? "this"
         let verb = finding.isInside ? "holds" : "is"
         if self.takesNames, finding.kind == .function {
-            let help = "define it at the top level, and send the values that it captures separately"
+            let help = "define it at the top level, and send its captured values separately"
             return Problem(
                 text: "\(subject) \(verb) a function without a top-level name",
                 help: help,

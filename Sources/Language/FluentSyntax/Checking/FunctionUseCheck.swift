@@ -301,8 +301,8 @@ struct FunctionUseCheck {
                 }
             self.diagnostics.error(
                 "emit-outside-job",
-                "\(use.name) emits, so \(caller) cannot use it",
-                help: "it emits at \(self.place(emission)); use it only in :map or :reduce",
+                "\(use.name) calls emit, so \(caller) cannot use it",
+                help: "the call to emit is at \(self.place(emission)); use the function only in :map or :reduce",
                 at: use.range
             )
         }

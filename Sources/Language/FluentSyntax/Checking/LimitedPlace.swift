@@ -76,7 +76,7 @@ package enum LimitedPlace: CaseIterable, Sendable {
             "call it in the :map or :time of a define-streaming-job, or in a function that they call; in a batch job, "
                 + "use (source-file) to get the file name"
         case .lookup, .file: "call it in :map, or in a function that it calls"
-        case .side: "call it there, or use (side :name SINK F) in a define-stream-processor"
+        case .side: "call it in :map, or use (side :name SINK F) in a define-stream-processor"
         case .state: "call it in the on-event or on-timer of a process, or in a function that they call"
         case .stateChange:
             "call it in the on-event or on-timer of a process, or in a function that they call; in an actor, use "

@@ -99,11 +99,11 @@ package struct ImportBundler {
         do {
             file = try self.load(path, importer)
         } catch {
-            throw failure("import-file", error.message, help: "a path is relative to the file that imports it")
+            throw failure("import-file", error.message, help: "import paths are relative to the importing file")
         }
         if let index = self.chain.firstIndex(where: { $0.identity == file.identity }) {
             let cycle = (self.chain[index...] + [self.chain[index]]).map(\.source.name).joined(separator: " imports ")
-            let help = "remove this import: a function can use the definitions of all files of the program"
+            let help = "remove this import: a function can use definitions from any file in the program"
             throw failure("import-cycle", "the imports form a cycle: \(cycle)", help: help)
         }
         if !self.included.contains(file.identity) {
@@ -130,7 +130,7 @@ extension Lowering {
         }
         return self.fail(
             "import-unresolved",
-            "the imported file was not sent with the program, and a node does not read imports",
+            "the imported file was not sent with the program, and nodes do not resolve imports",
             help: "submit the program with weir submit, which bundles its imports",
             at: range
         )

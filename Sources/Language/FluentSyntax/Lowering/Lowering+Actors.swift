@@ -84,7 +84,7 @@ extension Lowering {
                 of: option,
                 "a placement",
                 help: (nearest.map { "did you mean '\($0)? " } ?? "")
-                    + "use 'singleton for one per cluster, 'keyed for one per key, or 'anywhere for any number"
+                    + "use 'singleton for one instance per cluster, 'keyed for one per key, or 'anywhere for any number"
             )
         case ("version", .integer(1...)?): break
         case ("version", _): self.refuseValue(of: option, "a positive integer", help: "write :version 2")
@@ -126,7 +126,7 @@ extension Lowering {
             _ = self.malformed(.distributedActor, message, at: clause.range)
         }
         if found == nil, clauses.isEmpty {
-            let message = "\(name.symbol ?? "this actor") has no receive, so it cannot handle any message"
+            let message = "\(name.symbol ?? "this actor") has no receive form, so it cannot handle any messages"
             _ = self.fail("missing-option", message, help: "write \(Self.receiveUsage)", at: name.range)
         }
         return found
@@ -139,7 +139,7 @@ extension Lowering {
         guard items.count > 1 else {
             return self.fail(
                 "malformed-form",
-                "this receive has no clauses, so it cannot handle any message",
+                "this receive form has no clauses, so it cannot handle any messages",
                 help: "write \(Self.receiveUsage)",
                 at: clause.range
             )

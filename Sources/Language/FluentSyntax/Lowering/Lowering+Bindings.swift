@@ -52,7 +52,7 @@ extension Lowering {
                 self.diagnostics.error(
                     "duplicate-name",
                     "two parameters are named \(name)",
-                    help: "give each its own name; _ may be used several times",
+                    help: "give each parameter a unique name; only _ may be repeated",
                     at: node.range
                 )
             }
@@ -76,7 +76,7 @@ extension Lowering {
         self.diagnostics.error(
             "rest-parameters",
             "rest parameters are not supported: a function takes a fixed number of arguments",
-            help: "take a list instead, as in (lambda (first \(others)) …), and pass [b c] for it",
+            help: "take a list instead, as in (lambda (first \(others)) …), and pass the extra arguments as [b c]",
             at: range
         )
     }

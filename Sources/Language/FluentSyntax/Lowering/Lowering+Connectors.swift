@@ -65,7 +65,7 @@ extension Lowering {
                 self.diagnostics.error(
                     "malformed-form",
                     "expected an option like :name value in \(form), found \(item.description)",
-                    help: "each option is a keyword with one value",
+                    help: "each option is a keyword followed by one value",
                     at: item.range
                 )
                 index += 1

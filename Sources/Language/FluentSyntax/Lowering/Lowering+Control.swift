@@ -113,7 +113,11 @@ extension Lowering {
             case "catch" where catchForm == nil && finallyForm == nil: catchForm = item
             case "finally" where finallyForm == nil: finallyForm = item
             case "catch", "finally":
-                _ = self.malformed(.attempt, "try takes one catch, then one finally", at: item.range)
+                _ = self.malformed(
+                    .attempt,
+                    "try takes at most one catch, followed by at most one finally",
+                    at: item.range
+                )
             default:
                 guard catchForm == nil, finallyForm == nil else {
                     _ = self.malformed(.attempt, "the body of try must come before catch and finally", at: item.range)

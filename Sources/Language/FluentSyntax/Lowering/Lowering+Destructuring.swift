@@ -37,7 +37,7 @@ extension Lowering {
                 continue
             }
             if let name = node.symbol, !name.hasPrefix("_"), !state.names.insert(name).inserted {
-                let help = "give each part its own name; _ may be used several times"
+                let help = "give each part a unique name; only _ may be repeated"
                 self.diagnostics.error("duplicate-name", "\(name) is bound twice", help: help, at: node.range)
             }
             let variable = self.bind(node, what: "a part of the value", warnsWhenUnused: state.warnsWhenUnused)

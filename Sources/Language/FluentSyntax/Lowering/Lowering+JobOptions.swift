@@ -138,7 +138,7 @@ extension Lowering {
         }
         self.diagnostics.error(
             "not-combinable",
-            "\(builtin.name) cannot be a combiner, because combiners run on their own results",
+            "\(builtin.name) cannot be a combiner, because a combiner is also applied to its own partial results",
             help: "\(reason); the planner applies partial aggregation automatically",
             at: value.range
         )

@@ -132,7 +132,7 @@ extension Lowering {
             {
                 return self.diagnostics.warning(
                     "unknown-message",
-                    "\(name) is the name of a message here, and the builtin is not called",
+                    "\(name) is treated as a message name here, so the builtin is not called",
                     help: "to send its result, bind it first: (let ((value (\(name) …))) (! actor value))",
                     at: range
                 )
@@ -254,7 +254,7 @@ extension Lowering {
         else { return false }
         self.diagnostics.error(
             "malformed-form",
-            "\(name) is a variable that matches any message here, and it is never used",
+            "\(name) is an unused variable here, so this clause matches every message",
             help: "write ((\(name)) …) for the message \(name), or (_ …) for all other messages",
             at: parts[0].range
         )

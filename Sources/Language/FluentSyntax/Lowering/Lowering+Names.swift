@@ -141,7 +141,7 @@ extension Lowering {
             self.diagnostics.error(
                 "malformed-form",
                 "expected a name for \(what), found \(node.description)",
-                help: "write a name; let, for and parameters also take the patterns [a b] and {:key name}",
+                help: "use a name; let, for and function parameters also accept the patterns [a b] and {:key name}",
                 at: node.range
             )
             return nil

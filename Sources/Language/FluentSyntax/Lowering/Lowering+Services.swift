@@ -123,7 +123,9 @@ extension Lowering {
     private mutating func lowerValue(of option: ServiceOption, _ node: SyntaxNode) -> Expression {
         switch (option, node.kind) {
         case (.middleware, .vector(let items)):
-            let functions = items.map { self.lowerTaskFunction($0, of: "a middleware", parameters: ["req", "next"]) }
+            let functions = items.map {
+                self.lowerTaskFunction($0, of: "a middleware function", parameters: ["req", "next"])
+            }
             return Expression(.list(functions), range: node.range)
         case (.operations, .map(let items)):
             let entries = stride(from: 0, to: items.count, by: 2).map {
@@ -242,7 +244,7 @@ extension Lowering {
         let others = self.lowerServiceOptions(written.filter { $0.range != key?.range }, of: builtin.name, among: known)
         return (
             Expression(.map(others), range: range),
-            key.map { self.lowerTaskFunction($0.value, of: "the function :by", parameters: ["req"]) }
+            key.map { self.lowerTaskFunction($0.value, of: "the :by function", parameters: ["req"]) }
         )
     }
 

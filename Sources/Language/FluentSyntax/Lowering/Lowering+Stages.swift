@@ -42,7 +42,7 @@ extension Lowering {
         }
         let written = self.lowerStageOptions(parts.options, of: kind, at: place.stage, &options)
         guard kind != .deduplicate || written.contains("within") else {
-            let message = "deduplicate needs :within, the period during which duplicates of a key are dropped"
+            let message = "deduplicate needs :within, the period during which records with a duplicate key are dropped"
             return self.refuseStage(kind, message, at: clause.range)
         }
         return ProcessorForm.Stage(

@@ -87,7 +87,7 @@ extension Lowering {
         }
         let nearest = option.value.symbol.flatMap { NearestName.find($0, among: supervisors) }
         let help = nearest.map { "did you mean \($0)?" } ?? "write \(DefiningForm.supervisor.usage)"
-        self.refuseValue(of: option, "the name of a supervisor of this program", help: help)
+        self.refuseValue(of: option, "the name of a supervisor in this program", help: help)
         return nil
     }
 
@@ -97,7 +97,7 @@ extension Lowering {
         let names = nodes.compactMap { $0.symbol ?? $0.word }
         guard names.count == nodes.count, names.allSatisfy({ actors.contains($0) }) else {
             let help = "write :children [worker other-supervisor]"
-            self.refuseValue(of: option, "names of actors and supervisors of this program", help: help)
+            self.refuseValue(of: option, "names of actors and supervisors in this program", help: help)
             return nil
         }
         return .list(names.map { .string(Array($0.utf8)) })

@@ -231,7 +231,8 @@ package struct Reader {
         var help = "add \(innermost.opening.closer)"
         if let suspicion = self.suspicion {
             help +=
-                " at the end, or before the form at \(self.place(suspicion.place)) if that is not meant to be inside"
+                " at the end, or before the form at \(self.place(suspicion.place)) if that form is not meant to be "
+                + "nested"
         } else if others > 0 {
             help += "; the outermost open \(self.frames[1].opening.text) is at \(self.place(self.frames[1].start))"
         }

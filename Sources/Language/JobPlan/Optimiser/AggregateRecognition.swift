@@ -60,7 +60,7 @@ struct AggregateRecognition {
             return Expression(.variable(self.parameter(for: call)), range: expression.range)
         }
         if case .variable(self.values) = expression.kind {
-            let text = "\(self.values.name) is read other than through sum, count, min, max, mean and count-distinct"
+            let text = "\(self.values.name) is used outside sum, count, min, max, mean and count-distinct"
             self.obstacle = self.obstacle ?? RewriteObstacle(text, at: expression.range)
         }
         return expression.mapChildren { self.rewritten($0, isCertain: false) }

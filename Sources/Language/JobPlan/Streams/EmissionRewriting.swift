@@ -64,7 +64,7 @@ struct EmissionRewriting {
         case .builtin(.emit, let arguments):
             return self.emission(key: arguments[0], value: arguments[1], at: expression.range, known)
         case .constant(let constant) where constant.emits([]):
-            self.refuse("the map passes a function that emits as a value", at: expression.range)
+            self.refuse("the map passes an emitting function as a value instead of calling it", at: expression.range)
             return expression
         case .if(let condition, _, _), .match(let condition, _), .forEach(_, let condition, _, _):
             let inner = known.union(condition.fieldOwners)

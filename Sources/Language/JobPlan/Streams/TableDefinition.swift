@@ -45,7 +45,7 @@ extension JobOptionReader {
         }
         guard !source.isStoreSource else {
             self.reportTable(
-                "the source of a table cannot be a queue or changes; lookup can read a map directly",
+                "the source of a table cannot be a queue or (changes …); use lookup to read a map directly",
                 at: call
             )
             return nil

@@ -7,7 +7,7 @@ import Engine
 struct ActorsCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "actors",
-        abstract: "List the actor types of a cluster, with their numbers of actors and messages."
+        abstract: "List the actor types in a cluster, with their actor and message counts."
     )
 
     @OptionGroup var watching: WatchOptions

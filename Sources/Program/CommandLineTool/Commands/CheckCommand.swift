@@ -48,7 +48,8 @@ struct CheckCommand: ToolCommand {
     var parameters: [ParameterDefinition] = []
 
     @Flag(
-        help: "Print all diagnostics as a JSON array, or with --combiner as an object that also has its results."
+        help: "Print all diagnostics as a JSON array. With --combiner, print an object that also contains the test "
+            + "results."
     )
     var json = false
 
