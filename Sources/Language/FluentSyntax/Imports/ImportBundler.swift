@@ -1,14 +1,14 @@
-/// A bundler that resolves the `import` forms of a program into a single text.
+/// A bundler that inlines the imports of a program to produce a single source text.
 ///
 /// The caller reads the files, and only command-line tools do so. A node checks the text that it receives and never
-/// opens a path that an `import` names.
+/// opens an imported path.
 package struct ImportBundler {
     /// A file of the program.
     package struct File: Sendable {
         package let source: SourceFile
         /// The path relative to the directory of the main file, or an absolute path; empty for the main file.
         package let path: String
-        /// A value that is equal for all paths to the same file.
+        /// A value that identifies the file, regardless of the path used to reach it.
         package let identity: String
 
         package init(source: SourceFile, path: String, identity: String) {
@@ -25,13 +25,13 @@ package struct ImportBundler {
         package init(_ message: String) { self.message = message }
     }
 
-    /// Errors in one of the files.
+    /// The errors in one source file.
     package struct Failure: Error, Sendable {
         package let source: SourceFile
         package let diagnostics: [Diagnostic]
     }
 
-    /// A function that reads the file that an `import` in `importer` names.
+    /// A function that reads the file at `path`, which is imported by `importer`.
     package typealias Loader = (_ path: String, _ importer: File) throws(Unreadable) -> File
 
     static let formName = "import"
@@ -99,11 +99,11 @@ package struct ImportBundler {
         do {
             file = try self.load(path, importer)
         } catch {
-            throw failure("import-file", error.message, help: "a path is relative to the file that imports it")
+            throw failure("import-file", error.message, help: "import paths are relative to the importing file")
         }
         if let index = self.chain.firstIndex(where: { $0.identity == file.identity }) {
             let cycle = (self.chain[index...] + [self.chain[index]]).map(\.source.name).joined(separator: " imports ")
-            let help = "remove this import: a function can use the definitions of all files of the program"
+            let help = "remove this import: a function can use definitions from any file in the program"
             throw failure("import-cycle", "the imports form a cycle: \(cycle)", help: help)
         }
         if !self.included.contains(file.identity) {
@@ -121,7 +121,8 @@ package struct ImportBundler {
 }
 
 extension Lowering {
-    /// Reports an `import` that is still in the text, because it is nested or the text was not bundled.
+    /// Reports an unresolved `import`, which is either nested in another form or part of a program that was not
+    /// bundled.
     mutating func refuseImport(isTopLevel: Bool, at range: SourceRange) -> Expression {
         guard isTopLevel else {
             let message = "import is allowed only at the top level of a file"
@@ -129,7 +130,7 @@ extension Lowering {
         }
         return self.fail(
             "import-unresolved",
-            "the imported file was not sent with the program, and a node does not read imports",
+            "the imported file was not sent with the program, and nodes do not resolve imports",
             help: "submit the program with weir submit, which bundles its imports",
             at: range
         )

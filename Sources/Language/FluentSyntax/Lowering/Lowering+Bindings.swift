@@ -27,10 +27,10 @@ extension Lowering {
         let range: SourceRange
         /// Whether unused parameters produce warnings.
         ///
-        /// It is false if the caller dictates the parameters.
+        /// This is false if the caller dictates the parameter list.
         var warnsWhenUnused = true
 
-        /// Whether the function tries to declare variadic parameters, as other languages allow.
+        /// Whether the function declares variadic parameters, which FluentAI does not support.
         var hasRest: Bool { self.parameters.contains(where: \.isRestMarker) }
     }
 
@@ -52,7 +52,7 @@ extension Lowering {
                 self.diagnostics.error(
                     "duplicate-name",
                     "two parameters are named \(name)",
-                    help: "give each its own name; _ may be used several times",
+                    help: "give each parameter a unique name; only _ may be repeated",
                     at: node.range
                 )
             }
@@ -76,7 +76,7 @@ extension Lowering {
         self.diagnostics.error(
             "rest-parameters",
             "rest parameters are not supported: a function takes a fixed number of arguments",
-            help: "take a list instead, as in (lambda (first \(others)) …), and pass [b c] for it",
+            help: "take a list instead, as in (lambda (first \(others)) …), and pass the extra arguments as [b c]",
             at: range
         )
     }
@@ -153,7 +153,9 @@ extension Lowering {
 
     // MARK: let
 
-    /// Returns the name and value of each binding in either syntax, or nil after reporting an error.
+    /// Returns the name and value of each binding, or nil after reporting an error.
+    ///
+    /// The bindings may be written as pairs or as alternating names and values.
     private mutating func bindingPairs(
         _ node: SyntaxNode,
         of form: SpecialForm

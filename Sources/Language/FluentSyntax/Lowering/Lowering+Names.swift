@@ -93,7 +93,7 @@ extension Lowering {
         return "did you mean \(nearest)?"
     }
 
-    /// Hints for names that users may know from other languages.
+    /// Hints for unknown names that are common in other languages.
     private static let otherLanguages = [
         "def": "use define",
         "defn": "use (define (name a b) body…)",
@@ -141,7 +141,7 @@ extension Lowering {
             self.diagnostics.error(
                 "malformed-form",
                 "expected a name for \(what), found \(node.description)",
-                help: "write a name; let, for and parameters also take the patterns [a b] and {:key name}",
+                help: "use a name; let, for and function parameters also accept the patterns [a b] and {:key name}",
                 at: node.range
             )
             return nil

@@ -1,4 +1,4 @@
-/// Services, health checks, consumers and circuit breakers.
+/// The lowering of services, health checks, consumers and circuit breakers.
 extension Lowering {
     // MARK: Definitions
 
@@ -73,7 +73,9 @@ extension Lowering {
         return self.definedName(items[1])
     }
 
-    /// Builds a call of `builtin` whose options are captured by one closure (``ServiceOption/closureKey(of:)``).
+    /// Builds a call of `builtin` in which a single closure captures all of the options.
+    ///
+    /// See ``ServiceOption/closureKey(of:)``.
     private mutating func definition(
         _ builtin: Builtin,
         called name: String,
@@ -121,7 +123,9 @@ extension Lowering {
     private mutating func lowerValue(of option: ServiceOption, _ node: SyntaxNode) -> Expression {
         switch (option, node.kind) {
         case (.middleware, .vector(let items)):
-            let functions = items.map { self.lowerTaskFunction($0, of: "a middleware", parameters: ["req", "next"]) }
+            let functions = items.map {
+                self.lowerTaskFunction($0, of: "a middleware function", parameters: ["req", "next"])
+            }
             return Expression(.list(functions), range: node.range)
         case (.operations, .map(let items)):
             let entries = stride(from: 0, to: items.count, by: 2).map {
@@ -134,7 +138,7 @@ extension Lowering {
         case (.idempotent, .vector(let items)):
             return Expression(.list(items.map { self.lowerOperationName($0) }), range: node.range)
         case (.health, .vector(let items)):
-            // A check may be defined below the service.
+            // A health check may be defined after the service that uses it.
             let names = items.map { item in
                 guard let name = item.symbol, self.globals.healthChecks.contains(name) else { return self.lower(item) }
                 return Self.text(name, at: item.range)
@@ -148,9 +152,9 @@ extension Lowering {
         node.symbol.map { Self.text($0, at: node.range) } ?? self.lower(node)
     }
 
-    /// Lowers a function that a task calls, and checks its parameters unless `parameters` is nil.
+    /// Lowers a function that runs as a task, and checks its parameter count unless `parameters` is nil.
     ///
-    /// A global function is looked up when it is called, so it may be defined below the form.
+    /// A global function is looked up when it is called, so it may be defined later in the program.
     private mutating func lowerTaskFunction(_ node: SyntaxNode, of noun: String, parameters: [String]?) -> Expression {
         let count = self.parameterCount(of: node)
         if let parameters, let count, count != parameters.count {
@@ -240,7 +244,7 @@ extension Lowering {
         let others = self.lowerServiceOptions(written.filter { $0.range != key?.range }, of: builtin.name, among: known)
         return (
             Expression(.map(others), range: range),
-            key.map { self.lowerTaskFunction($0.value, of: "the function :by", parameters: ["req"]) }
+            key.map { self.lowerTaskFunction($0.value, of: "the :by function", parameters: ["req"]) }
         )
     }
 

@@ -1,4 +1,5 @@
-/// `define-supervisor`, which resembles an actor definition but has a failure handler instead of `receive`.
+/// The lowering of `define-supervisor`, which resembles an actor definition but has a failure handler instead of
+/// `receive`.
 extension Lowering {
     private static let supervisorOptionNames = ["strategy", "max-restarts", "within", "children", "supervisor"]
 
@@ -86,7 +87,7 @@ extension Lowering {
         }
         let nearest = option.value.symbol.flatMap { NearestName.find($0, among: supervisors) }
         let help = nearest.map { "did you mean \($0)?" } ?? "write \(DefiningForm.supervisor.usage)"
-        self.refuseValue(of: option, "the name of a supervisor of this program", help: help)
+        self.refuseValue(of: option, "the name of a supervisor in this program", help: help)
         return nil
     }
 
@@ -96,13 +97,13 @@ extension Lowering {
         let names = nodes.compactMap { $0.symbol ?? $0.word }
         guard names.count == nodes.count, names.allSatisfy({ actors.contains($0) }) else {
             let help = "write :children [worker other-supervisor]"
-            self.refuseValue(of: option, "names of actors and supervisors of this program", help: help)
+            self.refuseValue(of: option, "names of actors and supervisors in this program", help: help)
             return nil
         }
         return .list(names.map { .string(Array($0.utf8)) })
     }
 
-    /// Reports an actor or supervisor whose own supervisor is ambiguous.
+    /// Reports an actor or supervisor that has more than one supervisor or is part of a supervision cycle.
     mutating func checkSupervision(of name: String, at range: SourceRange) {
         guard let problem = self.globals.actors.supervisionProblem(of: name) else { return }
         let help =

@@ -1,6 +1,6 @@
 package import FluentSyntax
 
-/// An evaluated `(table SOURCE :key :field)`, whose records functions look up by one field.
+/// An evaluated `(table SOURCE :key :field)` form, which defines a lookup table indexed by one field.
 package struct TableDefinition: Sendable {
     package let source: ConnectorCall
     package let format: RecordFormat
@@ -45,7 +45,7 @@ extension JobOptionReader {
         }
         guard !source.isStoreSource else {
             self.reportTable(
-                "the source of a table cannot be a queue or changes; lookup can read a map directly",
+                "the source of a table cannot be a queue or (changes …); use lookup to read a map directly",
                 at: call
             )
             return nil
