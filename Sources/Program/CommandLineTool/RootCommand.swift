@@ -43,9 +43,9 @@ struct RootCommand: ParsableCommand {
     /// The names of all subcommands.
     static var commandNames: [String] { self.names(of: self.configuration.subcommands) }
 
-    /// The names of the subcommands for users.
+    /// The names of the user-facing subcommands.
     ///
-    /// The others are for processes that Weir starts itself.
+    /// The hidden subcommands are used only by processes that Weir starts itself.
     static var shownCommandNames: [String] {
         self.names(of: self.configuration.subcommands.filter { $0.configuration.shouldDisplay })
     }

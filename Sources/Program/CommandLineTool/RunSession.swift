@@ -7,7 +7,7 @@ import Platform
 import ProgramRuntime
 import WireFormat
 
-/// One run of a program, from reading its file to the exit status.
+/// A single run of a program, from reading its file to returning the exit status.
 struct RunSession {
     let console: Console
     let style: RunStyle
@@ -19,12 +19,12 @@ struct RunSession {
     private let memory = PeakMemoryWatch()
     private let start = ContinuousClock.now
 
-    /// A function that turns a checked program into one that can be run once.
+    /// A function that turns a checked program into a runnable program.
     typealias MakeProgram = (CheckedFile, RunOptions, any RunObserver) -> RunnableProgram
 
     /// Creates a session.
     ///
-    /// Only one session in a process can handle signals, so others must set `watchesSignals` to false.
+    /// Only one session in a process can handle signals, so all other sessions must set `watchesSignals` to false.
     init(
         console: Console,
         style: RunStyle,
@@ -43,11 +43,10 @@ struct RunSession {
     ///
     /// - Parameters:
     ///   - program: A function that reads and checks the program.
-    ///   - options: The options of the run.
-    ///   - streamOptions: The names of the given command-line options that apply only to streams.
-    ///   - start: A function that starts the services that the run needs, after the program has been checked, and
-    ///     records
-    ///     their addresses in the options. The objects that it returns are kept alive until the run ends.
+    ///   - options: The run options.
+    ///   - streamOptions: The names of the stream-only options that were given on the command line.
+    ///   - start: A function that starts any services that the run needs and records their addresses in the options. It
+    ///     is called after the program has been checked. The objects that it returns are kept alive until the run ends.
     /// - Returns: The exit status.
     func run(
         program: () throws(CheckedFile.Problem) -> CheckedFile,

@@ -14,7 +14,7 @@ struct TopicFill: Hashable, Sendable {
     private static let lineBytesLimit = 1 << 20
     private static let chunkBytes = 256 << 10
 
-    /// The wait between attempts to write a chunk to the in-process broker.
+    /// The delay between attempts to write a chunk to the in-process broker.
     private static let retryMilliseconds: Int64 = 100
     private static let attemptLimit = 100
 

@@ -54,7 +54,7 @@ package struct ConnectorCatalog: ConnectorResolver {
 
     /// Reserves standard input so that jobs cannot read it.
     ///
-    /// `reader` names the owner in error messages.
+    /// `reader` describes the user of standard input in error messages.
     package static func takeStandardInput(for reader: String) throws(ConnectorError) {
         try StandardInput.take(for: reader)
     }

@@ -1,14 +1,14 @@
 package import ConnectorKit
 internal import KafkaConnector
 
-/// A development broker that lasts for one run, with writers to fill its topics.
+/// An embedded Kafka broker that exists for the duration of one run, and provides writers to populate its topics.
 ///
 /// Isolation: one thread.
 package final class DevelopmentRun {
     private let broker: DevelopmentBroker
     private let catalog: ConnectorCatalog
 
-    /// The settings that make programs use this broker unless they specify their own.
+    /// The default connector settings, which direct programs to this broker unless they specify another.
     package let defaults: [String: String]
 
     /// Starts a broker with the given topics.
@@ -24,12 +24,12 @@ package final class DevelopmentRun {
 
     package var brokers: String { self.broker.brokers }
 
-    /// The maximum number of bytes that a topic can be filled with.
+    /// The maximum number of bytes that can be loaded into a topic.
     package static var topicBytesLimit: Int64 { DevelopmentBroker.topicBytesLimit }
 
-    /// Creates a writer for a topic.
+    /// Creates a writer for the given topic.
     ///
-    /// `wake` is called when a full writer may have capacity again.
+    /// `wake` is called when a writer that was full may be able to accept records again.
     package func makeWriter(
         topic: String,
         wake: @escaping @Sendable () -> Void

@@ -5,15 +5,15 @@ import NIOCore
 
 /// Middleware that rejects cross-site requests.
 ///
-/// A user's browser may be able to reach a node that the other site cannot.
+/// Without it, a malicious web page could use a visitor's browser to reach a node on a private network.
 struct OriginMiddleware: RouterMiddleware {
     /// The host names by which users reach the node, each with an optional port.
     let hosts: [String]
 
     /// Whether the node requires no token.
     ///
-    /// In that case unknown host names are rejected to prevent DNS rebinding, in which a site's name is pointed at this
-    /// machine while its page is open.
+    /// If so, requests with unknown host names are rejected to prevent DNS rebinding attacks, in which an attacker's
+    /// domain is made to resolve to this machine.
     let isOpen: Bool
 
     func handle(
@@ -47,7 +47,7 @@ struct OriginMiddleware: RouterMiddleware {
         return String(authority) == request.head.authority || self.hosts.contains(String(authority))
     }
 
-    /// Returns whether a host, with an optional port, is an IP address or a name of this node.
+    /// Returns whether the given host, ignoring any port, is an IP address or one of this node's names.
     func isOwn(_ authority: String) -> Bool {
         let name = Self.name(of: authority)
         return name == "localhost" || (try? SocketAddress(ipAddress: name, port: 0)) != nil
@@ -62,8 +62,8 @@ struct OriginMiddleware: RouterMiddleware {
     }
 }
 
-/// Middleware that requires a token for all requests except health checks and the dashboard page, which prompts for
-/// one.
+/// Middleware that requires a bearer token for all requests except health checks and the dashboard page, which prompts
+/// the user for a token.
 struct AccessMiddleware: RouterMiddleware {
     let tokens: AccessTokens
 
@@ -105,7 +105,7 @@ struct AccessMiddleware: RouterMiddleware {
         _ permission: RoutePermission,
         for grant: TokenGrant
     ) async throws {
-        // The spaces without an owner hold the parameters of programs, which may be passwords.
+        // Internal spaces (those without a colon) hold program parameters, which may include passwords.
         let readsInternals = request.uri.queryParameters[values: "space"].contains { !$0.contains(":") }
         let role = readsInternals ? .admin : permission.role
         guard grant.role.includes(role) else {
@@ -131,7 +131,7 @@ struct AccessMiddleware: RouterMiddleware {
         }
     }
 
-    /// Returns the rights of the token in the header, or nil if the token is unknown.
+    /// Returns the permissions of the token in the given `Authorization` header, or nil if the token is unknown.
     func grant(of authorization: String) -> TokenGrant? {
         Self.token(in: authorization).flatMap { self.tokens.grant(of: $0) }
     }

@@ -30,12 +30,13 @@ final class AccessTokens: Sendable {
 
     var warnings: [String] { self.list.withLock { $0.warnings }.map { "\(self.path), \($0)" } }
 
-    /// Returns the rights of a token, or nil if the token is unknown.
+    /// Returns the permissions of the given token, or nil if the token is unknown.
     func grant(of token: String) -> TokenGrant? { self.list.withLock { $0 }[token] }
 
-    /// Reloads the file whenever it changes, until the task is cancelled.
+    /// Reloads the token file whenever it changes, until the task is cancelled.
     ///
-    /// It compares contents, which also notices a replaced symbolic link and a change that keeps the modification time.
+    /// Changes are detected by comparing contents, which also works if a symbolic link is replaced or the modification
+    /// time is preserved.
     func follow(log: @Sendable (String) -> Void) async {
         var reload = TokenReload(contents: self.firstContents)
         while (try? await Task.sleep(for: Self.pollInterval)) != nil,  // tidy:allow the file is polled

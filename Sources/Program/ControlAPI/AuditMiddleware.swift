@@ -4,7 +4,8 @@ import Hummingbird
 import Platform
 import Synchronization
 
-/// Middleware that logs changes to jobs and nodes, and rejected requests, with their sender.
+/// Middleware that logs rejected requests and changes to jobs and nodes, together with the client that sent each
+/// request.
 struct AuditMiddleware: RouterMiddleware {
     let log: AuditLog
 
@@ -41,7 +42,9 @@ struct AuditMiddleware: RouterMiddleware {
     }
 }
 
-/// The audit lines of a node's log, rate-limited separately for each kind.
+/// A writer of audit entries to a node's log.
+///
+/// Each kind of entry is rate-limited separately.
 final class AuditLog: Sendable {
     enum Kind {
         case change
@@ -73,8 +76,7 @@ final class AuditLog: Sendable {
         self.log(omitted == 0 ? line : "\(line) (\(omitted) earlier lines were suppressed)")
     }
 
-    /// Truncates untrusted text and escapes newlines, control characters and non-ASCII characters for use in a log
-    /// line.
+    /// Prepares untrusted text for a log line by truncating it and escaping control and non-ASCII characters.
     static func plain(_ text: String) -> String {
         var plain = ""
         for scalar in text.unicodeScalars.prefix(self.textLimit) {

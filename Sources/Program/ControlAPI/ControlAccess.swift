@@ -27,7 +27,7 @@ package struct ControlAccess: Sendable {
         self.tokensPath = path
     }
 
-    /// Warnings for the operator, such as files with secrets that every user of this machine can read.
+    /// Warnings for the operator, for example about secret files that are world-readable.
     package var warnings: [String] {
         [self.certificate?.key, self.tokensPath].compactMap(\.self).filter { Self.isOpen($0) }.map { path in
             "every user of this machine can read the secrets in '\(path)'; restrict access with chmod o= '\(path)'"
@@ -40,9 +40,9 @@ package struct ControlAccess: Sendable {
         return (attributes?[.posixPermissions] as? Int).map { $0 & 0o004 != 0 } ?? false
     }
 
-    /// Creates the builder that sets up connections.
+    /// Creates the builder that configures the server's connections.
     ///
-    /// `keys` serves simple requests for map keys.
+    /// `keys` serves simple key requests on the fast path.
     func makeServer(_ connections: OpenConnections, keys: KeyService) throws(ControlAccessError) -> HTTPServerBuilder {
         let tls = try self.makeTLSContext()
         return HTTPServerBuilder { responder in

@@ -3,11 +3,11 @@ import Hummingbird
 import NIOCore
 import Synchronization
 
-/// The sender of a request, as far as the node has authenticated it.
+/// The authenticated identity of the client that sent a request.
 final class Caller: Sendable {
     private let known = Mutex<TokenGrant?>(nil)
 
-    /// The rights of the request's token, or nil if the node has no tokens.
+    /// The permissions of the request's token, or nil if the node does not require tokens.
     var grant: TokenGrant? {
         get { self.known.withLock { $0 } }
         set { self.known.withLock { $0 = newValue } }
@@ -30,7 +30,8 @@ struct ControlContext: RequestContext {
     /// If a proxy is in front of the node, this is the proxy's address.
     var address: String { self.channel.remoteAddress?.ipAddress ?? "an unknown address" }
 
-    /// Returns the program that the token is limited to, or else the one in the query.
+    /// Returns the program to which the token is limited or, if it is unrestricted, the program named in the query
+    /// string.
     func program(namedIn request: Request) -> String? {
         self.caller.grant?.program ?? request.uri.queryParameters.get("program")
     }
@@ -45,7 +46,7 @@ struct ControlContext: RequestContext {
 
     /// Returns an object that reports whether the client is still connected.
     ///
-    /// In a test without a connection, it always is.
+    /// In tests without a real connection, the client is always reported as connected.
     func presence() async -> ClientPresence {
         let channel = self.channel
         let known = try? await channel.eventLoop.submit {

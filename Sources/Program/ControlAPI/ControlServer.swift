@@ -17,7 +17,7 @@ package import Telemetry
 /// | --- | --- |
 /// | `/v1/raft/GROUP/KEY` | ``KeyValueRoutes`` |
 /// | `/v1/maps/NAME/KEY`, `/v1/queues/NAME`, `/v1/transactions` | ``MapRoutes``, ``QueueRoutes``, ``TransactionRoutes`` |
-/// | `/v1/actors/TYPE/KEY`, `/v1/dead-messages` | ``ActorRoutes`` |
+/// | `/v1/actors/TYPE/KEY`, `/v1/dead-letters` | ``ActorRoutes``, ``DeadLetterRoutes`` |
 /// | `/v1/data`, `/v1/snapshot` | ``DataRoutes`` |
 /// | `/v1/jobs`, `/v1/eval` | ``JobRoutes`` |
 /// | `/v1/nodes`, `/healthz`, `/readyz`, `/metrics`, `/openapi.json` | ``NodeRoutes`` |
@@ -133,7 +133,7 @@ package struct ControlServer: Sendable {
 extension Router {
     private static var methods: [HTTPRequest.Method] { [.get, .post, .put, .delete, .patch, .options] }
 
-    /// Makes each registered path reject other methods with a response that lists the allowed ones.
+    /// Makes each registered path respond to unsupported methods with 405 and a list of the allowed methods.
     fileprivate func refuseOtherMethods() {
         for (_, routes) in Dictionary(grouping: self.routes, by: { "\($0.path)" }) {
             let known = routes.map(\.method)

@@ -15,9 +15,9 @@ struct KeyService: Sendable {
 
     let maps: KnownMaps
 
-    /// A function that sends a request to the leader of a group.
+    /// A function that sends a request to the leader of a Raft group.
     ///
-    /// It calls its callback once, on any thread.
+    /// The callback is invoked exactly once, on any thread.
     let call: @Sendable (GroupRequest, _ group: String, _ give: @escaping @Sendable (Reply) -> Void) -> Void
     let origins: OriginMiddleware
 
@@ -49,9 +49,9 @@ extension KeyService {
     }
 }
 
-/// A cache of the groups that are known to be maps or to hold the maps of programs.
+/// A cache of the names of Raft groups that are known to be key-value maps or to store the maps of programs.
 ///
-/// Groups are never removed and never change their kind.
+/// Entries stay valid, because groups are never removed and never change their kind.
 final class KnownMaps: Sendable {
     private let names: Mutex<Set<String>>
 
@@ -59,7 +59,7 @@ final class KnownMaps: Sendable {
 
     func contains(_ group: String) -> Bool { self.names.withLock { $0.contains(group) } }
 
-    /// Adds a requested group to the cache if it is a map.
+    /// Adds the given Raft group to the cache if it is a key-value map.
     func note(_ group: String, of node: ClusterNode) async {
         guard !self.contains(group),
             await node.directory.groups[group]?.service == ServiceKind.raftKV.name
@@ -86,10 +86,10 @@ struct PlainKeyRequest {
     /// The router handles larger values.
     private static let bodyBytesLimit = 64 << 10
 
-    /// Returns nil if the router must handle the request.
+    /// Parses a fast-path request, or returns nil if the router must handle it.
     ///
-    /// That is the case for a condition, a query, an unknown header, a group that is not yet known as a map, and any
-    /// request that would be rejected.
+    /// The router handles requests with a precondition, a query string or an unrecognised header, requests for a group
+    /// that is not yet known to be a map, and all requests that would be rejected.
     init?(_ head: HTTPRequestHead, of service: KeyService) {
         guard head.version == .http1_1, head.method == .PUT || head.method == .GET,
             Self.isPlain(path: head.uri), let target = Self.target(of: head.uri, service.maps),
@@ -144,9 +144,9 @@ struct PlainKeyRequest {
         return service.admits(host: host, authorization: authorization, isChange: head.method == .PUT)
     }
 
-    /// Returns the request for the group.
+    /// Returns the command or query to send to the Raft group.
     ///
-    /// `value` is the HTTP body.
+    /// `value` is the HTTP request body.
     func message(_ value: [UInt8]) throws -> GroupRequest {
         switch self.target {
         case .value(let place) where self.isChange:
@@ -160,7 +160,7 @@ struct PlainKeyRequest {
         }
     }
 
-    /// Returns the response for the client, which is the same as the router's would be.
+    /// Returns the response for the client, which is identical to the one that the router would produce.
     func reply(_ result: KeyService.Reply) throws -> KeyResponse {
         do {
             let bytes = try result.get()

@@ -32,12 +32,12 @@ package final class NodeProcess: Sendable {
 
     /// The grace period for pending requests at shutdown.
     ///
-    /// It is enough for most requests, and a client that waits for a job retries on another node.
+    /// Most requests complete within this time. A client that is waiting for a job retries on another node.
     private static let graceMilliseconds: Int64 = 3_000
 
     /// Starts the node.
     ///
-    /// `ready` receives the line that reports that the node is ready.
+    /// `ready` is called with a status line once the node is ready.
     package init(
         configuration: ClusterConfiguration,
         runtime: RuntimeConfiguration,

@@ -3,7 +3,9 @@ import Logging
 import NIOCore
 import Synchronization
 
-/// The connections that an HTTP server has accepted, tracked so that shutdown does not drop an unserved one.
+/// The connections that an HTTP server has accepted.
+///
+/// They are tracked so that shutdown does not drop a connection before it has been served.
 final class OpenConnections: Sendable {
     private struct State {
         var listener: (any Channel)?
@@ -14,7 +16,7 @@ final class OpenConnections: Sendable {
 
     private let state = Mutex(State())
 
-    /// The time that a new connection has to send its request after shutdown starts.
+    /// How long a newly accepted connection is given to send its request after shutdown starts.
     private static let requestTime = TimeAmount.milliseconds(250)
 
     var isClosing: Bool { self.state.withLock { $0.isClosing } }
@@ -38,7 +40,7 @@ final class OpenConnections: Sendable {
         if isAborted { channel.close(promise: nil) }
     }
 
-    /// Stops accepting connections, and closes each connection after the response to its pending request.
+    /// Stops accepting connections, and closes each open connection once its pending request has been answered.
     func close() {
         let listener = self.state.withLock { state in
             state.isClosing = true
@@ -70,10 +72,10 @@ final class OpenConnections: Sendable {
     private var channels: [any Channel] { self.state.withLock { Array($0.open.values) } }
 }
 
-/// A channel whose connections are served even if the server drops them.
+/// A channel wrapper that serves every accepted connection, even if the server discards it.
 ///
-/// A stopping server discards the connections that it has just accepted. Such a connection must still be read to its
-/// end, or NIO terminates the process.
+/// During shutdown, the server discards connections that it has just accepted. Such a connection must still be read to
+/// the end, or NIO terminates the process.
 struct ServedChannel<Base: ServerChildChannel>: ServerChildChannel {
     private let base: Base
     private let connections: OpenConnections

@@ -5,12 +5,12 @@ import NIOCore
 import NIOHTTP1
 import ServingService
 
-/// The fast path that serves simple key requests on their connection's event loop.
+/// The fast path that serves simple key requests directly on the connection's event loop.
 ///
 /// All other requests go to the router.
 ///
-/// Clients send tens of thousands of these requests, and tasks, middleware and routing would take more time than the
-/// log (`docs/decisions/0073-simple-key-requests-bypass-the-router.md`).
+/// Clients send tens of thousands of these requests, and the overhead of tasks, middleware and routing would exceed the
+/// cost of the replicated log (`docs/decisions/0073-simple-key-requests-bypass-the-router.md`).
 final class PlainKeyRequests: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias InboundOut = HTTPServerRequestPart
@@ -45,7 +45,9 @@ final class PlainKeyRequests: ChannelDuplexHandler, RemovableChannelHandler {
     private var phase = Phase.idle
     private var body = ByteBuffer()
 
-    /// The input that follows the current request; it is limited to one batch of reads, because reading stops meanwhile.
+    /// The input received after the current request.
+    ///
+    /// It holds at most one batch of reads, because reading is paused while it is not empty.
     private var queue = CircularBuffer<Input>()
     private var isReadHeld = false
 
@@ -113,8 +115,7 @@ final class PlainKeyRequests: ChannelDuplexHandler, RemovableChannelHandler {
         context.fireChannelRead(self.wrapInboundOut(.head(head)))
     }
 
-    /// Passes an incomplete request to the router, which decides how an error, a shutdown or the end of input affects
-    /// it.
+    /// Passes a partially received request to the router, which handles errors, shutdown and end of input.
     private func routeIncompleteRequest(_ context: ChannelHandlerContext) {
         guard case .receiving(_, let head) = self.phase else { return }
         self.phase = .idle

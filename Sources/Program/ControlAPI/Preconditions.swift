@@ -2,7 +2,7 @@ import HTTPTypes
 import Hummingbird
 import RaftKV
 
-/// The conditions of a request on a key's version: `If-Match` and `If-None-Match` (RFC 9110 §13.1).
+/// A request's preconditions on a key's version: the `If-Match` and `If-None-Match` headers (RFC 9110 §13.1).
 struct Preconditions: Equatable {
     /// A set of versions, identified by their `ETag`s.
     enum Versions: Equatable {
@@ -57,12 +57,13 @@ struct Preconditions: Equatable {
         return self.noneMatch?.include(version, evenWeakly: true) ?? false ? .unchanged : .holds
     }
 
-    /// Whether `If-None-Match` names a version that a value can have, which shows that the client has seen one.
+    /// Whether `If-None-Match` lists a version other than 0, which shows that the client has already seen a value for
+    /// the key.
     var namesKnownVersion: Bool {
         if case .these(let tags)? = self.noneMatch { tags.contains { $0.version != 0 } } else { false }
     }
 
-    /// The equivalent command condition, or nil if it depends on the key's current version.
+    /// The equivalent condition for a key-value command, or nil if the key's current version is needed to determine it.
     var condition: KeyValueCommand.Condition? {
         switch (self.match, self.noneMatch) {
         case (nil, nil): return KeyValueCommand.Condition.none
@@ -75,9 +76,9 @@ struct Preconditions: Equatable {
         }
     }
 
-    /// Returns the equivalent command condition for the key's current item.
+    /// Returns the equivalent condition for a key-value command, given the key's current value and version.
     ///
-    /// If the item changes before the command runs, the command fails as if the precondition had failed.
+    /// If the key changes before the command runs, the command fails as if the precondition had failed.
     func condition(for item: KeyValueStore.Item?) -> KeyValueCommand.Condition {
         guard self.verdict(for: item?.version) == .holds else { return .neverHolds }
         return item.map { .hasVersion($0.version) } ?? .isAbsent
@@ -85,14 +86,14 @@ struct Preconditions: Equatable {
 }
 
 extension KeyValueCommand.Condition {
-    /// A condition on a version that no key ever has.
+    /// A condition that requires a version that no key ever has.
     ///
-    /// The command changes nothing and reports the current version.
+    /// A command with this condition changes nothing and reports the current version.
     static let neverHolds = Self.hasVersion(.max)
 }
 
 extension Preconditions.Versions {
-    /// Returns whether the set contains a version.
+    /// Returns whether the set contains the given version.
     ///
     /// Weak tags match only for `If-None-Match` (RFC 9110 §8.8.3.2).
     fileprivate func include(_ version: UInt64?, evenWeakly: Bool) -> Bool {

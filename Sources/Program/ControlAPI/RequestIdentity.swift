@@ -9,12 +9,12 @@ import WireFormat
 ///
 /// See `docs/decisions/0104-an-idempotency-key-has-a-fingerprint.md`.
 struct RequestIdentity: Sendable {
-    /// A request body, and how it is compared.
+    /// A request body, and the way in which it is compared with the body of a retry.
     enum Body {
         case none
-        /// The body is compared as a JSON value if it is one, and otherwise byte by byte.
+        /// The body is compared as a JSON value if it is valid JSON, and otherwise byte by byte.
         case value([UInt8])
-        /// Each line is compared as a value.
+        /// Each line of the body is compared as a JSON value.
         case lines([UInt8])
 
         fileprivate var bytes: [UInt8] {
@@ -38,19 +38,19 @@ struct RequestIdentity: Sendable {
         }
     }
 
-    /// A digest of the header, the method and the resource.
+    /// A digest of the `Idempotency-Key` header, the method and the resource.
     let key: IdempotencyKey
 
-    /// A digest of the body and the options, which a retry must repeat.
+    /// A digest of the body and the options, which must be the same in a retry.
     let fingerprint: Digest
 
     /// The key under which earlier releases record the request.
     let legacyKey: IdempotencyKey
 
-    /// Returns nil if the request has no `Idempotency-Key`.
+    /// Computes the identity of a request, or returns nil if it has no `Idempotency-Key`.
     ///
-    /// `resource` is the route followed by the decoded parts of the path, so that their spelling does not matter. `span` is
-    /// the `ttl` or `delay` of the request in milliseconds.
+    /// `resource` is the route followed by the decoded path segments, so that differences in percent-encoding do not
+    /// matter. `span` is the request's `ttl` or `delay` in milliseconds.
     init?(_ request: Request, resource: [[UInt8]], body: Body, span: Int64? = nil) throws(Problem) {
         guard let header = try Self.header(of: request) else { return nil }
         let method = request.method.rawValue
@@ -59,9 +59,9 @@ struct RequestIdentity: Sendable {
         self.legacyKey = Self.legacyKey([header, method, request.uri.path], body: body.bytes)
     }
 
-    /// Returns the key of a submission to `path`.
+    /// Returns the idempotency key of a job submission to `path`.
     ///
-    /// The job catalog stores its fingerprint separately.
+    /// The job catalog stores the submission's fingerprint separately.
     static func submissionKey(of request: Request, path: String) throws(Problem) -> IdempotencyKey? {
         try self.header(of: request).map { self.legacyKey([$0, request.method.rawValue, path], body: []) }
     }
@@ -101,6 +101,8 @@ extension Problem {
 }
 
 extension HTTPField.Name {
+    /// The `Idempotency-Key` header.
+    ///
     /// Source: draft-ietf-httpapi-idempotency-key-header.
     static let idempotencyKey = HTTPField.Name("Idempotency-Key") ?? .eTag
 }

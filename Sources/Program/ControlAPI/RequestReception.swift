@@ -39,7 +39,7 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
     private var awaitsContinue = false
     private var deadline: Scheduled<Void>?
 
-    /// The last request of the connection, once it has arrived.
+    /// The request after which the connection is closed, or nil if it has not arrived yet.
     ///
     /// Later requests are discarded.
     private var last: LastRequest?
@@ -57,8 +57,7 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
 
     /// Creates a handler.
     ///
-    /// `bodyTime` is the timeout for receiving a request body, and `idleTime` that for an idle connection.
-    ///
+    /// `bodyTime` is the timeout for receiving a request body, and `idleTime` is the timeout for an idle connection.
     /// Neither limits how long a client may wait for a response.
     init(bodyTime: TimeAmount = .seconds(90), idleTime: TimeAmount = .seconds(90)) {
         self.bodyTime = bodyTime
@@ -245,7 +244,9 @@ private struct ConnectionFields {
         self.hasValidHost = hostCount == 1 || isOld && hostCount == 0
     }
 
-    /// Compares case-insensitively without allocating, because this runs for every request.
+    /// Compares two strings case-insensitively.
+    ///
+    /// It does not allocate, because it runs for every request.
     private static func equal(_ text: some Collection<UInt8>, _ lowercase: String) -> Bool {
         text.count == lowercase.utf8.count && text.elementsEqual(lowercase.utf8) { $0 | 0x20 == $1 }
     }

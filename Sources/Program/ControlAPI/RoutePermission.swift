@@ -5,15 +5,15 @@ import HTTPTypes
 ///
 /// A route that is not listed needs an unrestricted admin token. See `docs/decisions/0105-tokens-have-roles.md`.
 struct RoutePermission: Equatable {
-    /// The way in which a route treats a token that is limited to one program.
+    /// A route's policy for tokens that are limited to one program.
     enum Scope: Equatable {
-        /// The route reads or changes what all programs share, so the token is refused.
+        /// The route reads or changes data shared by all programs, so a token limited to one program is rejected.
         case cluster
-        /// The route reveals nothing about programs.
+        /// The route reveals nothing about programs, so a token limited to any program is accepted.
         case any
-        /// The job in the path must run the program.
+        /// The job named in the path must belong to the token's program.
         case job
-        /// The handler restricts the request to the program.
+        /// The route's handler restricts the request to the token's program.
         case program
     }
 
@@ -39,6 +39,6 @@ struct RoutePermission: Equatable {
 }
 
 extension TokenGrant {
-    /// Returns whether the token has the given role for the data that all programs share.
+    /// Returns whether the token grants the given role on data shared by all programs.
     func allowsSharedData(_ role: Role) -> Bool { self.program == nil && self.role.includes(role) }
 }

@@ -30,7 +30,7 @@ extension SpanRecorder {
 }
 
 extension Request {
-    /// The client's span, or nil if the request specifies none.
+    /// The client's trace context from the `traceparent` header, or nil if there is none.
     var traceParent: TraceContext? {
         HTTPField.Name(TraceContextKey.header).flatMap { self.headers[$0] }.flatMap { TraceContext(traceparent: $0) }
     }

@@ -1,7 +1,7 @@
 private import CommandLineTool
 public import ConnectorKit
 
-/// The `weir` program, for packages that build it with their own connectors.
+/// The entry point of the `weir` executable, for packages that build it with their own connectors.
 public enum Weir {
     /// Runs the command given on the command line, and then exits the process.
     ///

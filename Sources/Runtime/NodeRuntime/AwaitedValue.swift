@@ -1,7 +1,7 @@
 internal import Platform
 internal import Synchronization
 
-/// The result of an asynchronous operation, for a thread that is allowed to block.
+/// A bridge that lets a thread block until an asynchronous operation has produced its result.
 final class AwaitedValue<Value: Sendable>: Sendable {
     private let value = Mutex<Value?>(nil)
     private let wakeup = Wakeup()

@@ -15,7 +15,7 @@ package import ServingService
 internal import Synchronization
 package import Telemetry
 
-/// A node and its services, in `weir node` and in a program that joins a cluster.
+/// A node together with its services, as run by `weir node` or by a program that joins a cluster.
 ///
 /// ## Order of calls
 /// Start ``node``, then call ``start(as:)``. Call ``stop()`` before the node is stopped.
@@ -27,9 +27,8 @@ package final class HostedServices: Sendable {
 
         /// A function that starts the service on this node.
         ///
-        /// It may use the services that were started earlier.
-        ///
-        /// It returns nil if the service is only a state machine.
+        /// It may use the services that were started earlier. It returns nil if the service consists only of a
+        /// replicated state machine.
         let start: @Sendable (HostedServices, ReplicaID) throws -> (any NodeService)?
     }
 
@@ -53,9 +52,9 @@ package final class HostedServices: Sendable {
 
     package let node: ClusterNode
 
-    /// The store's log.
+    /// The replicated log of the transactional store.
     ///
-    /// It exists before the node starts, because the HTTP server is created with it.
+    /// It is created before the node starts, because the HTTP server's initialiser needs it.
     package let data: ClusterDataLog
     package let eventual: EventualNodeService
     private let runtime: RuntimeConfiguration
@@ -66,7 +65,7 @@ package final class HostedServices: Sendable {
 
     /// Creates the node.
     ///
-    /// `log` receives the node's own messages, and `echo` a copy of what actors print on this node.
+    /// `log` receives the node's own messages, and `echo` receives a copy of everything that actors print on this node.
     package init(
         configuration: ClusterConfiguration,
         runtime: RuntimeConfiguration,
@@ -82,9 +81,9 @@ package final class HostedServices: Sendable {
         self.echo = echo
     }
 
-    /// Starts every service.
+    /// Starts all services.
     ///
-    /// If one fails, those that have started are stopped again.
+    /// If one fails to start, those that have already started are stopped.
     package func start(as id: ReplicaID) throws(ClusterError) {
         self.traces.recorder.settle(at: "node \(id)")
         do {
@@ -110,7 +109,7 @@ package final class HostedServices: Sendable {
         self.running.withLock { $0.compactMap { $0 as? Service }.first }
     }
 
-    /// The serving service, or nil until the services have started.
+    /// The node service that hosts the services defined by programs, or nil until it has started.
     package var serving: ServingNodeService? { self.service(ServingNodeService.self) }
 
     private func startServing(as id: ReplicaID) -> ServingNodeService {

@@ -60,7 +60,8 @@ struct NodeProgramRunner: ProgramRunner {
         return LocalProgram(program, connectors: connectors, options: options, observer: observer)
     }
 
-    /// Removes the journals of all jobs that have ended, because a node may have died before it removed its own.
+    /// Removes the journals of all jobs that have ended, not only that of the given job, because a node may have
+    /// crashed before cleaning up.
     func cleanUp(after program: Program, job: UInt64) {
         guard program.isJournaled else { return }
         let others = self.data.inspect { $0.bytes.keys.compactMap { ProgramJournal.job(ofSpace: $0) } } ?? []
@@ -76,7 +77,8 @@ struct NodeProgramRunner: ProgramRunner {
     private func actors(of attempt: ProgramAttempt) -> ClusterActors {
         let node = self.node
         let replace: @Sendable (UInt64) -> Void = { job in
-            // The catalog ends a predecessor when this job has started. Until then it must be able to resume.
+            // The job catalog ends the predecessor once this job has started. Until then, the predecessor must be able
+            // to resume.
             if job != attempt.submission.predecessor { CatalogClient(node: node, job: job).cancel() }
         }
         var actors = ClusterActors(

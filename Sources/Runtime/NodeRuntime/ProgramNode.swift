@@ -29,7 +29,7 @@ package struct ProgramNodes: ClusterJoining {
     }
 }
 
-/// A node that exists as long as a program runs, and makes that program a member of the cluster.
+/// A node that runs for the lifetime of a program, and makes that program a member of the cluster.
 final class ProgramNode: ClusterMembership {
     let access: any ClusterAccess
     let data: any DataLog
@@ -45,7 +45,7 @@ final class ProgramNode: ClusterMembership {
     private static let pollMilliseconds: Int64 = 50
     private static let leavingMilliseconds: Int64 = 10_000
 
-    /// Joins the cluster, or creates it if this machine is the first seed and no other seed responds.
+    /// Joins the cluster, or bootstraps a new one if this machine is the first seed node and no other seed responds.
     init(
         _ joinParameters: JoinParameters,
         runtime: RuntimeConfiguration,
@@ -84,9 +84,9 @@ final class ProgramNode: ClusterMembership {
         self.waitUntilKnown()
     }
 
-    /// Waits until the cluster has a leader and this node appears among its members.
+    /// Waits until the cluster has a leader and this node is listed as a member.
     ///
-    /// After a timeout it returns anyway, and callers see the current state.
+    /// If the wait times out, the function returns without an error.
     private func waitUntilKnown() {
         let pause = Wakeup()
         for _ in 0..<(Self.joiningMilliseconds / Self.pollMilliseconds) {
@@ -111,7 +111,7 @@ final class ProgramNode: ClusterMembership {
         self.services.stop()
         Self.end(node)
         guard self.isTemporary else { return }
-        // A failure is harmless, because the directory is among the temporary files.
+        // A failure is harmless, because this is a temporary directory.
         try? FileManager.default.removeItem(atPath: self.directory)
     }
 
@@ -130,7 +130,7 @@ final class ProgramNode: ClusterMembership {
         return "\(folder)/weir-program-\(String(entropy.next(), radix: 36))"
     }
 
-    /// Returns the node's configuration, and throws if the node would be reachable without authentication.
+    /// Returns the node's configuration, and throws if other machines could reach the node without authentication.
     static func configuration(
         _ joinParameters: JoinParameters,
         directory: String
@@ -179,7 +179,9 @@ final class ProgramNode: ClusterMembership {
         }
     }
 
-    /// Returns the seed that this program should act as: a local address on which nothing is listening yet.
+    /// Returns the seed address on which this program should listen: a local one that is not yet in use.
+    ///
+    /// Returns nil if there is none.
     private static func ownSeed(_ joinParameters: JoinParameters) -> NodeAddress? {
         let candidates = joinParameters.seeds.filter { seed in
             (joinParameters.port == nil || joinParameters.port == seed.port)

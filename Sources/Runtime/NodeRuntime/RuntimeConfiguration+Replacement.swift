@@ -8,14 +8,15 @@ package import JobsCore
 package import ProgramRuntime
 
 extension RuntimeConfiguration {
-    /// The shape of the state of each operator, by stream.
+    /// A description of each operator's state layout, keyed by stream name and then by operator ID.
     private typealias StateShapes = [String: [String: String]]
 
     private struct UnsetParameter: Error { let message: String }
 
-    /// Returns the reason why a program cannot resume from a job's checkpoints, if that is known without running it.
+    /// Returns the reason why a program cannot resume from a job's checkpoints, or nil if no reason is found without
+    /// running the program.
     ///
-    /// It evaluates the definitions of both programs for as long as `isWanted` returns true.
+    /// The definitions of the old and new programs are evaluated for as long as `isWanted` returns true.
     package func objection(
         toReplacing job: JobCatalog.Job,
         with submission: JobSubmission,
@@ -46,8 +47,8 @@ extension RuntimeConfiguration {
         Frontend.check(SourceFile(name: submission.name, bytes: submission.source), connectors: self.checking).program
     }
 
-    /// Returns the state shapes of a program's streams, except those whose definitions depend on what the program does
-    /// at run time.
+    /// Returns the state layouts of a program's streams, omitting streams whose definitions depend on run-time
+    /// behaviour.
     private func shapes(
         of program: Program,
         _ submission: JobSubmission,

@@ -14,7 +14,9 @@ extension RuntimeConfiguration {
         return forms.contains { form in if case .defineJob = form.kind { true } else { false } } ? .batchJobs : .forms
     }
 
-    /// Returns whether a program has streams, whose state the cluster stores.
+    /// Returns whether the program defines any streams.
+    ///
+    /// The cluster stores the state of such programs.
     package func definesStream(_ program: JobSubmission) -> Bool {
         let source = SourceFile(name: program.name, bytes: program.source)
         guard let checked = Frontend.check(source, connectors: self.checking).program else { return false }
@@ -23,7 +25,7 @@ extension RuntimeConfiguration {
 
     /// Checks a program, and evaluates its definitions for as long as `isWanted` returns true.
     ///
-    /// The program determines how long this takes, so do not call it on a thread that others wait for.
+    /// The running time depends on the program, so do not call this on a latency-sensitive thread.
     package func review(
         _ submission: JobSubmission,
         isWanted: @escaping @Sendable () -> Bool

@@ -22,9 +22,9 @@ final class WorkerStoreService: NodeService {
         node.post { $0.attach(self, observing: nil, receiving: nil) }
     }
 
-    /// Publishes the relay's address.
+    /// Publishes the address of the store relay in the node's directory.
     ///
-    /// A node whose disk is full must still start, so a failure is retried later.
+    /// A failure is retried later, because a node must be able to start even if its disk is full.
     private func publish() {
         guard (try? self.relay.publish(inNodeDirectory: self.directory)) == nil else {
             return self.retryAt.withLock { $0 = nil }

@@ -11,9 +11,8 @@ package struct ConnectorCheck: ConnectorChecking {
     ///
     /// - Parameters:
     ///   - declarations: The declarations of the connectors that programs may use.
-    ///   - defaults: The names of the settings that a run would receive, used to warn about missing ones. If nil, they
-    ///     are
-    ///     unknown and no warning is given.
+    ///   - defaults: The names of the settings that a run would receive, used to warn about missing settings. If nil,
+    ///     no such warnings are issued.
     package init(_ declarations: [ConnectorDeclaration], defaults: Set<String>? = nil) {
         self.declarations = declarations
         self.defaults = defaults
@@ -42,7 +41,7 @@ package struct ConnectorCheck: ConnectorChecking {
         return unmet.map { ConnectorProblem($0, about: use.name, isWarning: true) }
     }
 
-    /// Returns the error for a connector that does not support a role.
+    /// Returns the error for a connector that does not support the given role, such as batch source or stream sink.
     private func refusal(of name: String, as role: ConnectorRole, _ named: [ConnectorDeclaration]) -> ConnectorProblem {
         let roles = named.flatMap(\.roles)
         let right = Set(self.declarations.filter { $0.roles.contains(role) }.map { "(\($0.name) …)" }).sorted()

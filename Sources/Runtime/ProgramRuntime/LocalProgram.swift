@@ -33,7 +33,7 @@ package final class LocalProgram: RunnableProgram {
         )
     }
 
-    /// Evaluates the program's forms in order.
+    /// Evaluates the program's top-level forms in order, and waits for its jobs and actors to finish.
     package func run() -> RunOutcome {
         let outcome = self.evaluate(runs: true)
         defer {
@@ -124,8 +124,9 @@ package final class LocalProgram: RunnableProgram {
         }
     }
 
-    /// Creates a simulation of each batch job of the program, and returns the reasons why other jobs cannot be
-    /// simulated.
+    /// Creates a simulation for each of the program's batch jobs.
+    ///
+    /// Also returns an explanation for each job that cannot be simulated.
     package func simulations() -> Result<(jobs: [JobSimulation], others: [String]), ProgramProblem> {
         switch self.plans() {
         case .failure(let problem): return .failure(problem)

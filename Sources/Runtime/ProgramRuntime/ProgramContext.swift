@@ -118,7 +118,7 @@ final class ProgramContext: Sendable {
 
     /// Returns the memory limit of a job.
     ///
-    /// `own` is the limit that the job itself specifies, if any.
+    /// `own` is the limit specified in the job's definition, if any.
     func memoryBytes(_ own: Int64?) -> Int64 {
         self.options.memoryBytes ?? own ?? Self.memoryStandardBytes * Int64(self.machineCount)
     }
@@ -139,9 +139,9 @@ final class ProgramContext: Sendable {
     /// The default memory limit per machine: half of the available memory.
     private static let memoryStandardBytes = max((AvailableMemory.bytes() ?? 2 << 30) / 2, 64 << 20)
 
-    /// Returns the resource limits for one record of a job.
+    /// Returns the resource limits for processing one record of a job.
     ///
-    /// They allow for all threads processing a large record at the same time.
+    /// The limits leave enough memory for all threads to process a large record at the same time.
     func recordLimits(memoryBytes: Int64) -> MachineLimits {
         let part = max(Int(memoryBytes) / (4 * self.threadCount), Self.recordMemoryMinimum)
         let standard = min(MachineLimits().memoryBytes, part)
@@ -161,7 +161,7 @@ final class ProgramContext: Sendable {
         return limits
     }
 
-    /// The minimum of the default memory limit for a record.
+    /// The lower bound on the default per-record memory limit.
     ///
     /// An explicit limit may be lower.
     private static let recordMemoryMinimum = 40 << 20
@@ -187,7 +187,7 @@ final class ProgramContext: Sendable {
 
     /// Plans and compiles a batch job.
     ///
-    /// `earlier` are the jobs that the program submitted before it.
+    /// `earlier` lists the jobs that the program submitted before this one.
     func makeDriver(
         _ definition: JobDefinition,
         id: JobID,
@@ -211,10 +211,10 @@ final class ProgramContext: Sendable {
         }
     }
 
-    /// The time that a job waits on a node's full disk before it fails, in case space is being freed.
+    /// How long a job waits for space to be freed on a node's full disk before it fails.
     private static let spaceMilliseconds: Int64 = 60_000
 
-    /// Creates a run of a compiled job, in this process or across several.
+    /// Creates the driver that runs a compiled job, either in this process or in several worker processes.
     private func makeJob(
         _ compiled: CompiledJob,
         _ definition: JobDefinition,
@@ -281,7 +281,8 @@ final class ProgramContext: Sendable {
         return InferringSource.wrapping(source, of: call, decodedBy: compiled.decode, threadCount: self.threadCount)
     }
 
-    /// Returns the input as the nodes of a cluster see it, or nil if all nodes see the same files.
+    /// Returns the job's input together with the cluster nodes that can access it, or nil if all nodes can access the
+    /// same files.
     private func locatedInput(
         of definition: JobDefinition,
         _ endpoints: WorkerEndpoints,
@@ -365,12 +366,12 @@ final class ProgramContext: Sendable {
         DiskSpillStore(disk: LocalDisk(), directory: self.spillDirectory)
     }
 
-    /// Creates the store for the keyed state of a stream that does not fit in memory.
+    /// Creates the store to which a stream spills keyed state that does not fit in memory.
     func makeColdTier() -> any ColdTier {
         RocksTier(scratch: LocalScratchSpace(), directory: self.spillDirectory)
     }
 
-    /// Removes the on-disk keyed state that killed runs have left.
+    /// Removes the on-disk keyed state left over from runs that were killed.
     func removeLeftovers() { LocalScratchSpace().removeLeftovers(in: self.spillDirectory) }
 
     var spillDirectory: String { self.options.spillDirectory ?? LocalScratchSpace.standardDirectory }
@@ -380,9 +381,9 @@ final class ProgramContext: Sendable {
 }
 
 extension JobSubmission {
-    /// Creates the submission of one job of a program that runs in this process.
+    /// Creates a cluster submission for one job of a program that runs in this process.
     ///
-    /// Its idempotency key makes retries safe.
+    /// The submission has an idempotency key, so it is safe to retry.
     init(_ job: SubmittedJob, _ source: SourceFile, _ options: RunOptions) {
         let entropy = SystemEntropy()
         self.init(

@@ -12,27 +12,30 @@ struct ProgramEvaluation: ~Copyable {
     private let program: Program
     private let forms: [TopLevelForm]
 
-    /// Whether each form needs running actors.
+    /// A flag for each form that indicates whether the actors must be running before it is evaluated.
     ///
     /// The other forms only define things that actors use.
     private let needActors: [Bool]
     private var machine: Machine<ProgramHost>
     private(set) var definitions: [ProgramDefinition] = []
 
-    /// The error of the first job that could not be planned because only the running program can define it.
+    /// The error for the first job that could not be planned because its definition depends on run-time results.
     private(set) var unplanned: ProgramProblem?
 
-    /// The number of actors and supervisors that are running, and of invariants that the simulator has received.
+    /// The number of actor and supervisor definitions that have been started.
+    ///
+    /// `knownInvariantCount` is the number of invariants that have been passed to the simulator.
     private var knownActorCount = 0
     private var knownInvariantCount = 0
 
     /// The globals that the actors' functions use, but that were undefined when the actors started.
     private var lackedGlobals: Set<String> = []
 
-    /// Other globals that were undefined then, and that the actors need if they turn out to be functions.
+    /// Additional globals that were undefined when the actors started, and that the actors need only if they are later
+    /// defined as functions.
     private var passedGlobals: Set<String> = []
 
-    /// Whether one of those globals has been defined since.
+    /// Whether any global that the actors need has been defined since they started.
     private var hasNewGlobals = false
 
     /// Whether the program submits its jobs explicitly.
@@ -91,7 +94,7 @@ struct ProgramEvaluation: ~Copyable {
         try self.usingData { host throws(EvaluationError.Code) in try host.context.flushData() }
     }
 
-    /// Runs a store operation that belongs to no form.
+    /// Runs a store operation that is not associated with any top-level form.
     private mutating func usingData(
         _ body: (inout ProgramHost) throws(EvaluationError.Code) -> Void
     ) throws(ProgramProblem) {
@@ -193,9 +196,9 @@ struct ProgramEvaluation: ~Copyable {
         }
     }
 
-    /// Submits the job of a program that defines exactly one job and contains no submission.
+    /// Submits the job implicitly if the program defines exactly one job and contains no call that submits a job.
     ///
-    /// A program that submits jobs explicitly is left alone, even if it submitted none.
+    /// Does nothing if the program contains such a call, even if it was never executed.
     mutating func submitOnlyJob() throws(ProgramProblem) {
         guard !self.submitsJobs, !self.context.hasSubmitted, !self.context.wasCancelled, !self.context.isSimulated
         else { return }
@@ -211,7 +214,7 @@ struct ProgramEvaluation: ~Copyable {
 
     private static let pollMilliseconds: Int64 = 250
 
-    /// Handles events for as long as the program may be notified of membership changes or changes to maps.
+    /// Runs the event loop for as long as the program may still be notified of membership changes or map changes.
     mutating func serve() throws(ProgramProblem) {
         guard !self.machine.host.cluster.forms.hooks.isEmpty || !self.machine.host.data.watches.isEmpty else { return }
         while !self.context.wasCancelled {

@@ -4,9 +4,11 @@ package import FluentSyntax
 internal import JobPlan
 internal import Platform
 
-/// Functions that load the time zones that a program needs from the machine that runs it.
+/// Functions that load the time zones that a program needs from the local time zone database.
 package enum ProgramTimeZones {
-    /// The maximum number of strings that are tried as zone names, about as many as fit in a submitted program.
+    /// The maximum number of strings that are tried as time zone names.
+    ///
+    /// It is roughly the number of strings that fit in a submitted program.
     private static let countLimit = 200_000
 
     /// Loads the zones that a program may use: those that appear in its source or in its parameters.
@@ -25,7 +27,7 @@ package enum ProgramTimeZones {
         return TimeZones(data: data)
     }
 
-    /// Returns the errors in the zones that a program names.
+    /// Returns an error for each time zone named in the program that is unknown or cannot be read.
     package static func problems(in program: Program) -> [Diagnostic] {
         program.timeZoneNames.written.compactMap { name, range in
             guard TimeZones.offset(of: name) == nil else { return nil }

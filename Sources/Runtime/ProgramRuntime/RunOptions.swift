@@ -23,17 +23,19 @@ package struct RunOptions: Sendable {
     /// The memory that each table of a job may use before it spills, or nil for its share of the job's memory.
     package var tableBytes: Int64?
 
-    /// The sink tickets of earlier runs of the program.
+    /// The tickets that identify the output written by earlier runs of the program.
     ///
-    /// This run may overwrite their output.
+    /// This run may overwrite that output.
     package var ownOutputs: Set<String> = []
 
-    /// Whether kernels are used.
+    /// Whether lambdas may be compiled to kernels.
     ///
     /// If false, all lambdas run on the virtual machine.
     package var kernelsEnabled = true
 
-    /// The maximum number of steps and bytes for processing one record.
+    /// The maximum number of evaluation steps for processing one record.
+    ///
+    /// `recordMemoryBytes` is the corresponding memory limit.
     package var recordSteps = 100_000_000
     package var recordMemoryBytes: Int?
 
@@ -47,44 +49,50 @@ package struct RunOptions: Sendable {
     /// one.
     package var access: (any ClusterAccess)?
 
-    /// The transactional store of that cluster, or nil if the program has its own.
+    /// The transactional store of the program's cluster, or nil if the program has a local store.
     package var data: (any DataLog)?
 
     /// The services of the node that the program runs on, or nil if it does not run on a node.
     package var serving: ServingNodeService?
 
-    /// Whether a service without `:tls` may listen beyond the loopback interface, if the program has no node.
+    /// Whether a service without `:tls` may listen on non-loopback interfaces when the program does not run on a node.
     package var allowsInsecureServices = false
 
-    /// The store that jobs use in a worker process of a node, and the cluster job that the worker belongs to.
+    /// The transactional store that jobs use if this is a worker process of a node.
+    ///
+    /// `clusterJob` is the job that the worker belongs to.
     package var jobData: (any DataLog)?
     package var clusterJob: UInt64?
 
-    /// The eventually consistent data of that cluster, or nil if the program has its own.
+    /// The eventually consistent store of the program's cluster, or nil if the program has a local store.
     package var eventual: (any EventualStore)?
 
-    /// Whether the program's jobs run on that cluster instead of in this process.
+    /// Whether the program's jobs run on its cluster instead of in this process.
     package var submitsJobs = false
 
-    /// The means by which the program joins a cluster, or nil if it already runs on one.
+    /// The interface through which the program joins a cluster, or nil if it already runs on one.
     package var joining: (any ClusterJoining)?
 
-    /// The sources of time and of random identifiers for the program's top level.
+    /// The clock for the program's top-level code.
+    ///
+    /// `entropy` is its source of random identifiers.
     package var clock: any WallClock = SystemWallClock()
     package var entropy: any Entropy = SystemEntropy()
 
     /// The location where the program's actors run.
     package var actors = ActorHome.process
 
-    /// Whether a program that is not a cluster job replaces the job that runs another version of its actors.
+    /// Whether to replace a cluster job that runs another version of the program's actors.
+    ///
+    /// This applies only if the program is not itself a cluster job.
     package var replacesActors = false
 
     /// The single job to run, or nil to run the whole program.
     package var only: SubmittedJob?
 
-    /// The source of the streams to run instead of the program's forms.
+    /// The feed of streams to run instead of evaluating the program's forms.
     ///
-    /// It is set in the worker of a job whose manager evaluates the forms.
+    /// It is set in a worker process if the job's manager evaluates the forms.
     var streamFeed: StreamFeed?
 
     /// Whether the values of top-level forms are printed.
@@ -108,13 +116,15 @@ package struct StreamingOptions: Sendable {
     /// The directory for checkpoints, with a subdirectory for each stream, or nil to take no checkpoints.
     package var stateDirectory: String?
 
-    /// The timeout of a checkpoint, and the minimum pause between checkpoints, in milliseconds.
+    /// The checkpoint timeout in milliseconds.
+    ///
+    /// `minimumPause` is the minimum pause between checkpoints.
     package var checkpointTimeout: Int64 = 600_000
     package var minimumPause: Int64 = 0
 
-    /// The milliseconds after which a checkpoint overtakes in-flight records between stages.
+    /// The alignment timeout in milliseconds, after which a checkpoint overtakes in-flight records between stages.
     ///
-    /// `Int64.max` means never.
+    /// `Int64.max` disables unaligned checkpoints.
     package var alignmentTimeout: Int64 = 10_000
 
     /// A function that is called when a checkpoint is on disk, and returns when the checkpoint is committed.

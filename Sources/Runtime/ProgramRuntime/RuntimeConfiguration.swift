@@ -8,7 +8,7 @@ package struct RuntimeConfiguration: Sendable {
     package var connectors: @Sendable (_ parameters: [String: String]) -> any ConnectorResolver
     package var checking: any ConnectorChecking & Sendable
 
-    /// Whether a service without `:tls` may listen beyond the loopback interface.
+    /// Whether a service without `:tls` may listen on non-loopback interfaces.
     package var allowsInsecureServices = false
 
     package init(

@@ -12,7 +12,7 @@ struct ClusterCommand: ParsableCommand {
     )
 }
 
-/// `weir cluster init`.
+/// The command `weir cluster init`, which creates a single-node cluster and its credentials.
 struct InitializeClusterCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "init",
@@ -59,7 +59,7 @@ struct InitializeClusterCommand: ToolCommand {
     }
 }
 
-/// `weir cluster token`.
+/// The command `weir cluster token`, which issues a join token.
 struct MakeJoinTokenCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "token",

@@ -8,7 +8,7 @@ import Foundation
 import Platform
 import Synchronization
 
-/// `weir data export SPACE`.
+/// The command `weir data export SPACE`, which prints a map or a queue as JSON lines.
 struct ExportDataCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "export",
@@ -67,7 +67,7 @@ struct ExportDataCommand: ToolCommand {
     }
 }
 
-/// `weir data save FILE`.
+/// The command `weir data save FILE`, which writes a backup of all program data.
 struct SaveDataCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "save",
@@ -106,7 +106,7 @@ struct SaveDataCommand: ToolCommand {
     }
 }
 
-/// Operations on spaces that several data commands share.
+/// Helpers that the `weir data` subcommands share to validate and download key spaces (maps, queues and so on).
 enum DataSpace {
     /// The timeout for a transfer, which is long because snapshots can be large.
     private static let seconds: Int64 = 86_400
@@ -120,9 +120,9 @@ enum DataSpace {
         }
     }
 
-    /// Streams a response body to `take`.
+    /// Sends a GET request and streams the response body to `take`.
     ///
-    /// Returns the problem, or nil on success.
+    /// Returns the error, or nil on success.
     static func receive(
         _ path: String,
         from address: ServerAddress,

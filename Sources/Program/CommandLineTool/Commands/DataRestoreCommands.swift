@@ -6,7 +6,7 @@ import Environment
 import Foundation
 import Platform
 
-/// `weir data import SPACE FILE`.
+/// The command `weir data import SPACE FILE`, which adds JSON lines to a map or a queue.
 struct ImportDataCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "import",
@@ -50,7 +50,7 @@ struct ImportDataCommand: ToolCommand {
     }
 }
 
-/// `weir data restore FILE`.
+/// The command `weir data restore FILE`, which restores a backup that `weir data save` wrote.
 struct RestoreDataCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
@@ -103,7 +103,7 @@ struct RestoreDataCommand: ToolCommand {
         return .done
     }
 
-    /// Returns the spaces in the file, or nil if the file is incomplete.
+    /// Returns the names of the key spaces in the backup file, or nil if the file is incomplete.
     private func spaces() throws(EnvironmentError) -> [String]? {
         var lines = try LineFile(self.file, lineLimit: SnapshotSender.lineLimit)
         guard let first = try lines.next(), let head = try? JSONDecoder().decode(Head.self, from: Data(first)) else {
@@ -118,9 +118,11 @@ struct RestoreDataCommand: ToolCommand {
     }
 }
 
-/// A sender that uploads the lines of a snapshot to a cluster in batches, each exactly once.
+/// An uploader that sends the lines of a snapshot to a cluster in batches.
+///
+/// Each batch is applied exactly once.
 struct SnapshotSender {
-    /// The maximum line length, which allows for a value and its key in base64.
+    /// The maximum line length in bytes, which is enough for a base64-encoded key and value.
     static let lineLimit = 2 << 20
     private static let partBytes = 4 << 20
     private static let partLines = 1_000

@@ -3,7 +3,7 @@ import Environment
 import JobManagement
 import Platform
 
-/// Waits until a job has passed its deployment checks and has registered its actors and services.
+/// A poller that waits until a job has passed its deployment checks and has registered its actors and services.
 struct DeploymentWait {
     let id: String
     let options: ServerOptions
@@ -11,10 +11,12 @@ struct DeploymentWait {
 
     private static let timeoutSeconds: Int64 = 30
 
-    /// The time for which the command waits for a deployed job to reach an external system, which may still reject it.
+    /// How long the command waits for a deployed job to connect to an external system, which may still reject the job.
     private static let outsideTimeout = Duration.seconds(2)
 
-    /// The range of the polling interval, which doubles after each request.
+    /// The minimum and maximum polling interval.
+    ///
+    /// The interval doubles after each request.
     private static let pollMilliseconds: ClosedRange<Int64> = 10...160
 
     func run() -> CommandStatus {

@@ -3,14 +3,16 @@ import Environment
 import JobExecution
 import Platform
 
-/// Waits until a job has taken over the streams of the job that it replaces, or has failed to.
+/// A poller that waits until a job has taken over the streams of the job that it replaces, or until the handover fails.
 struct HandoverWait {
     let id: String
     let predecessor: String
     let options: ServerOptions
     let console: Console
 
-    /// The timeout, which exceeds the time that one stream may take to stop and another to start.
+    /// The handover timeout.
+    ///
+    /// It is longer than the time allowed for the old stream to stop and the new one to start.
     private static let timeout = Duration.seconds(300)
     private static let pollMilliseconds: Int64 = 200
 

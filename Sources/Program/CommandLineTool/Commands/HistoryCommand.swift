@@ -4,7 +4,8 @@ import JobPlan
 import Platform
 import WireFormat
 
-/// `weir history FILE`, which checks the consistency of the operations that clients of a replicated store observed.
+/// The command `weir history FILE`, which checks a recorded history of client operations on a replicated store for
+/// consistency.
 struct HistoryCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "history",

@@ -58,6 +58,6 @@ struct JobCommand: ToolCommand {
 }
 
 extension JobDocument {
-    /// A human-readable report as of the current time.
+    /// A human-readable report of the job's current status.
     var report: JobDocumentReport { JobDocumentReport(job: self, now: SystemWallClock().millisecondsSince1970) }
 }

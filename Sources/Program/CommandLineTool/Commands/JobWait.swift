@@ -4,15 +4,15 @@ import Environment
 private import Glibc
 import Platform
 
-/// A wait for the end of a job, during which its progress is shown.
+/// A poller that waits for a job to end and shows its progress in the meantime.
 struct JobWait {
     let id: String
     let options: ServerOptions
     let console: Console
 
-    /// The time for which the node may be unreachable before the wait fails.
+    /// How long the node may be unreachable before the wait fails.
     ///
-    /// Other nodes continue the job, or this node resumes it when it returns.
+    /// The job survives an outage: other nodes continue it, or the same node resumes it after recovering.
     private static let absenceLimit = Duration.seconds(120)
     private static let pauseMilliseconds: Int64 = 500
 
@@ -21,9 +21,9 @@ struct JobWait {
     /// A bar is updated every second.
     private static let noteInterval = Duration.seconds(30)
 
-    /// Waits for the job.
+    /// Waits for the job to end.
     ///
-    /// Connection failures are retried only after the node has responded once, or if `hasResponded` is true.
+    /// Connection failures are retried only if the node has responded at least once, or if `hasResponded` is true.
     func run(hasResponded: Bool = false) -> CommandStatus {
         // Without the signal handler, Ctrl-C still ends the wait but prints no message.
         let watch = try? TerminationWatch { [console, id] signal in

@@ -180,7 +180,7 @@ struct NodeCommand: ToolCommand {
         }
     }
 
-    /// The runtime configuration, which gives programs the connectors of this build.
+    /// The runtime configuration, which makes this build's connectors available to programs.
     static var runtime: RuntimeConfiguration {
         RuntimeConfiguration(
             connectors: { ConnectorCatalog(defaults: ConnectorDefaults.values($0), isForSubmittedProgram: true) },

@@ -114,7 +114,7 @@ struct RunCommand: ToolCommand {
         }
     }
 
-    /// The run options from the command line.
+    /// The run options that the command line specifies.
     var options: RunOptions {
         var options = self.program.runOptions
         options.settings.overwritesOutput = self.overwrite

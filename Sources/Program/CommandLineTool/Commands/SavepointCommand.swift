@@ -6,7 +6,7 @@ import Platform
 import ProgramRuntime
 import Storage
 
-/// `weir savepoint ORIGIN TARGET`.
+/// The command `weir savepoint ORIGIN TARGET`, which copies a stream's latest checkpoint to a separate directory.
 struct SavepointCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "savepoint",
@@ -26,9 +26,10 @@ struct SavepointCommand: ToolCommand {
             """
     )
 
-    /// The maximum number of copy attempts.
+    /// The maximum number of attempts to copy a checkpoint.
     ///
-    /// A stream that deletes its checkpoint during every attempt retains too few checkpoints to be copied.
+    /// An attempt fails if the running stream deletes the checkpoint during the copy. If all attempts fail, the stream
+    /// retains too few checkpoints.
     private static let attemptLimit = 5
 
     @Argument(
@@ -52,7 +53,7 @@ struct SavepointCommand: ToolCommand {
     }
 
     private func copyJob(_ console: Console) -> CommandStatus {
-        // Strings always encode.
+        // Encoding strings cannot fail.
         guard let body = try? JSONEncoder().encode(["directory": self.target]) else { return .refused }
         let path = "/v1/jobs/\(self.origin)/savepoint"
         switch self.options.ask(

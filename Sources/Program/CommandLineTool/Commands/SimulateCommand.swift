@@ -155,7 +155,9 @@ extension JobSimulation.Trial {
         self.outcome.summary.state == .finished && (self.difference.isEmpty || self.difference.isRounding)
     }
 
-    /// The maximum number of missing lines, and of surplus lines, that are shown.
+    /// The maximum number of missing lines to show.
+    ///
+    /// The same limit applies to unexpected lines.
     private static let shownCount = 3
 
     fileprivate var text: String {

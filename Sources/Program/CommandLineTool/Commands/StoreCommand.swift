@@ -37,7 +37,7 @@ extension DataSizesDocument {
     }
 }
 
-/// `weir data list`.
+/// The command `weir data list`, which lists the key spaces and their sizes.
 struct ListSpacesCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
@@ -60,7 +60,7 @@ struct ListSpacesCommand: ToolCommand {
     }
 }
 
-/// `weir data remove SPACE…`.
+/// The command `weir data remove SPACE…`, which deletes all data in the given key spaces.
 struct RemoveDataCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove",

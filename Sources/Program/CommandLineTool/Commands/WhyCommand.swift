@@ -94,9 +94,11 @@ struct WhyCommand: ToolCommand {
         }
     }
 
-    /// Describes the services, health checks and circuit breakers of some jobs; returns false if there are none.
+    /// Shows the services, health checks and circuit breakers of the jobs that `jobs` selects.
+    ///
+    /// Returns false if there are none.
     private func showServices(_ jobs: (ServicesReport) -> Set<String>, _ console: Console) -> Bool {
-        // A node of an older version has no such route.
+        // Nodes that run an older version do not have this endpoint.
         guard let (document, text) = try? self.options.reply(.get, "/v1/services", as: ServicesDocument.self) else {
             return false
         }
@@ -128,7 +130,8 @@ struct WhyCommand: ToolCommand {
         }
     }
 
-    /// Returns the stream status in this directory, or else the statuses in its subdirectories.
+    /// Returns the stream status stored in the given directory or, if there is none, the statuses stored in its
+    /// subdirectories.
     private func statuses() throws(EnvironmentError) -> [StreamStatus] {
         let disk = LocalDisk()
         if let own = try StatusFile(disk: disk, directory: self.place).read() { return [own] }

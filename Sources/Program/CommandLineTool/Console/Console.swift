@@ -1,8 +1,8 @@
 import Synchronization
 
-/// The ordered output of a command.
+/// The console through which a command writes all of its output, in order.
 ///
-/// It keeps results, notes and progress bars from overwriting each other if they share a terminal.
+/// It prevents results, messages and progress bars from overwriting each other if they share a terminal.
 ///
 /// Isolation: all methods are thread-safe.
 final class Console: Sendable {
@@ -34,18 +34,20 @@ final class Console: Sendable {
 
     var columnCount: Int { self.shape.columnCount }
 
-    /// Whether notes may be coloured.
+    /// Whether messages on standard error may be coloured.
     var usesColor: Bool { self.shape.usesColor }
 
-    /// Reserves standard output for this console from now on.
+    /// Reserves standard output for the results that this console writes.
+    ///
+    /// Any other output is redirected to standard error from then on.
     func reserveResults() { self.streams.reserveResults() }
 
     /// Whether results are written to a terminal.
     var showsResults: Bool { self.shape.isResultsTerminal }
 
-    /// The first error on standard output.
+    /// The first error that occurred while writing to standard output.
     ///
-    /// Nothing more is written there after an error.
+    /// All later results are discarded.
     var outputFailure: OutputFailure? { self.state.withLock { $0.outputFailure } }
 
     /// Writes a line of results.
@@ -55,7 +57,9 @@ final class Console: Sendable {
         self.write(line: Array((self.shape.isResultsTerminal ? PlainText.lines(line) : line).utf8))
     }
 
-    /// Writes complete lines like ``write(_:)``, or nothing if the text is empty.
+    /// Writes complete lines like ``write(_:)``.
+    ///
+    /// Does nothing if the text is empty.
     func write(text: String) {
         guard !text.isEmpty else { return }
         let bytes = Array((self.shape.isResultsTerminal ? PlainText.lines(text) : text).utf8)

@@ -9,7 +9,7 @@ struct MarkedText: Hashable, Sendable {
 
     init(_ text: String = "") { self.add(text) }
 
-    /// Appends the lines of a string, if it has any.
+    /// Splits the given string into lines and appends them.
     mutating func add(_ text: String, isProblem: Bool = false) {
         self.lines += PlainText.lines(text).split(separator: "\n", omittingEmptySubsequences: false)
             .map { Line(text: String($0), isProblem: isProblem) }

@@ -1,6 +1,6 @@
 /// Functions that make untrusted text safe for a terminal by escaping control characters, as in `\u{1b}`.
 enum PlainText {
-    /// Escapes all control characters, including newlines, so that a name cannot pose as another line of a list.
+    /// Escapes all control characters, including newlines, so that a name cannot inject an extra line into a list.
     static func line(_ text: String) -> String { self.cleaned(text) { _ in false } }
 
     /// Escapes control characters except newlines and tabs.

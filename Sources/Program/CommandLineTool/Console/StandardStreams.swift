@@ -42,7 +42,7 @@ struct StandardStreams: OutputStreams {
     }
 }
 
-/// The terminals of this process.
+/// The properties of the terminals that this process's standard output and standard error are connected to.
 struct StandardShape: ConsoleShape {
     let isResultsTerminal = Terminal.standardOutput().isTerminal
     let isNotesTerminal = Terminal.standardError().isTerminal

@@ -3,7 +3,7 @@ import FluentSyntax
 import JobPlan
 import ProgramRuntime
 
-/// A program that has been read and has passed the checks.
+/// A program that has been read and has passed the static checks.
 struct CheckedFile: Sendable {
     let source: SourceFile
     let program: Program
@@ -39,7 +39,9 @@ struct CheckedFile: Sendable {
         return CheckedFile(source: source, program: program, warnings: report)
     }
 
-    /// Bundles the imports of a program and checks it; the diagnostics refer to the returned text.
+    /// Bundles a program with its imports and checks the result.
+    ///
+    /// The diagnostics refer to the returned source text.
     static func bundleAndCheck(
         _ main: SourceFile,
         defaults: [String: String]? = nil,
@@ -53,9 +55,8 @@ struct CheckedFile: Sendable {
 
     /// Checks a program, including its calls to the connectors of this build.
     ///
-    /// `defaults` are the connector settings that a run would receive, and are used to warn about missing settings. If
-    /// it is
-    /// nil, the run itself reports them.
+    /// `defaults` holds the connector settings that a run would receive, and is used to warn about missing settings. If
+    /// it is nil, missing settings are reported only at run time.
     static func check(
         _ source: SourceFile,
         defaults: [String: String]? = nil,

@@ -13,7 +13,8 @@ enum FileReplacement {
     static func write(_ bytes: [UInt8], to path: String) throws(ProgramFileError) {
         let target = PathCalls.real(path) ?? path
         guard let mode = PathCalls.permissions(target) else { throw ProgramFileError(.last("access '\(path)'")) }
-        // The process ID keeps concurrent processes apart. A file left by a killed process is overwritten.
+        // The process ID makes the name unique among concurrent processes. A file left by a killed process is
+        // overwritten.
         let temporary = "\(target).weir-\(getpid())"
         let flags = O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW
         let descriptor = PathCalls.open(temporary, flags, 0o600)

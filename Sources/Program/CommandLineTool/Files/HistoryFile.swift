@@ -15,7 +15,7 @@ struct HistoryFile: ~Copyable {
         case transactions
         case queues
 
-        /// The end of a sentence that states that `f` is none of this form's functions.
+        /// The end of a message stating that the field `f` names no operation of this kind of history.
         var functions: String {
             switch self {
             case .registers: "is neither \"read\" nor \"write\" nor \"cas\""
@@ -39,7 +39,7 @@ struct HistoryFile: ~Copyable {
     private(set) var transactions = TransactionHistoryReader()
     private(set) var queues = QueueHistoryReader()
 
-    /// The number of lines that were skipped because their operation is not checked.
+    /// The number of lines that were skipped because the checker does not support their operation.
     private(set) var skippedCount = 0
 
     var form: Form { self.knownForm ?? .registers }
@@ -93,7 +93,7 @@ extension HistoryLine.Function {
     }
 }
 
-/// The processes of a history and the operation for which each awaits a response.
+/// A table of the client processes in a history and their pending operations.
 struct WaitingProcesses {
     /// The JSON text that identifies each process.
     private(set) var names = ValueNumbers()
@@ -101,7 +101,7 @@ struct WaitingProcesses {
     /// The number of the pending operation of each process.
     private var requests: [Int: Int] = [:]
 
-    /// Records an invocation.
+    /// Records an invocation and returns the number of the invoking process.
     ///
     /// If the process already has a pending operation, the outcome of that operation remains unknown.
     mutating func ask(_ request: Int, _ line: HistoryLine) throws(HistoryFileError) -> Int {
@@ -110,7 +110,7 @@ struct WaitingProcesses {
         return process
     }
 
-    /// Removes and returns the pending operation of the line's process.
+    /// Removes and returns the pending operation of the process that the given line names.
     mutating func reply(_ line: HistoryLine) throws(HistoryFileError) -> Int {
         let process = try self.number(of: line)
         guard let request = self.requests.removeValue(forKey: process) else {

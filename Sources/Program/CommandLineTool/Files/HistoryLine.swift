@@ -8,7 +8,7 @@ struct HistoryFileError: Error, Hashable, Sendable, CustomStringConvertible {
     var description: String { "line \(self.line): \(self.reason)" }
 }
 
-/// The relevant fields of a line of a history.
+/// A parsed line of a history file.
 ///
 /// Its values are valid only while the line is being processed.
 struct HistoryLine {
@@ -36,7 +36,7 @@ struct HistoryLine {
     let key: Value
     let value: Value
 
-    /// Parses a line, or returns nil if its function is not one that is checked.
+    /// Parses a line, or returns nil if the checker does not support its operation.
     init?(_ object: Value, number: Int) throws(HistoryFileError) {
         guard object.has(.map) else { throw HistoryFileError(line: number, reason: "expected an object") }
         var (process, event, function): (Value?, Value?, Value?)

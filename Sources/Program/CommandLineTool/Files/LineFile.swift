@@ -3,7 +3,7 @@ private import Glibc
 import PathCalls
 import Platform
 
-/// A reader that reads the lines of a file sequentially, one block at a time.
+/// A buffered reader that returns the lines of a file in order.
 struct LineFile: ~Copyable {
     private static let blockBytes = 256 << 10
 

@@ -6,15 +6,15 @@ import Platform
 
 /// Functions that read the program files specified by users.
 enum ProgramFile {
-    /// The maximum size of a program.
+    /// The maximum size of a program file, in bytes.
     ///
-    /// Programs are written by hand, so a larger file is not a program.
+    /// Programs are written by hand, so a larger file is assumed to be something else.
     static let bytesLimit = 16 << 20
 
     /// The path that denotes standard input.
     static let standardInput = "-"
 
-    /// Reads the program at a path, or from ``standardInput``.
+    /// Reads the program at the given path, or from standard input if the path is ``standardInput``.
     static func read(_ path: String) throws(ProgramFileError) -> SourceFile {
         let isStandardInput = path == self.standardInput
         let descriptor = isStandardInput ? STDIN_FILENO : PathCalls.open(path, O_RDONLY | O_CLOEXEC)
@@ -28,9 +28,9 @@ enum ProgramFile {
         return SourceFile(name: name, bytes: bytes)
     }
 
-    /// The number of leading bytes that are searched for a zero byte.
+    /// The number of leading bytes that are searched for a zero byte to detect a binary file.
     ///
-    /// Text contains none, and binary files usually have one near the start.
+    /// Text files contain no zero bytes, whereas binary files usually have one near the start.
     private static let sampleBytes = 8 << 10
 
     private static func read(_ descriptor: Int32, name: String) throws(ProgramFileError) -> [UInt8] {

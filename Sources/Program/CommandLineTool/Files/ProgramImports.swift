@@ -5,9 +5,9 @@ import Platform
 
 /// Functions that read the files that a program imports.
 enum ProgramImports {
-    /// Returns the program with its imports bundled, or the errors that prevent that.
+    /// Returns the program bundled with its imports, or the errors if bundling fails.
     ///
-    /// The imports of a program that is not a regular file, such as standard input, are relative to the working
+    /// If the program is not a regular file (standard input, for example), its imports are resolved against the working
     /// directory.
     static func bundle(_ source: SourceFile) -> Result<SourceFile, ImportBundler.Failure> {
         let identity = PathCalls.isRegularFile(source.name) ? PathCalls.real(source.name) : nil
@@ -23,7 +23,8 @@ enum ProgramImports {
 
     /// Loads an imported file.
     ///
-    /// A file is identified by its real path, so an importer that is a symbolic link is resolved first.
+    /// Files are identified by their real paths. If the importing file is a symbolic link, the import is resolved
+    /// relative to the link's target.
     private static func load(
         _ path: String,
         _ importer: ImportBundler.File,

@@ -11,7 +11,7 @@ struct QueueHistoryReader {
     private(set) var values = ValueCodes()
     private(set) var processes = WaitingProcesses()
 
-    /// The operations so far, with nil for each one that failed.
+    /// The operations read so far, with nil in place of each failed operation.
     private var recorded: [QueueOperation?] = []
 
     /// The line on which each value of each queue was first enqueued.
@@ -19,7 +19,7 @@ struct QueueHistoryReader {
 
     /// The operations in order of invocation.
     ///
-    /// Their times are line numbers.
+    /// Line numbers serve as their timestamps.
     var operations: [QueueOperation] { self.recorded.compactMap(\.self) }
 
     mutating func take(_ line: HistoryLine) throws(HistoryFileError) {

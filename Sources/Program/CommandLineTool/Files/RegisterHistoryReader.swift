@@ -6,19 +6,19 @@ import Linearizability
 /// The value of a `read` or `write` is the value read or written, and that of a `cas` is `[expected, new]`. A key that
 /// was never written has the value null.
 struct RegisterHistoryReader {
-    /// The numbered values.
+    /// The table that assigns a number to each value.
     ///
-    /// Number 0 is null.
+    /// Number 0 represents null.
     private(set) var values = ValueNumbers(["null"])
     private(set) var keys = ValueNumbers()
     private(set) var processes = WaitingProcesses()
 
-    /// The operations so far, with nil for each one that failed.
+    /// The operations read so far, with nil in place of each failed operation.
     private var recorded: [HistoryOperation?] = []
 
     /// The operations in order of invocation.
     ///
-    /// Their times are line numbers.
+    /// Line numbers serve as their timestamps.
     var operations: [HistoryOperation] { self.recorded.compactMap(\.self) }
 
     mutating func take(_ line: HistoryLine) throws(HistoryFileError) {
@@ -103,7 +103,7 @@ extension HistoryOperation.Action {
         }
     }
 
-    /// Returns the value of a modifying operation as it appears in the history, or nil for a read.
+    /// Returns the value of a write or compare-and-set as it appears in the history, or nil for a read.
     fileprivate func writtenText(_ values: ValueNumbers) -> String? {
         switch self {
         case .read: nil

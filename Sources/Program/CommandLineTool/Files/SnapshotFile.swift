@@ -3,7 +3,7 @@ import Foundation
 import Platform
 import Synchronization
 
-/// A file that receives a snapshot of the store.
+/// A file to which a snapshot of the store is downloaded.
 ///
 /// It has a temporary name until it is complete.
 ///
@@ -64,7 +64,7 @@ final class SnapshotFile: Sendable {
     func discard() { try? self.disk.remove(self.temporaryPath) }
 }
 
-/// The last line of a snapshot: `{"end":12}`.
+/// The end marker of a snapshot: a last line such as `{"end":12}` that holds the number of entries.
 enum SnapshotEnd {
     /// Returns the entry count from the end marker, or nil if the bytes do not end with one.
     static func count(in bytes: [UInt8]) -> Int? {

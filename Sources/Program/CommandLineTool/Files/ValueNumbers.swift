@@ -13,15 +13,13 @@ struct ValueNumbers {
     /// The key of a string is a quote followed by its bytes.
     private var others: [[UInt8]: Int]
 
-    /// Creates a table whose first values have the JSON text in `words`.
-    ///
-    /// They must be neither integers nor strings.
+    /// Creates a table that initially contains the given JSON texts, which must be neither integers nor strings.
     init(_ words: [String] = []) {
         self.texts = words
         self.others = Dictionary(words.enumerated().map { (Array($0.element.utf8), $0.offset) }) { first, _ in first }
     }
 
-    /// Returns the number of a value, and assigns one if the value is new.
+    /// Returns the number assigned to the given value, assigning the next free number if the value is new.
     mutating func number(of value: Value, _ line: HistoryLine) throws(HistoryFileError) -> Int {
         if value.has(.integer) {
             if let known = self.integers[value.integer] { return known }
@@ -41,7 +39,7 @@ struct ValueNumbers {
 
 /// An encoding of JSON values as integers.
 ///
-/// Most integers encode themselves, and all other values get codes below that range.
+/// Most integers are encoded as themselves, and all other values are assigned codes below that range.
 struct ValueCodes {
     private static let firstInteger = Int64.min + (1 << 32)
 

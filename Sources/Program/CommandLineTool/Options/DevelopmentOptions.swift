@@ -4,7 +4,7 @@ import ConnectorCatalog
 import ConnectorKit
 import ProgramRuntime
 
-/// The options that give `weir run` its own development broker.
+/// The options with which `weir run` starts an embedded Kafka broker for development.
 struct DevelopmentOptions: ParsableArguments {
     @Flag(help: "Start a development broker for this run (in memory, at least once), and use it as kafka.brokers.")
     var devBroker = false
@@ -30,7 +30,7 @@ struct DevelopmentOptions: ParsableArguments {
         (self.devBroker ? ["--dev-broker"] : []) + (self.fill.isEmpty ? [] : ["--fill"])
     }
 
-    /// Starts and fills the broker, and configures the run to use it.
+    /// Starts the broker, loads the `--fill` files into its topics, and configures the run to use it.
     ///
     /// - Returns: A handle that keeps the broker running, or nil if no broker was requested.
     func start(_ options: inout RunOptions, _ console: Console) throws(ConnectorError) -> DevelopmentRun? {

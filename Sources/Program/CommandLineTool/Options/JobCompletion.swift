@@ -16,7 +16,7 @@ enum JobCompletion {
 
     /// The request timeout.
     ///
-    /// With a longer one, the shell would appear to hang.
+    /// It is short so that the shell does not appear to hang.
     private static let seconds: Int64 = 2
 
     /// The maximum number of completions.

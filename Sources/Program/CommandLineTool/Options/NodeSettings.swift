@@ -42,7 +42,7 @@ struct NodeSettings {
     static let fileOption = "config"
     private static let variablePrefix = "WEIR_NODE_"
 
-    /// The suffix of the variable whose value the systemd unit passes on the command line.
+    /// The suffix of the environment variable that holds extra command-line arguments for the systemd unit.
     private static let argumentsVariable = "OPTIONS"
     private static let fileBytesLimit = 1 << 20
 
@@ -78,9 +78,9 @@ struct NodeSettings {
         self.variablePrefix + option.uppercased().replacing("-", with: "_")
     }
 
-    /// Returns warnings for variables that look like node options but match none.
+    /// Returns a warning for each environment variable that has the prefix of a node option but matches no option.
     ///
-    /// They are not errors, because other software may have set them.
+    /// Such variables are not errors, because other software may have set them.
     static func notes(on variables: [String: String]) -> [String] {
         let known =
             NodeOption.all.map { self.name(ofVariable: $0.name) } + [self.variablePrefix + self.argumentsVariable]
@@ -109,7 +109,7 @@ struct NodeSettings {
 
     // MARK: The file
 
-    /// A string or number, or a list of them.
+    /// A value in the YAML file: a string, a number, or a list of these.
     private struct Value: Decodable {
         let texts: [String]
 
@@ -155,7 +155,7 @@ struct NodeSettings {
 
     // MARK: Use
 
-    /// Returns the arguments, preceded by the options that come from variables and the file.
+    /// Returns the given arguments, preceded by the options from environment variables and the YAML file.
     func completed(_ arguments: [String]) -> [String] {
         let added = self.settings.flatMap { setting -> [String] in
             switch setting.origin {

@@ -24,7 +24,8 @@ struct ParameterDefinition: Hashable, Sendable {
 
     /// Checks that no parameter is given twice.
     ///
-    /// - Throws: An error for a duplicate. It shows the values unless the name indicates a secret.
+    /// - Throws: An error if a parameter is duplicated. The message includes both values unless the name indicates a
+    ///   secret.
     static func checkUnique(_ definitions: [ParameterDefinition]) throws {
         var values: [String: String] = [:]
         for definition in definitions {

@@ -2,7 +2,8 @@ import ArgumentParser
 import Environment
 import Platform
 
-/// Sources of `-D` values other than the command line, which every user of a machine can read.
+/// Functions that read `-D` values from files and environment variables, because the command line is visible to every
+/// user of the machine.
 ///
 /// | Argument | Value |
 /// | --- | --- |

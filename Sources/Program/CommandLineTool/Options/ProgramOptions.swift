@@ -66,7 +66,7 @@ struct ProgramOptions: ParsableArguments {
         return problems.isEmpty ? checked : nil
     }
 
-    /// The run options that these command-line options determine.
+    /// The run options derived from these command-line options.
     var runOptions: RunOptions {
         var options = RunOptions()
         for parameter in self.parameters { options.parameters[parameter.name] = parameter.value }

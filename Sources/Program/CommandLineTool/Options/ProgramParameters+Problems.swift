@@ -18,7 +18,7 @@ extension ProgramParameters {
         }
     }
 
-    /// Returns the parameters that either of two programs reads.
+    /// Returns the union of this program's parameters and those of another program.
     func merged(with other: ProgramParameters) -> ProgramParameters {
         ProgramParameters(
             names: Set(self.names).union(other.names).sorted(),

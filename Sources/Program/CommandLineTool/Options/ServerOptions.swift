@@ -22,11 +22,11 @@ struct ServerAddress: ParsableArguments {
     private static let variable = "WEIR_SERVER"
     private static let tokenVariable = "WEIR_TOKEN"
 
-    /// The variable that holds the path of the certificate authority's PEM file.
+    /// The name of the environment variable that holds the path to the certificate authority's PEM file.
     private static let authorityVariable = "WEIR_AUTHORITY"
     private static let standard = "127.0.0.1:8401"
 
-    /// The variable through which a traced program passes its trace context to child processes.
+    /// The name of the environment variable through which a traced program passes its trace context to child processes.
     ///
     /// Nodes ignore invalid values.
     static let traceVariable = "TRACEPARENT"
@@ -147,12 +147,13 @@ struct ServerOptions: ParsableArguments {
     }
 }
 
-/// A failed request to a node, with the command's exit status.
+/// The error from a failed request to a node, and the exit status that the command should return.
 struct ServerProblem: Error {
     let status: CommandStatus
     let message: String
 
-    /// Whether a retry may succeed, because a node is temporarily unreachable or busy, or there is no leader.
+    /// Whether the failure is transient, so that a retry may succeed: a node is unreachable or busy, or there is no
+    /// leader.
     var isPassing = false
 
     /// Whether the requested resource does not exist.

@@ -25,11 +25,13 @@ struct WatchOptions: ParsableArguments {
 
         /// Creates the result of a failed request.
         ///
-        /// Polling continues unless the request was invalid, because the node may come back.
+        /// Polling continues unless the request was invalid, because the node may recover.
         init(_ problem: ServerProblem) { self.init(nil, problem.status, isLast: problem.status == .refused) }
     }
 
-    /// Polls once, or with `--watch` until the result is final, and shows the output whenever it changes.
+    /// Polls once and shows the output.
+    ///
+    /// With `--watch`, keeps polling until the result is final, and refreshes the output whenever it changes.
     func show(_ console: Console, _ ask: () -> Reply) -> CommandStatus {
         let wakeup = Wakeup()
         var shown: MarkedText?

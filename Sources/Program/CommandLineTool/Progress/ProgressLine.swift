@@ -17,7 +17,7 @@ struct ProgressLine: Hashable, Sendable {
     /// The completed fraction, from 0 to 1, or nil if it is unknown.
     let fraction: Double?
 
-    /// Further details, the most important first.
+    /// Additional details, in decreasing order of importance.
     let details: [String]
 
     /// The multi-line view, if the job is a stream.
@@ -124,9 +124,9 @@ struct ProgressLine: Hashable, Sendable {
         return "\(self.name): " + ([head] + self.details).joined(separator: ", ")
     }
 
-    /// Returns the line for a terminal, shorter than `columnCount` columns.
+    /// Returns the line formatted for a terminal, using fewer than `columnCount` columns.
     ///
-    /// If space is short, the bar is omitted first, and then the details from the end.
+    /// If the line does not fit, the bar is omitted first, followed by the least important details.
     func bar(columnCount: Int) -> String {
         // Leave the last column empty, because terminals wrap when it is written.
         let limit = max(1, columnCount - 1)

@@ -1,5 +1,6 @@
-/// A moving average of a counter's rate over the last few seconds, so that startup and short stalls do not distort it
-/// for long.
+/// A moving average of a counter's rate.
+///
+/// It covers only the last few seconds, so that startup and short stalls do not distort it for long.
 struct RateEstimate: Hashable, Sendable {
     /// The length of the averaging window.
     private static let span = Duration.seconds(3)
@@ -14,7 +15,7 @@ struct RateEstimate: Hashable, Sendable {
 
     private var samples: [Sample] = []
 
-    /// Records the counter's value at a time.
+    /// Records the counter's value at the given time.
     ///
     /// Times must not decrease.
     mutating func add(_ amount: Int64, at time: Duration) {

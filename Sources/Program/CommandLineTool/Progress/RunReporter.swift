@@ -27,12 +27,14 @@ final class RunReporter: RunObserver {
 
     /// A job that has started and not yet ended.
     private struct RunningJob {
-        /// The sequence number of the job, in order of starting.
+        /// The job's sequence number.
+        ///
+        /// Jobs are numbered in the order in which they start.
         let number: Int
         let name: String
         let snapshot: @Sendable () -> JobSnapshot
         let processorTimeBefore: Duration
-        /// The job's ID, known after its first snapshot.
+        /// The job's ID, or nil until its first progress snapshot has been taken.
         var id: JobID?
         var rate = RateEstimate()
     }
@@ -46,7 +48,7 @@ final class RunReporter: RunObserver {
     /// The summaries of the jobs that have ended, in the order in which they ended.
     var summaries: [JobSummary] { self.state.withLock { $0.ended } }
 
-    /// Returns whether this failure message, or one that it contains, has already been shown to the user.
+    /// Returns whether the given failure message, or a message embedded in it, has already been shown to the user.
     func hasShown(_ failure: String) -> Bool {
         self.state.withLock { state in state.shownFailures.contains { !$0.isEmpty && failure.contains($0) } }
     }
@@ -144,7 +146,7 @@ final class RunReporter: RunObserver {
             : "stopping after a final checkpoint (savepoint)"
     }
 
-    /// Returns the progress of the running jobs, in order of starting.
+    /// Returns the progress of the running jobs, in the order in which they started.
     func progress() -> [ProgressLine] {
         let running = self.state.withLock { $0.running }
         return running.map { job in

@@ -51,7 +51,7 @@ struct RunTicker: Sendable {
     }
 }
 
-/// The counter of the timer thread.
+/// The tick counter of the timer thread.
 private final class TickCount: Sendable {
     private let count = Atomic<Int>(0)
     private let hasFailed = Atomic<Bool>(false)

@@ -32,7 +32,7 @@ struct StreamView: Hashable, Sendable {
 
     func hash(into hasher: inout Hasher) { hasher.combine(self.lines) }
 
-    /// The lines at their full width.
+    /// The display lines, before they are truncated to the terminal's width.
     var lines: [Line] {
         let status = self.status
         let name = self.name.count <= Self.nameLimit ? self.name : "\(self.name.prefix(Self.nameLimit - 1))…"

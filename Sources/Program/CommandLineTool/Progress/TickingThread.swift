@@ -3,16 +3,16 @@ import Platform
 
 /// A thread that calls a function periodically while other work runs.
 enum TickingThread {
-    /// Runs `body` and calls `tick` every `milliseconds` until it returns.
+    /// Runs `body`, and calls `tick` at the given interval until `body` returns.
     ///
-    /// It does not wait for the next tick before returning.
+    /// This function then returns immediately, without waiting for the next tick.
     static func during<Outcome>(
         every milliseconds: Int32,
         tick: @escaping @Sendable () -> Void,
         body: () -> Outcome
     ) -> Outcome {
         var ends: [Int32] = [-1, -1]
-        // If the pipe or thread cannot be created, run without ticks: progress output is not worth a failure.
+        // If the pipe or thread cannot be created, run without ticks: missing progress output should not fail the run.
         guard unsafe pipe(&ends) == 0 else { return body() }
         let (reading, writing) = (ends[0], ends[1])
         for descriptor in ends { _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC) }

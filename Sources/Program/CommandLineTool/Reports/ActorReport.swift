@@ -1,7 +1,7 @@
 import CoreTypes
 import Engine
 
-/// Human-readable reports of a node's responses about actors.
+/// Functions that format a node's responses about actors as human-readable reports.
 ///
 /// Values are shown unchanged, as JSON.
 enum ActorReport {
@@ -10,9 +10,9 @@ enum ActorReport {
     /// Formats a response from `/v1/actors/TYPE/KEY`, or a list of actors.
     static func text(of reply: String) -> String { self.read(reply) { self.text(of: $0) } ?? reply }
 
-    /// Parses a response and passes its members to `body`, during which they are valid.
+    /// Parses a JSON response and passes its members to `body`.
     ///
-    /// Returns nil if the response is not JSON.
+    /// The members are valid only during that call. Returns nil if the response is not JSON.
     private static func read<Result>(_ reply: String, _ body: ([String: Value]) -> Result) -> Result? {
         let bytes = Array(reply.utf8)
         var arena = Arena(limitBytes: self.memoryBytes + 64 * bytes.count)
@@ -84,11 +84,9 @@ enum ActorReport {
 
     // MARK: Why
 
-    /// Returns a diagnosis of a program's actors and the type with the most dead letters.
+    /// Returns a diagnosis of a program's actors, and the actor type that has the most dead letters.
     ///
-    /// The diagnosis is empty if the program has no actors.
-    ///
-    /// `reply` is a response from `/v1/actors?program=…`.
+    /// The diagnosis is empty if the program has no actors. `reply` is a response from `/v1/actors?program=…`.
     static func verdicts(of reply: String) -> (lines: [String], worstType: String?) {
         self.read(reply) { members in
             let types = self.elements(of: members["types"]).map { self.members(of: $0) }
@@ -118,7 +116,7 @@ enum ActorReport {
         } ?? ([], nil)
     }
 
-    /// Summarises a response from `/v1/dead-messages?type=…`, or returns nil if no dead letters remain.
+    /// Summarises a response from `/v1/dead-letters?type=…`, or returns nil if no dead letters remain.
     static func failure(of type: String, in reply: String) -> String? {
         self.read(reply) { members in
             let reasons = self.elements(of: members["deadLetters"]).compactMap {
@@ -138,7 +136,7 @@ enum ActorReport {
         return count == 1 ? "1 message" : "\(Quantity.exact(count)) messages"
     }
 
-    /// Returns a string as a quoted JSON string.
+    /// Returns the given text as a quoted JSON string.
     static func quoted(_ text: String) -> String {
         let bytes = Array(text.utf8)
         return unsafe bytes.withUnsafeBufferPointer { buffer in

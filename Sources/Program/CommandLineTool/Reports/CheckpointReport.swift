@@ -68,7 +68,7 @@ struct CheckpointReport {
         return lines
     }
 
-    /// A JSON object that always has the same members.
+    /// The report as a JSON object with a fixed set of members.
     var json: JSONValue {
         let manifest = self.manifest
         return .object([

@@ -11,7 +11,7 @@ struct CombinerReport: Sendable {
         case absent
         /// The combiner is a builtin that is correct for all values, so it needs no testing.
         case known(Builtin)
-        /// The combiner is `first` or `last`, which is correct if any one of the values is acceptable.
+        /// The combiner is `first` or `last`, which is correct only if it does not matter which value is kept.
         case arbitrary(Builtin)
         case tried(CombinerVerdict)
     }
@@ -135,7 +135,7 @@ extension CombinerCounterexample {
 }
 
 extension JSONValue {
-    /// Returns an array of the values as FluentAI source text.
+    /// Returns a JSON array that contains the FluentAI source text of each value.
     fileprivate static func texts(_ constants: [Constant]?) -> JSONValue {
         constants.map { .array($0.map { .string($0.sourceText) }) } ?? .null
     }

@@ -1,4 +1,4 @@
-/// A tracker that finds the new lines in successive tails of a growing text, such as a log.
+/// A tracker that extracts the new lines from successive reads of the tail of a growing text, such as a log.
 struct FollowedText {
     private var known: [UInt8] = []
 

@@ -10,7 +10,7 @@ struct HistoryResult {
 
     static func count(_ number: Int, _ what: String) -> String { "\(number) \(what)\(number == 1 ? "" : "s")" }
 
-    /// Returns the line numbers of an invocation and its response.
+    /// Formats the line numbers of an invocation and its response.
     ///
     /// `end` is nil if there was no response.
     static func lines(_ start: Int64, _ end: Int64?) -> String {

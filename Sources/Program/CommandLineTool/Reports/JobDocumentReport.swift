@@ -41,7 +41,8 @@ struct JobDocumentReport {
 
     /// The state to display.
     ///
-    /// A job that restarts repeatedly is shown as running, although each restart passes through its startup.
+    /// A job that restarts repeatedly is shown as running, not as starting, even though each restart repeats the
+    /// startup phase.
     var state: String { self.startupReason == nil ? self.job.state.rawValue : "starting" }
 
     var startupReason: String? {
@@ -50,7 +51,9 @@ struct JobDocumentReport {
 
     // MARK: Restarts
 
-    /// The number of restarts and their reasons, newest first; a current failure is marked as a problem.
+    /// The restart count and the reasons for the restarts, newest first.
+    ///
+    /// An ongoing failure is marked as a problem.
     var restarts: MarkedText {
         guard let restarts = self.job.restarts else { return MarkedText() }
         var text = MarkedText("  \(restarts.count) \(restarts.count == 1 ? "restart" : "restarts")")
@@ -64,9 +67,9 @@ struct JobDocumentReport {
         return text
     }
 
-    /// The lines that describe the newest restart, without the source excerpt.
+    /// The lines that describe the most recent restart, without the source excerpt.
     ///
-    /// The array is empty if there was no restart.
+    /// The array is empty if the job has not restarted.
     var newestRestart: [String] {
         guard let reason = self.job.restarts?.reasons.first else { return [] }
         let lines = reason.reason.split(separator: "\n").map(String.init)
@@ -79,7 +82,7 @@ struct JobDocumentReport {
             + kept.flatMap { Self.wrapped(PlainText.line(lines[$0])) }.map { "  \($0)" }
     }
 
-    /// The maximum number of lines of a reason that a list shows.
+    /// The maximum number of lines shown for a restart reason in a job list.
     ///
     /// Long lines are wrapped.
     private static let linesLimit = 4

@@ -4,9 +4,10 @@ import Foundation
 import JobExecution
 import ProgramRuntime
 
-/// A filter for the jobs of a cluster, which also formats the matching jobs.
+/// A filter that selects cluster jobs and formats the matching jobs for display.
 struct JobSelection {
-    /// The values that `--state` accepts: the job states, and two subsets of the running jobs.
+    /// The values that `--state` accepts: the job states, plus `failing` and `starting`, which select subsets of the
+    /// running jobs.
     static let states = ["submitted", "running", "finished", "failed", "cancelled", "failing", "starting"]
     static var stateList: String { self.states.joined(separator: ", ") }
 
@@ -79,9 +80,9 @@ struct JobSelection {
 }
 
 extension JobDocument {
-    /// Returns the milliseconds from submission to the job's end, or to `now` if it has not ended.
+    /// Returns the time in milliseconds from the job's submission to its end, or to `now` if it has not ended.
     ///
-    /// Returns nil if a time is unknown.
+    /// Returns nil if the submission or end time is unknown.
     func duration(at now: Int64) -> Int64? {
         guard let submittedAt, let end = self.hasEnded ? self.result?.endedAt : now else { return nil }
         return max(0, end - submittedAt)

@@ -14,9 +14,9 @@ struct ManualPage {
             (self.subcommands ?? []).filter { $0.shouldDisplay != false && $0.commandName != "help" }
         }
 
-        /// The arguments to list.
+        /// The arguments to list for this command.
         ///
-        /// Options that every command has are documented only once.
+        /// Options common to all commands are omitted, because they are documented only once.
         fileprivate var shownArguments: [Argument] {
             (self.arguments ?? []).filter { $0.shouldDisplay && !["help", "version"].contains($0.valueName ?? "") }
         }

@@ -5,7 +5,7 @@ import WireFormat
 
 /// A table with a row for each operator of a running job.
 ///
-/// The bottleneck is the operator that is busy while those before it are blocked.
+/// The bottleneck is the operator that is busy while its upstream operators are blocked.
 struct OperatorTable {
     let operators: [OperatorStatus]
 

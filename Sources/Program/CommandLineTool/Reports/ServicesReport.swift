@@ -20,7 +20,9 @@ struct ServicesReport {
         Set(self.document.instances.filter { $0.service == service }.map(\.job))
     }
 
-    /// Returns a table of all instances, or of the endpoints of one service, followed by the problems.
+    /// Returns a table of all service instances, followed by any problems.
+    ///
+    /// If a service is given, only that service is shown, with an additional table of its endpoints.
     func text(of service: String?) -> String {
         let instances = self.document.instances.filter { service == nil || $0.service == service }
         guard !instances.isEmpty else {
@@ -54,7 +56,7 @@ struct ServicesReport {
         return parts.joined(separator: "\n")
     }
 
-    /// One line for each service, followed by the problems.
+    /// One summary line for each service, followed by any problems.
     var verdicts: [String] {
         let services = Dictionary(grouping: self.document.instances, by: \.service).sorted { $0.key < $1.key }
         return services.map { name, instances in

@@ -11,7 +11,7 @@ struct StreamStatusReport {
         self.status = status
     }
 
-    /// A JSON object that always has the same members.
+    /// The metrics as a JSON object with a fixed set of members.
     var json: JSONValue {
         let members = self.status.fields.map { field in
             let value: JSONValue =

@@ -1,8 +1,8 @@
 /// A formatter for tables whose columns are as wide as their widest cell.
 enum TextTable {
-    /// Returns the table.
+    /// Formats the given rows as a table.
     ///
-    /// Control characters in cells are escaped, so that a name cannot forge a row.
+    /// Control characters in cells are escaped, so that a name cannot inject an extra row.
     static func text(_ rows: [[String]]) -> String {
         let rows = rows.map { $0.map(PlainText.line) }
         let columnCount = rows.map(\.count).max() ?? 0

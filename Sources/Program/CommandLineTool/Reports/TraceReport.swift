@@ -26,7 +26,7 @@ struct TraceReport {
         let known = Set(document.spans.map(\.id))
         self.trace = document.trace
         self.showsAll = showsAll
-        // A span whose parent is in another system, or on a node that is gone, is shown as a root.
+        // A span whose parent is in another system, or on a node that is no longer available, is shown as a root.
         self.roots = document.spans.filter { $0.parent.map { !known.contains($0) } ?? true }
         self.children = Dictionary(grouping: document.spans.filter { $0.parent != nil }) { $0.parent ?? "" }
         self.start = document.spans.map(\.start).min() ?? 0
@@ -67,7 +67,7 @@ struct TraceReport {
         ]
     }
 
-    /// Returns a span's failure and its Weir attributes, without the `weir.` prefix.
+    /// Returns a span's failure message and its Weir attributes, with the `weir.` prefix removed from their names.
     private static func detail(_ span: TraceDocument.Span) -> String {
         let facts = span.attributes.sorted { $0.key < $1.key }.compactMap { name, value in
             name.hasPrefix("weir.") ? "\(name.dropFirst(5).replacing(".", with: " ")) \(value)" : nil

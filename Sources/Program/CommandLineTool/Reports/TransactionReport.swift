@@ -4,7 +4,9 @@ import WireFormat
 
 /// The report of `weir history` for transactions on lists, with a short explanation of each anomaly.
 struct TransactionReport {
-    /// The maximum number of operations shown for a transaction, and of values shown for a list.
+    /// The maximum number of operations shown for a transaction.
+    ///
+    /// `valueLimit` is the corresponding limit for the values in a list.
     private static let operationLimit = 8
     private static let valueLimit = 6
 
@@ -151,7 +153,8 @@ struct TransactionReport {
 }
 
 extension TransactionAnomaly {
-    /// A transaction in an explanation and, in a cycle, the reason why it precedes the next one.
+    /// One step in the explanation of an anomaly: a transaction and, if it is part of a cycle, the reason why it
+    /// precedes the next transaction.
     fileprivate struct Step {
         let transaction: Int
         var reason: Dependency?

@@ -64,7 +64,7 @@ struct ActorRoutes {
         return MapRoutes.response(document.text)
     }
 
-    /// Returns one page of the actors that have a state.
+    /// Returns one page of the actors that have stored state.
     ///
     /// The first page also lists the longest mailboxes, whose actors may have no state yet.
     private static func list(
@@ -239,14 +239,14 @@ struct ActorRoutes {
         }
     }
 
-    /// The value recorded for a message that expects no reply.
+    /// The placeholder stored in the idempotency record of a message that expects no reply.
     ///
-    /// For a request, the request number is recorded.
+    /// If a reply is expected, the request number is stored instead.
     private static let noRequest = "-"
 
-    /// Returns the reply address with the given number.
+    /// Returns the reply address for the given request number.
     ///
-    /// All HTTP requests share one client number.
+    /// All HTTP requests share one client ID.
     private static func request(_ number: Int64) -> ActorRequest { ActorRequest(client: -1, number: number) }
 
     /// Waits for the reply.

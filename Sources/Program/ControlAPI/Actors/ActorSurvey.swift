@@ -19,10 +19,10 @@ struct ActorSurvey: Sendable {
     /// The mailbox with the most messages.
     let longest: Mailbox?
 
-    /// The mailbox with the message that has waited longest.
+    /// The mailbox that contains the oldest queued message.
     let oldest: Mailbox?
 
-    /// Scans all actors, which is slow if there are many.
+    /// Creates a summary by scanning all actors, which is slow if there are many.
     init(_ store: DataStore, program: String?, _ transients: TransientSurvey) {
         self.counts = ActorCensus(store, transients: transients.counts).counts.filter {
             program == nil || $0.program == program
@@ -75,15 +75,15 @@ struct ActorSurvey: Sendable {
 
     /// Returns whether any program defines transient actors.
     ///
-    /// The log contains nothing about them except their definition.
+    /// Only their definitions are stored in the replicated log, not their states or messages.
     static func hasTransients(in store: DataStore) -> Bool {
         !self.outlines(in: store).values.joined().allSatisfy(\.isDurable)
     }
 
-    /// Returns the programs that define actors or have stored actor states, and those among them that have actors of
-    /// `type`.
+    /// Returns the programs that define actors or have stored actor states, and the subset that has actors of the given
+    /// type.
     ///
-    /// Mailboxes are ignored, because any client can create one for a misspelt program.
+    /// Mailboxes are ignored, because any client can create a mailbox under a misspelt program name.
     static func programs(with type: String?, in store: DataStore) -> ActorPrograms {
         let outlines = self.outlines(in: store)
         let hasStates = { (program: String, prefix: [UInt8]) in
@@ -100,7 +100,8 @@ struct ActorSurvey: Sendable {
         return ActorPrograms(all: all, matching: matching)
     }
 
-    /// Returns the programs with messages for actors of a type, including programs that have not been submitted yet.
+    /// Returns the programs that have queued messages for actors of the given type, including programs that have not
+    /// been submitted yet.
     static func programs(withMessagesFor type: String, in store: DataStore) -> [String] {
         store.bytes.keys.compactMap { ActorAddress.program(ofSpace: $0) }.sorted().filter { program in
             guard let key = ActorAddress(program: program, type: type).dataKey else { return false }
@@ -109,11 +110,11 @@ struct ActorSurvey: Sendable {
     }
 }
 
-/// The programs that a request without `program=` may refer to.
+/// The candidate programs for a request that omits the `program` parameter.
 struct ActorPrograms {
     let all: [String]
 
-    /// The programs that have the requested type.
+    /// The programs that have actors of the requested type.
     var matching: [String]
 
     var candidates: [String] { self.matching.isEmpty ? self.all : self.matching }

@@ -12,14 +12,16 @@ import WireFormat
 ///
 /// | Request | Effect |
 /// | --- | --- |
-/// | `GET /v1/dead-deadLetters` | returns their number, and the newest ones with their reasons |
-/// | `POST /v1/dead-deadLetters` | resends them |
+/// | `GET /v1/dead-letters` | returns their number, and the newest ones with their reasons |
+/// | `POST /v1/dead-letters` | resends them |
 struct DeadLetterRoutes {
     let data: DataAccess
 
     private static let shownDeadLetters = 100
 
-    /// The maximum number of dead letters, and of their bytes, that one transaction resends.
+    /// The maximum number of dead letters that one transaction resends.
+    ///
+    /// `resendBytesLimit` limits their total size.
     private static let resendCountLimit = 500
     private static let resendBytesLimit = 1 << 20
 
@@ -56,7 +58,8 @@ struct DeadLetterRoutes {
                 transaction.operations += [.remove(read.key), .append(mailbox, message.message, milliseconds: 0)]
                 byteCount += message.message.count
             }
-            // On a conflict another client is resending them, and later messages must not overtake these.
+            // A conflict means that another client is resending these messages. Stop, so that later messages do not
+            // overtake them.
             guard case .done = try await self.data.commit(transaction, for: nil) else { break }
             sentCount += transaction.reads.count
         }
@@ -79,7 +82,7 @@ struct DeadLetterRoutes {
 }
 
 extension DataAccess {
-    /// Returns the dead letters of the matching actors with the rows that store them, newest first.
+    /// Returns the dead letters of the matching actors, newest first, each with the key and version of its row.
     func deadLetters(
         of program: String,
         _ isMeant: (ActorAddress) -> Bool
@@ -97,18 +100,20 @@ extension DataAccess {
         }
     }
 
-    /// Returns the program that a request names or its token is limited to, or else the only program with actors of
-    /// this type.
+    /// Returns the program that a request refers to.
+    ///
+    /// This is the program to which the token is limited, the program named in the query or, failing that, the only
+    /// program with actors of the given type.
     func program(of request: Request, _ context: ControlContext, type: String?) async throws -> String {
         if let name = context.program(namedIn: request) { return name }
         var programs: ActorPrograms
         if let store = await self.known {
             programs = ActorSurvey.programs(with: type, in: store)
-            // This node's copy may lack a program that was just registered.
+            // This node's replica may not yet contain a program that was just registered.
             if programs.matching.count != 1 {
                 let current = try await self.copy()
                 programs = ActorSurvey.programs(with: type, in: current)
-                // Waiting messages can be inspected, but they never decide where another message is sent.
+                // Queued messages may select the program for a read, but never the destination of another message.
                 if let type, programs.matching.isEmpty, request.method != .post {
                     programs.matching = ActorSurvey.programs(withMessagesFor: type, in: current)
                 }
@@ -126,9 +131,9 @@ extension DataAccess {
         return candidates[0]
     }
 
-    /// Returns the candidate programs on a node without a replica of the store.
+    /// Returns the candidate programs if this node has no replica of the store.
     ///
-    /// It finds only programs that jobs are running.
+    /// Only programs with a running job are found.
     private func runningPrograms(with type: String?) async throws -> ActorPrograms {
         let rows = try await self.rows(of: ActorProgram.space, prefix: [], after: nil).elements
         let matching = rows.filter { _, row in

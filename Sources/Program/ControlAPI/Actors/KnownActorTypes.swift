@@ -18,7 +18,7 @@ final class KnownActorTypes: Sendable {
 
     private static let programsLimit = 1_024
 
-    /// Rejects an actor that its program cannot have.
+    /// Throws if the address is not valid for the actor types that its program defines.
     ///
     /// Messages for a program that has not been submitted yet are accepted and queued.
     func check(_ address: ActorAddress, in data: DataAccess) async throws {

@@ -9,7 +9,7 @@ import HTTPTypes
 enum MessageJSON {
     private static let nowhere = SourceRange(start: 0, end: 0)
 
-    /// Returns the mailbox content for a message.
+    /// Encodes a message for storage in an actor's mailbox.
     ///
     /// `request` is the reply address, if a reply is expected.
     static func content(

@@ -12,7 +12,7 @@ struct DataAccess: Sendable {
     private let log: any DataLog
     let watch = DataWatch()
 
-    /// The registry that is notified once the store's Raft group exists.
+    /// The cache of known Raft groups, to which the store's group is added once it exists.
     private let groups: KnownMaps
 
     static let group = ServiceKind.data.ownGroup ?? ""
@@ -20,10 +20,12 @@ struct DataAccess: Sendable {
     /// The maximum number of attempts for a transaction that conflicts with others.
     static let attemptLimit = 100
 
-    /// The maximum number of polls while waiting for the local replica to have all acknowledged writes.
+    /// The maximum number of polls while waiting for the local replica to catch up with all acknowledged writes.
     private static let copyPollLimit = 100
 
-    /// The maximum number of attempts to get the newest version if the leader is lost during the request.
+    /// The maximum number of attempts to fetch the latest version.
+    ///
+    /// An attempt is retried if the leader fails during the request.
     private static let entryAttempts = 5
     private static let pollMilliseconds: Int64 = 50
 
@@ -66,7 +68,7 @@ struct DataAccess: Sendable {
         try Self.read(try await self.ask(.row(key)), DataStore.row)
     }
 
-    /// Returns the rows from one consistent snapshot.
+    /// Returns the rows with the given keys, all read from one consistent snapshot.
     func rows(_ keys: [DataKey]) async throws -> [DataStore.Row?] {
         keys.isEmpty ? [] : try Self.read(try await self.ask(.these(keys)), DataStore.theseRows)
     }
@@ -132,9 +134,9 @@ struct DataAccess: Sendable {
         }
     }
 
-    /// A redirect to a voting node, because only voters have a replica.
+    /// A redirect to a voting node, because only voters have a replica of the store.
     ///
-    /// It is nil if this node is a voter and will have a replica soon.
+    /// It is nil if this node is itself a voter and will therefore have a replica soon.
     private var missingCopy: Problem? {
         get async {
             let status = await self.node.status

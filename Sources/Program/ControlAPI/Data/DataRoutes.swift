@@ -20,10 +20,10 @@ import NIOPosix
 struct DataRoutes {
     let data: DataAccess
 
-    /// The maximum size of the lines in one request.
+    /// The maximum body size of a restore request, in bytes.
     private static let bodyBytesLimit = 32 << 20
 
-    /// The approximate number of bytes of rows and items that one transaction removes.
+    /// The approximate amount of data, in bytes, that one transaction removes.
     private static let removedBytes = 16 << 20
 
     func add(to router: Router<ControlContext>) {

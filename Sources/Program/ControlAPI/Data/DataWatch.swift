@@ -8,7 +8,7 @@ import Synchronization
 ///
 /// Isolation: any thread.
 final class DataWatch: DataFollower {
-    /// The registration of one request that waits for a row or queue.
+    /// A registration for a request that is waiting for a row or queue to change.
     final class Ticket: Sendable {
         private struct State {
             /// Whether a change occurred that the waiter has not yet consumed.
@@ -25,7 +25,7 @@ final class DataWatch: DataFollower {
 
         /// Signals a change.
         ///
-        /// Returns false if an earlier signal is still unconsumed.
+        /// Returns false if an earlier signal has not been consumed yet.
         @discardableResult fileprivate func ring() -> Bool {
             let (continuation, isNew) = self.state.withLock { state in
                 let isNew = !state.isRung
@@ -58,7 +58,7 @@ final class DataWatch: DataFollower {
     private struct State {
         var tickets: [DataKey: [Ticket]] = [:]
 
-        /// The newest log entry whose changes have been signalled, or 0 if this node has no replica.
+        /// The version of the latest log entry whose changes have been signalled, or 0 if this node has no replica.
         var seen: UInt64 = 0
         var places: DataPlaces?
     }
@@ -73,9 +73,9 @@ final class DataWatch: DataFollower {
     /// The assignment of data to nodes, or nil if this node has no replica.
     var places: DataPlaces? { self.state.withLock { $0.places } }
 
-    /// Registers a waiter.
+    /// Registers a waiter for the given key.
     ///
-    /// Call it before checking whether the awaited data already exists.
+    /// Call this before checking whether the awaited data already exists, so that no change is missed.
     func begin(_ key: DataKey) -> Ticket {
         let ticket = Ticket(key)
         self.state.withLock { $0.tickets[key, default: []].append(ticket) }

@@ -5,7 +5,7 @@ import NIOCore
 import RaftKV
 import WireFormat
 
-/// The routes for the maps of programs.
+/// The routes for the replicated maps that programs use.
 ///
 /// Keys and values are FluentAI values written as JSON.
 ///
@@ -24,7 +24,7 @@ struct MapRoutes {
     /// The path prefix of all map requests.
     static let path = "/v1/maps/"
 
-    /// The name of the request body in error messages.
+    /// The phrase by which error messages refer to the request body.
     static let noun = "the value"
 
     func add(to router: Router<ControlContext>) {
@@ -131,7 +131,8 @@ struct MapRoutes {
         throw Problem(DataOutcome.conflict(read: 0))
     }
 
-    /// Returns the version that the key must have: nil if any version is acceptable, or `.max` if none is.
+    /// Returns the version that the key must have for the write to succeed: nil if any version is acceptable, or `.max`
+    /// if the precondition fails.
     ///
     /// `isChosen` is true if the client specified the version, in which case a conflict is not retried.
     private func expectedVersion(

@@ -73,7 +73,7 @@ package enum PlainEntry {
     }
 }
 
-/// An error in an entry line.
+/// An error in a line that describes a map entry or a queue item.
 package struct PlainEntryError: Error, CustomStringConvertible {
     let reason: String
 

@@ -121,7 +121,7 @@ struct QueueRoutes {
 
     // MARK: Waiting
 
-    /// Responds with an item as soon as `take` finds one.
+    /// Responds with a queue item as soon as `take` returns one, or with 204 if the wait times out.
     private func wait(
         _ request: Request,
         _ context: ControlContext,

@@ -5,13 +5,17 @@ import DataCore
 import HummingbirdCore
 import RaftKV
 
-/// A request with an `Idempotency-Key`, whose fingerprint and response are stored in the transaction that executes it.
+/// A request that has an `Idempotency-Key` header.
+///
+/// Its fingerprint and response are stored by the same transaction that executes it.
 struct RememberedRequest: Sendable {
     typealias Reply = (text: String, version: UInt64?)
 
     static let space = KeySpace.requests.rawValue
 
-    /// The period during which a retry is recognised.
+    /// How long the idempotency record is retained.
+    ///
+    /// A retry is recognised only during this period.
     static let milliseconds: Int64 = 600_000
 
     /// The key of the row that holds the fingerprint followed by the response.
@@ -21,10 +25,13 @@ struct RememberedRequest: Sendable {
     /// The key of the row in which earlier releases store the response.
     private let legacyKey: DataKey
 
-    /// Whether a retry may reach a node of an earlier release.
+    /// Whether to also write the row in the legacy format, because a retry may reach a node that runs an earlier
+    /// release.
     private let writesLegacyRow: Bool
 
-    /// Returns nil if the request has no such header; see ``RequestIdentity`` for the arguments.
+    /// Creates the idempotency record for a request, or returns nil if it has no `Idempotency-Key` header.
+    ///
+    /// See ``RequestIdentity`` for the arguments.
     init?(
         _ request: Request,
         _ route: String,
@@ -51,7 +58,7 @@ struct RememberedRequest: Sendable {
     /// The reply number that earlier releases use when this request is sent to an actor.
     var legacyNumber: Int64 { self.legacyKey.key.prefix(8).reduce(0) { $0 << 8 | Int64($1) } & .max }
 
-    /// The reply number to use when this request is sent to an actor, or nil if any number will do.
+    /// The reply number to use when this request is sent to an actor, or nil if any number is acceptable.
     var replyNumber: Int64? { self.writesLegacyRow ? self.legacyNumber : nil }
 
     /// Returns the rows that record the request.
@@ -60,7 +67,7 @@ struct RememberedRequest: Sendable {
             + (self.writesLegacyRow ? [(self.legacyKey, Array(reply.utf8))] : [])
     }
 
-    /// Returns the transaction extended so that it commits at most once and stores `reply` as the response.
+    /// Extends the given transaction so that it commits at most once and stores `reply` as the response.
     func once(_ transaction: DataTransaction, reply: String) -> DataTransaction {
         var transaction = transaction
         transaction.reads.insert(contentsOf: self.keys.map { DataTransaction.Read($0, version: 0) }, at: 0)
@@ -70,9 +77,9 @@ struct RememberedRequest: Sendable {
         return transaction
     }
 
-    /// Returns the response to the first execution, or nil if there was none.
+    /// Returns the stored response from the request's first execution, or nil if it has not been executed.
     ///
-    /// - Throws: An error if a different request has used the key.
+    /// - Throws: An error if a different request has used the same idempotency key.
     func reply(in row: (DataKey) -> (value: [UInt8], version: UInt64?)?) throws(Problem) -> Reply? {
         guard let (value, version) = row(self.key) else {
             return row(self.legacyKey).map { (String(decoding: $0.value, as: UTF8.self), $0.version) }
@@ -81,7 +88,7 @@ struct RememberedRequest: Sendable {
         return (String(decoding: value.dropFirst(self.fingerprint.count), as: UTF8.self), version)
     }
 
-    /// Reads the response to the first execution from the log.
+    /// Reads the stored response from the request's first execution, or returns nil if it has not been executed.
     func reply(from data: DataAccess) async throws -> (text: String, version: UInt64)? {
         let rows = Array(zip(self.keys, try await data.rows(self.keys)))
         let reply = try self.reply { key in rows.first { $0.0 == key }?.1.map { ($0.value, $0.version) } }

@@ -34,9 +34,9 @@ struct RequestPath {
         self.rest = decoded.count > 1 ? decoded[1] : nil
     }
 
-    /// Returns the canonical encoding of the key after the name.
+    /// Returns the canonical encoding of the key that follows the name in the path.
     ///
-    /// The key is a string, or any value with `key=json`.
+    /// The key is treated as a string, or as any JSON value if the query has `key=json`.
     func key(of request: Request) throws -> [UInt8]? {
         guard let rest else { return nil }
         switch request.uri.queryParameters.get("key") {

@@ -6,7 +6,7 @@ import HTTPTypes
 extension RequestedTransaction {
     /// The fields of an operation that have not been read yet.
     ///
-    /// Any that remain at the end are errors.
+    /// Fields that remain after parsing are reported as errors.
     private struct Fields {
         private var values: [String: Value] = [:]
         private let place: Int

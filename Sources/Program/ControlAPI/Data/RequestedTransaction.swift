@@ -13,9 +13,9 @@ struct RequestedTransaction: Sendable {
         case get
         case put([UInt8], milliseconds: Int64?)
         case remove
-        /// Adds a number to a number.
+        /// Adds the given number to the row's numeric value.
         case add([UInt8], milliseconds: Int64?)
-        /// Adds an element to a list.
+        /// Appends the given element to the list stored in the row.
         case append([UInt8], milliseconds: Int64?)
         /// Makes the transaction fail unless the row has this version.
         case testVersion(UInt64)
@@ -27,7 +27,7 @@ struct RequestedTransaction: Sendable {
         case dequeue
         case finish(number: UInt64, attempt: UInt16)
 
-        /// Whether the action depends on the current row.
+        /// Whether the action depends on the row's current contents.
         fileprivate var isReading: Bool {
             switch self {
             case .get, .add, .append, .testVersion, .testValue: true
@@ -56,13 +56,14 @@ struct RequestedTransaction: Sendable {
         case json(String)
         /// A value written by this transaction, whose version is assigned at commit.
         case written(String)
-        /// A queue item that the commit returns, identified by its index among those items.
+        /// A dequeued item, identified by its index in the list of items that the commit returns.
         case item(Int)
     }
 
-    /// The combined effects of transactions that are executed in sequence and committed as one.
+    /// The accumulated effects of a sequence of client transactions that are committed together as one store
+    /// transaction.
     struct Course: Sendable {
-        /// The known rows, including the changes made so far.
+        /// The rows that have been read or written so far, with all changes applied.
         fileprivate var entries: [DataKey: Entry?]
         private(set) var transaction: DataTransaction
 
@@ -70,7 +71,7 @@ struct RequestedTransaction: Sendable {
         private(set) var byteCount = 0
         private var places: [DataKey: Int] = [:]
 
-        /// Starts from the given keys and their rows, which must come from one consistent snapshot.
+        /// Creates the initial state from the given keys and their rows, which must come from one consistent snapshot.
         init(_ keys: [DataKey], _ rows: [DataStore.Row?]) {
             self.entries = Dictionary(uniqueKeysWithValues: zip(keys, rows.map { $0.map { Entry($0) } }))
             let reads = zip(keys, rows).map { DataTransaction.Read($0, version: $1?.version ?? 0) }
@@ -137,7 +138,7 @@ struct RequestedTransaction: Sendable {
 
     var takesItems: Bool { self.operations.contains { $0.action == .dequeue } }
 
-    /// Whether the transaction takes or finishes queue items, and so cannot be batched with others.
+    /// Whether the transaction dequeues or acknowledges queue items, and therefore cannot be batched with others.
     var needsItems: Bool { self.operations.contains { $0.action.needsItem } }
 
     /// Whether the transaction is read-only.
@@ -150,8 +151,9 @@ struct RequestedTransaction: Sendable {
         }
     }
 
-    /// Returns whether the transaction gets a row that an earlier one in the batch has written, so that its version is
-    /// not yet known.
+    /// Returns whether the transaction reads a row that an earlier transaction in the batch has written.
+    ///
+    /// The version of such a row is not known until the batch commits.
     func readsUncommittedRow(of course: Course) -> Bool {
         self.operations.contains { operation in
             operation.action == .get && course.value(operation.key).map { $0.version == nil } ?? false
@@ -208,9 +210,9 @@ struct RequestedTransaction: Sendable {
         var isTest = false
     }
 
-    /// Executes one operation.
+    /// Executes one operation and returns its result.
     ///
-    /// Returns nil for a queue item, which is known only after the commit.
+    /// Returns nil for a dequeue, whose result is known only after the commit.
     private static func perform(_ operation: Operation, _ course: inout Course) throws(Refusal) -> Reply? {
         let key = operation.key
         let entry = course.entries[key].flatMap(\.self)

@@ -37,12 +37,13 @@ struct SnapshotLines: Sendable {
 
     private static let partBytes = 1 << 20
 
-    /// Returns whether a space holds pending client requests or job state, which are meaningful only in this cluster.
+    /// Returns whether the given key space holds pending client requests or job state, which are meaningful only within
+    /// this cluster.
     private static func isPassing(_ space: String) -> Bool { !space.contains(":") }
 
-    /// Creates an encoder for the given spaces.
+    /// Creates an encoder for the given key spaces.
     ///
-    /// Nil selects all spaces except those of clients and jobs.
+    /// If `spaces` is nil, all spaces are included except the internal ones that hold client requests and job state.
     init(of store: DataStore, spaces: Set<String>?) {
         self.store = store
         self.spaces = store.bytes.keys.filter { spaces?.contains($0) ?? !Self.isPassing($0) }.sorted()
@@ -95,10 +96,12 @@ struct SnapshotLines: Sendable {
 
     // MARK: Reading
 
-    /// Returns the rows and items in some lines, skipping the header and the end marker.
+    /// Returns the rows and items in the given snapshot lines, skipping the header and the end marker.
     static func entries(in text: [UInt8]) throws(Problem) -> [DataStore.Entry] { try self.read(text).entries }
 
-    /// Returns the entries and the version of the saved store, which is 0 if the lines do not contain it.
+    /// Parses snapshot lines, and returns their entries and the version of the saved store.
+    ///
+    /// The version is 0 if the lines do not specify it.
     static func read(_ text: [UInt8]) throws(Problem) -> (entries: [DataStore.Entry], version: UInt64) {
         var entries: [DataStore.Entry] = []
         var version: UInt64 = 0

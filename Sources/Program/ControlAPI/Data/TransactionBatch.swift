@@ -1,8 +1,8 @@
 import DataCore
 
-/// Transactions of several clients that are committed as one.
+/// A batch of transactions from several clients that is committed as a single transaction.
 ///
-/// Each sees the effects of those before it.
+/// Each transaction sees the effects of the preceding ones.
 ///
 /// ## Order of calls
 /// Call ``add(_:)`` for the transactions in order, until it returns false. After committing ``transaction``, call
@@ -38,11 +38,13 @@ struct TransactionBatch: Sendable {
     private var outcomes: [Outcome] = []
     private var isClosed = false
 
-    /// The number of written bytes at which the batch is full.
+    /// The maximum write size of a batch, in bytes.
+    ///
+    /// No more transactions are added once it is reached.
     private static let bytesLimit = 4 << 20
 
-    /// Starts a batch from the keys that its transactions read and their rows, which must come from one consistent
-    /// snapshot.
+    /// Creates a batch from the keys that its transactions read and the corresponding rows, which must come from one
+    /// consistent snapshot.
     init(_ keys: [DataKey], _ rows: [DataStore.Row?]) { self.course = RequestedTransaction.Course(keys, rows) }
 
     /// The combined transaction, including its reads.
@@ -52,7 +54,7 @@ struct TransactionBatch: Sendable {
 
     /// Adds a transaction, or returns false if it must wait for the next batch.
     ///
-    /// The first one is always accepted.
+    /// The first transaction is always accepted.
     mutating func add(_ member: Member) -> Bool {
         let requested = member.requested
         if !self.outcomes.isEmpty {
@@ -87,7 +89,8 @@ struct TransactionBatch: Sendable {
         }
     }
 
-    /// Returns the response for the member at an index, given the version and items of the commit.
+    /// Returns the response for the transaction at the given index, using the version and queue items that the commit
+    /// returned.
     func reply(_ place: Int, version: UInt64?, items: [QueueItem?]) throws(Problem) -> Reply {
         switch self.outcomes[place] {
         case .done(let replies):

@@ -4,11 +4,10 @@ import NIOCore
 import NIOPosix
 import Synchronization
 
-/// A queue that batches this node's transactions on contended keys.
+/// A queue that batches this node's transactions on contended keys, which would conflict repeatedly if committed
+/// separately.
 ///
-/// Committed separately, they would conflict repeatedly.
-///
-/// The first caller commits its transaction together with the waiting ones, and then hands over to the next caller.
+/// The first caller commits its own transaction together with the queued ones, and then hands over to the next caller.
 ///
 /// Isolation: any thread.
 final class TransactionLine: Sendable {
@@ -30,7 +29,7 @@ final class TransactionLine: Sendable {
         case told(Result<Reply, any Error>)
         /// The batch conflicted with another transaction.
         case overtaken
-        /// The batch was rejected, possibly because of another member's transaction.
+        /// The batch was rejected, possibly because of another client's transaction in it.
         case refusedTogether
     }
 
@@ -38,7 +37,9 @@ final class TransactionLine: Sendable {
         var isBusy = false
         var waiting: [Waiting] = []
 
-        /// The most recently contended keys, and the time until which they are treated as contended.
+        /// The most recently contended keys.
+        ///
+        /// They are treated as contended until `end`.
         var keys: Set<DataKey> = []
         var end = ContinuousClock.now
     }
@@ -46,16 +47,16 @@ final class TransactionLine: Sendable {
     private let data: DataAccess
     private let state = Mutex(State())
 
-    /// The maximum number of waiting transactions.
+    /// The maximum number of queued transactions.
     ///
-    /// Further ones are rejected.
+    /// Additional transactions are rejected.
     private static let waitingLimit = 16_384
     private static let batchLimit = 256
     private static let memory = Duration.seconds(1)
 
-    /// The range of the random pause before each attempt.
+    /// The range of the random delay before each commit attempt.
     ///
-    /// Without it, nodes that are farther from the leader would starve.
+    /// Without this jitter, nodes that are farther from the leader would be starved.
     private static let pauseMicroseconds: ClosedRange<Int64> = 0...3_000
 
     init(_ data: DataAccess) { self.data = data }
@@ -132,7 +133,9 @@ final class TransactionLine: Sendable {
         }
     }
 
-    /// Commits one batch, and either gives each of the other members its result or puts it back in the queue.
+    /// Commits one batch.
+    ///
+    /// Each of the other transactions either receives its result or is put back in the queue.
     private func commit(_ own: Member, _ others: [Waiting], _ priority: DataTransaction.Priority?) async -> Round {
         let members = [own] + others.map(\.member)
         var seen: Set<DataKey> = []

@@ -69,7 +69,7 @@ struct TransactionRoutes {
 }
 
 extension Problem {
-    /// The error for a transaction that finishes an item that it no longer holds.
+    /// The error for a transaction that acknowledges a queue item whose lease the client no longer holds.
     static var missingItem: Problem {
         Problem(
             .preconditionFailed,

@@ -8,13 +8,13 @@ import WireFormat
 enum ValueDocument {
     /// The memory limit for parsing a body, as a multiple of its size.
     ///
-    /// Many short values need more memory than their text.
+    /// A document with many short values needs far more memory when parsed than as text.
     private static let memoryFactor = 64
     private static let memoryBytes = 1 << 20
 
-    /// Parses JSON and passes the value to `body`, during which it is valid.
+    /// Parses JSON and passes the value to `body`.
     ///
-    /// `noun` names the text in errors, such as `the body`.
+    /// The value is valid only during that call. `noun` describes the input in error messages, for example `the body`.
     static func read<Result>(
         _ json: [UInt8],
         _ noun: String,
@@ -73,9 +73,9 @@ enum ValueDocument {
 
     private static var tooDeep: Problem { Problem(.badRequest, "cannot store the value: it is nested too deeply") }
 
-    /// Decodes a value and passes it to `body`, during which it is valid.
+    /// Decodes a value and passes it to `body`.
     ///
-    /// Returns nil if it cannot be decoded.
+    /// The value is valid only during that call. Returns nil if it cannot be decoded.
     static func decode<Result>(_ encoded: [UInt8], _ body: (Value, inout Arena) throws -> Result) rethrows -> Result? {
         var arena = Arena(limitBytes: self.memoryBytes + self.memoryFactor * encoded.count, firstBytes: 512)
         guard let value = try? ValueCodec.decode(encoded, in: &arena) else { return nil }
@@ -87,7 +87,7 @@ enum ValueDocument {
         self.decode(encoded) { value, _ in self.json(of: value) } ?? "null"
     }
 
-    /// Returns an encoded value as a member of a larger JSON document.
+    /// Converts an encoded value to JSON for embedding in a larger document.
     static func member(_ encoded: [UInt8]) -> JSONValue { .encoded(self.json(of: encoded)) }
 
     static func json(of value: Value) -> String {

@@ -5,21 +5,23 @@ import HTTPTypes
 internal import JobManagement
 import JobsCore
 
-/// The relation of a submission to the other jobs of the same program.
+/// A description of how a submission relates to existing jobs of the same program, such as the job that it replaces.
 struct JobDeployment {
-    /// If set, the submission is rejected when a job of the same name is newer than this one.
+    /// The ID of the newest job at the time of the check.
+    ///
+    /// If set, the submission is rejected if a newer job with the same name has been submitted since.
     var newestJob: UInt64?
     var predecessor: UInt64 = 0
 
-    /// The savepoint of a predecessor that may stop before its first checkpoint.
+    /// The savepoint from which the replaced job started, used if that job stops before its first checkpoint.
     var savepoint: String?
     var remarks: [String] = []
 }
 
 extension JobRoutes {
-    /// The maximum number of active jobs with one name that are compiled to find out what they define.
+    /// The maximum number of active jobs with the same name that are compiled to determine what they define.
     ///
-    /// The oldest are used.
+    /// The oldest jobs are examined first.
     private static let namesakesLimit = 64
 
     /// Decides which job a program replaces.
@@ -71,7 +73,7 @@ extension JobRoutes {
         return replacement
     }
 
-    /// Rejects a program that cannot use the checkpoints of a job that has ended.
+    /// Throws if a program cannot resume from the checkpoints of a job that has ended.
     ///
     /// - Returns: A warning if the program lacks one of the job's streams, which is allowed.
     private func checkCanResume(_ old: JobCatalog.Job?, with program: JobSubmission) async throws -> [String] {
@@ -83,7 +85,9 @@ extension JobRoutes {
         throw Problem(.conflict, "cannot resume from \(JobName.text(of: old.id)): \(objection); \(advice)")
     }
 
-    /// Checks a submission without `--replace`, which may add a second copy of a stream but not of actors.
+    /// Checks a submission that does not use `--replace`.
+    ///
+    /// It may start a second instance of a running stream, but not of running actors.
     private func addition(
         of program: JobSubmission,
         _ review: ProgramReview,
@@ -106,7 +110,7 @@ extension JobRoutes {
         return JobDeployment(predecessor: program.predecessor, remarks: remark.map { [$0] } ?? [])
     }
 
-    /// Returns the active jobs that run the streams or the actors of a whole program, with their source.
+    /// Returns the active jobs that run a program's streams or actors, each with its source code and check results.
     private func deployed(among jobs: [JobCatalog.Job]) async throws -> [(job: JobCatalog.Job, review: ProgramReview)] {
         var found: [(job: JobCatalog.Job, review: ProgramReview)] = []
         for listed in jobs.filter({ !$0.state.isTerminal }).prefix(Self.namesakesLimit) {
@@ -134,7 +138,8 @@ extension JobRoutes {
         )
     }
 
-    /// Returns the newest job of a program if it was cancelled or has failed and no other job has resumed from it.
+    /// Returns a program's most recent job, provided that it was cancelled or failed and that no other job has resumed
+    /// from it.
     private static func interrupted(among namesakes: [JobCatalog.Job], in jobs: [JobCatalog.Job]) -> JobCatalog.Job? {
         guard let last = namesakes.last(where: { $0.program.job.isEmpty && !$0.checkpoints.isEmpty }),
             last.state != .finished
@@ -180,7 +185,7 @@ extension JobRoutes {
         throw Problem(.conflict, "cannot \(purpose): some nodes run an older version of Weir; upgrade them first")
     }
 
-    /// Returns the error for a submission that the catalog has rejected.
+    /// Returns the error for a submission that the job catalog has rejected.
     func refusal(of program: JobSubmission, newestJob: UInt64?) async throws -> Problem {
         guard newestJob != nil, try await self.jobs.all().count(where: { !$0.state.isTerminal }) < JobCatalog.jobsLimit
         else {

@@ -50,7 +50,7 @@ extension JobRoutes {
         }
     }
 
-    /// Reads a page of output from the node that stores it, or locally if this node sees the same files.
+    /// Reads a page of a job's output from the node that stores it, or locally if this node can access the same files.
     private func page(
         of job: JobCatalog.Job,
         in output: String,

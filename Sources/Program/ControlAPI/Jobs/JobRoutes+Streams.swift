@@ -13,7 +13,7 @@ extension JobRoutes {
     private struct Scale: Decodable { let parallelism: Int }
     private struct SavepointTarget: Decodable { let directory: String }
 
-    /// The time to wait for a job's streams to stop.
+    /// The timeout for stopping a job's streams.
 
     private static let stopMilliseconds: Int64 = 60_000
 

@@ -46,7 +46,7 @@ struct JobRoutes {
         self.recorder = recorder
     }
 
-    /// A submitted program that has passed the checks, with their results.
+    /// A submitted program that has passed the checks, together with the check results.
     private struct Candidate {
         var program: JobSubmission
         let review: ProgramReview
@@ -210,7 +210,8 @@ struct JobRoutes {
         return Candidate(program: program, review: found)
     }
 
-    /// Makes a program resume from a job, either from the checkpoints of its streams or by taking over its actors.
+    /// Configures a program to resume from the given job, either from that job's stream checkpoints or by taking over
+    /// its actors.
     private func follow(_ name: String, with program: inout JobSubmission, _ context: ControlContext) async throws {
         guard let number = JobName.number(of: name) else {
             throw Problem(
@@ -259,9 +260,9 @@ struct JobRoutes {
 
     /// Submits a checked program.
     ///
-    /// `places` are the nodes that can see its input, or nil if all can.
+    /// `places` lists the nodes that can access the program's input, or is nil if all nodes can.
     ///
-    /// - Returns: The job, which is the existing one if the request is a retry.
+    /// - Returns: The new job, or the existing job if the request is a retry.
     private func submit(
         _ candidate: Candidate,
         _ span: OpenSpan,
@@ -283,7 +284,7 @@ struct JobRoutes {
 
     /// Submits a program.
     ///
-    /// `places` are the nodes that can see its input, or nil if all can.
+    /// `places` lists the nodes that can access the program's input, or is nil if all nodes can.
     ///
     /// - Returns: The ID of the job.
     func submit(
@@ -304,7 +305,7 @@ struct JobRoutes {
 
     /// Validates the path of a savepoint.
     ///
-    /// Throws if this node cannot see it, since other nodes may then not see it either.
+    /// Throws if the path does not exist on this node, because a savepoint must be accessible from all nodes.
     private static func savepoint(at path: String) throws -> String {
         try Problem.checkIsPath(path)
         guard FileManager.default.fileExists(atPath: path) else {
@@ -317,9 +318,9 @@ struct JobRoutes {
         return path
     }
 
-    /// Returns the ID of a job to resume from, whose streams must have stopped and left a checkpoint.
+    /// Returns the ID of the job to resume from, after checking that its streams have stopped and left a checkpoint.
     ///
-    /// `key` is the idempotency key of the resuming request.
+    /// `key` is the idempotency key of the request to resume.
     func predecessor(_ text: String, of key: IdempotencyKey?) async throws -> UInt64 {
         let job = try await self.job(try Self.id(text), waiting: 0)
         guard job.state.isTerminal else {
@@ -344,7 +345,7 @@ struct JobRoutes {
         return job.id
     }
 
-    /// Returns a job, after waiting up to `milliseconds` for it to end.
+    /// Returns the job with the given ID, after waiting up to `milliseconds` for it to end.
     func job(_ id: UInt64, waiting milliseconds: Int64 = 0) async throws -> JobCatalog.Job {
         guard let job = try await self.jobs.job(id, waiting: milliseconds) else { throw Self.absence(of: id) }
         return job

@@ -23,12 +23,12 @@ final class ProgramReviews: Sendable {
 
     /// The maximum number of running and queued checks.
     ///
-    /// Further requests are rejected.
+    /// Additional requests are rejected.
     private static let openLimit = 64
 
-    /// The time limit for evaluating all top-level forms of a program.
+    /// The time limit for evaluating a program's top-level forms during a check.
     ///
-    /// Definitions after that point are discovered when it runs.
+    /// Definitions that are not reached in time are discovered only when the program runs.
     private static let evaluationLimit = Duration.seconds(5)
 
     init(_ runtime: RuntimeConfiguration) { self.runtime = runtime }
@@ -51,7 +51,8 @@ final class ProgramReviews: Sendable {
         }
     }
 
-    /// Returns the reason why a program cannot resume from a job's checkpoints, if that is known without running it.
+    /// Returns the reason why a program cannot resume from a job's checkpoints, or nil if no reason is found without
+    /// running the program.
     func objection(toReplacing job: JobCatalog.Job, with program: JobSubmission) async throws -> String? {
         let runtime = self.runtime
         return try await self.onThread {

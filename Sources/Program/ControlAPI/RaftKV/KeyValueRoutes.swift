@@ -67,9 +67,9 @@ struct KeyValueRoutes {
         }
     }
 
-    /// Returns a key's item, or nil if the key does not exist.
+    /// Returns a key's value and version, or nil if the key does not exist.
     ///
-    /// If `isStale` is true, this node's local value is acceptable.
+    /// If `isStale` is true, the result may come from this node's local replica.
     private func item(at place: Place, isStale: Bool = false) async throws -> KeyValueStore.Item? {
         let query = KeyValueQuery.value(of: place.key).encoded
         let known = isStale ? await self.node.localReply(to: query, in: place.group) : nil
@@ -229,7 +229,7 @@ struct KeyValueRoutes {
         let key: [UInt8]
     }
 
-    /// Returns the group name of a request.
+    /// Returns the name of the Raft group in the request's path.
     ///
     /// The cluster's internal groups are not accessible.
     private static func group(_ context: ControlContext) throws -> String {

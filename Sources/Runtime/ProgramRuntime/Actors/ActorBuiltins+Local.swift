@@ -3,7 +3,7 @@ internal import ActorsCore
 internal import Engine
 internal import FluentSyntax
 
-/// The interface through which a program's top level sends messages to the transient actors in its own process.
+/// The interface through which a program's top-level code sends messages to the transient actors in its own process.
 ///
 /// Isolation: the program's thread.
 final class LocalActors {
@@ -19,9 +19,9 @@ final class LocalActors {
     func takeReply(to request: ActorRequest) -> ActorReply? { self.system.takeReply(to: request) }
 }
 
-/// The fast path for calls that programs make millions of times.
+/// The fast path for actor builtins that programs call millions of times.
 ///
-/// It involves no journal, transaction or trace.
+/// It bypasses journaling, transactions and tracing.
 extension ActorBuiltins {
     /// Performs a call on the fast path.
     ///

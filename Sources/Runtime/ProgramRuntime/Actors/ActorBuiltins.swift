@@ -11,7 +11,7 @@ internal import Telemetry
 
 /// The handler for the builtins that define actors, spawn them and send them messages.
 struct ActorBuiltins {
-    /// A `define-distributed-actor` or `define-invariant` that was evaluated.
+    /// A record of an evaluated `define-distributed-actor` or `define-invariant` form.
     struct DefinedActor {
         let name: String
 
@@ -28,12 +28,13 @@ struct ActorBuiltins {
     private(set) var definedInvariants: [DefinedActor] = []
     var requests = PendingActorRequests()
 
-    /// The interfaces to local actors, of which the last one knows all types.
+    /// The interfaces to the actors in this process.
     ///
-    /// The others are kept because values of the program point to their strings.
+    /// Only the last one covers all actor types. The earlier ones are retained because program values still point to
+    /// their strings.
     var localActors: [LocalActors] = []
 
-    /// The number of messages that have carried the program's trace.
+    /// The number of messages sent so far with the program's trace context.
     private var tracedCount = 0
 
     init(context: ProgramContext, journal: CallJournal) {
@@ -137,7 +138,7 @@ struct ActorBuiltins {
         return actor
     }
 
-    /// Returns the nodes that run actors, or nil without a cluster.
+    /// Returns the nodes that run actors, or nil if the program is not running on a cluster.
     private func actorNodes(at range: SourceRange) throws(EvaluationError) -> ActorNodes? {
         guard self.context.membership.access != nil else { return nil }
         let status = try self.context.askCluster(range) { access throws(ClusterError) in try access.status() }
@@ -161,7 +162,7 @@ struct ActorBuiltins {
         throw EvaluationError(.invalidArgument(operation: Builtin.spawnActor.name, reason: reason), at: range)
     }
 
-    /// Returns the names of each node, or nil without a cluster.
+    /// Returns the names of each node, or nil if the program is not running on a cluster.
     private func nodeNames(at range: SourceRange) throws(EvaluationError) -> [[String]]? {
         guard self.context.membership.access != nil else { return nil }
         return try self.context.askCluster(range) { access throws(ClusterError) in try access.status() }.nodes.map(
@@ -189,7 +190,7 @@ struct ActorBuiltins {
 
     // MARK: Messages
 
-    /// The number of messages that carry the program's trace.
+    /// The maximum number of messages that carry the program's trace context.
     ///
     /// Later messages are not traced.
     private static var tracedLimit: Int { 16 }
@@ -216,9 +217,9 @@ struct ActorBuiltins {
         try self.post(operations, replying: request?.1 ?? .nil, at: range)
     }
 
-    /// Delivers a message directly to a local transient actor.
+    /// Delivers a message directly to a transient actor in this process.
     ///
-    /// Returns false if it must go through the log.
+    /// Returns false if the message must be sent through the replicated log instead.
     private func hand(
         _ message: MailboxMessage,
         to address: ActorAddress,
@@ -339,9 +340,10 @@ struct ActorBuiltins {
 }
 
 extension ProgramContext {
-    /// Warns about a long wait on a cluster.
+    /// Warns that a program on a cluster has been waiting a long time for a reply.
     ///
-    /// A standalone process detects when no reply can arrive, but on a cluster another client may still cause one.
+    /// A standalone process can detect that no reply will arrive, but on a cluster another client may still trigger the
+    /// reply.
     fileprivate func noteLongWait() {
         guard !self.hasOwnData, !self.isSimulated else { return }
         self.observer.log(

@@ -8,7 +8,7 @@ internal import FluentSyntax
 internal import Platform
 internal import Synchronization
 
-/// A sender of messages that is not an actor itself: the top level of a program.
+/// The client through which a program's top-level code, which is not an actor, sends messages to actors.
 ///
 /// Isolation: the program's thread, and the thread that notifies observers of the log.
 final class ActorClient: DataFollower {
@@ -59,9 +59,9 @@ final class ActorClient: DataFollower {
 
     private var transients: TransientSystem? { self.state.withLock { $0.local?.system } }
 
-    /// Delivers a message to a transient actor in this process, and waits first if too many messages are queued.
+    /// Delivers a message to a transient actor in this process, blocking first if too many messages are queued.
     ///
-    /// - Returns: False for any other actor.
+    /// - Returns: False if the recipient is not a transient actor in this process.
     func hand(
         _ message: MailboxMessage,
         to address: ActorAddress,
@@ -78,7 +78,7 @@ final class ActorClient: DataFollower {
 
     // MARK: Actors
 
-    /// Unpins the actors that were placed on a node under one of these names, so that they can move to other nodes.
+    /// Unpins the actors that are pinned to a node with one of the given names, so that they can move to other nodes.
     func leave(_ names: [String], by calls: DataCalls) throws(EvaluationError.Code) {
         try self.writer.flush(by: calls)
         for (key, row) in try calls.rows(in: ActorAddress.placeSpace(of: self.program))
@@ -87,7 +87,7 @@ final class ActorClient: DataFollower {
         }
     }
 
-    /// Returns the actors of a type that have a state or messages.
+    /// Returns the actors of the given type that have state or queued messages.
     func actors(
         ofType type: String,
         of program: String,
@@ -126,7 +126,7 @@ final class ActorClient: DataFollower {
         }
     }
 
-    /// Returns whether no actor has any work, either now or scheduled.
+    /// Returns whether all actors are idle, with no queued or scheduled work.
     func isIdle(by calls: DataCalls) throws(EvaluationError.Code) -> Bool {
         try self.writer.flush(by: calls)
         let (space, version) = (ActorAddress.space(of: self.program), self.writer.version)
@@ -149,11 +149,11 @@ final class ActorClient: DataFollower {
 
     // MARK: Requests
 
-    /// Waits for a reply.
+    /// Waits for the reply to the given request.
     ///
-    /// `whenLate` is called once if the wait is long.
+    /// `whenLate` is called once if no reply has arrived after `lateSeconds`.
     ///
-    /// - Returns: The reply, and whether the log may have a row for it.
+    /// - Returns: The reply, and whether the store may contain a row for it.
     func reply(
         to request: ActorRequest,
         by calls: DataCalls,

@@ -1,12 +1,12 @@
 /// The location where a program's actors run.
 package enum ActorHome: Sendable {
-    /// The program's own process, so that they end with it.
+    /// The actors run in the program's own process and end with it.
     ///
-    /// If the program uses a cluster, it submits a job for them instead.
+    /// If the program uses a cluster, it submits a job to run them instead.
     case process
-    /// The nodes of a cluster, on behalf of one of its jobs.
+    /// The actors run on the nodes of a cluster, as part of a cluster job.
     case cluster(ClusterActors)
-    /// Simulated hosts that follow a schedule.
+    /// The actors run on simulated hosts, under a simulated schedule.
     case simulated(SimulatedDataLog)
     /// Actors cannot run here, for the given reason.
     case nowhere(String)
@@ -19,13 +19,15 @@ package struct ClusterActors: Sendable {
     /// The epoch of this run, which is greater than that of all earlier runs.
     package let epoch: UInt64
 
-    /// A function that returns whether a cluster job is still active, and thus whether its actors run.
+    /// A function that returns whether the given cluster job is still active, and thus whether its actors are running.
     package let isOpen: @Sendable (_ job: UInt64) -> Bool
 
-    /// A function that ends another job whose actors this job takes over, or nil if that is not allowed.
+    /// A function that ends another job so that this job can take over its actors, or nil if takeover is not allowed.
     package let replace: (@Sendable (_ job: UInt64) -> Void)?
 
-    /// Whether the job is replacing another one, which resumes if this one ends now.
+    /// A function that returns whether this job is still in the process of replacing another job.
+    ///
+    /// If this job ends during the handover, the other job resumes.
     package var isOnTrial: @Sendable () -> Bool = { false }
 
     /// Whether the job ends when its actors are idle.

@@ -12,15 +12,15 @@ internal import ServingService
 
 /// The registration of a program's actors with a cluster.
 ///
-/// It is a row that names a job, and the nodes run the actors for as long as that job is active.
+/// It is stored as a row that refers to a job, and the nodes run the actors for as long as that job is active.
 struct ActorPublication {
     private let name: String
     private let key: DataKey
     private let calls: DataCalls
 
-    /// The job name of a submission that only keeps actors running.
+    /// The job name for a submission whose only purpose is to keep actors running.
     ///
-    /// No program can define this name.
+    /// A program cannot define a job with this name.
     static let jobName = "(actors)"
 
     private static let pollMilliseconds: Int64 = 20
@@ -33,7 +33,7 @@ struct ActorPublication {
         (self.name, self.key, self.calls) = (name, key, calls)
     }
 
-    /// Returns the programs that export an actor type, and whether the type is durable in each.
+    /// Returns the programs that export the given actor type, each mapped to whether its type is durable.
     static func exporters(of type: String, by calls: DataCalls) throws(EvaluationError.Code) -> [String: Bool] {
         var found: [String: Bool] = [:]
         for (key, row) in try calls.rows(in: ActorProgram.space) {
@@ -43,9 +43,9 @@ struct ActorPublication {
         return found
     }
 
-    /// Publishes the actors for a job.
+    /// Registers the program's actors with the cluster on behalf of the given job.
     ///
-    /// If the job has restarted, the nodes already have them.
+    /// Does nothing if an earlier run of the job has already registered them.
     func publish(
         _ program: ActorProgram,
         for cluster: ClusterActors,
@@ -78,7 +78,8 @@ struct ActorPublication {
         }
     }
 
-    /// Rejects a service whose name is used by another running program.
+    /// Throws if another running program already defines a service with the same name as one of this program's
+    /// services.
     private func checkServiceNames(of program: ActorProgram, _ cluster: ClusterActors) throws(EvaluationError.Code) {
         guard !program.services.isEmpty else { return }
         for (key, row) in try self.calls.rows(in: ActorProgram.space) where key != self.key {
@@ -94,7 +95,9 @@ struct ActorPublication {
         }
     }
 
-    /// Ends the job that runs the actors, if this job is allowed to replace it and can use their states.
+    /// Ends the job that currently runs the actors, so that this job can take them over.
+    ///
+    /// Throws if replacement is not allowed or the stored actor states are incompatible.
     private func succeed(
         _ old: ActorProgram,
         with new: ActorProgram,
@@ -125,7 +128,7 @@ struct ActorPublication {
         if isOpen { cluster.replace?(old.job) }
     }
 
-    /// Returns the highest version among the states of a type, or nil if there are none.
+    /// Returns the highest state version among the stored actors of the given type, or nil if there are none.
     private func newestState(of type: String) throws(EvaluationError.Code) -> Int64? {
         let (space, prefix) = (ActorAddress.space(of: self.name), Array(type.utf8) + [0])
         var (newest, last): (Int64?, DataKey?)
@@ -140,10 +143,10 @@ struct ActorPublication {
         }
     }
 
-    /// Submits a job that only keeps the actors running, unless a job already runs the same source.
+    /// Submits a job whose only purpose is to keep the actors running, unless a job already runs the same source code.
     ///
-    /// This is for a program that is not a job itself. If `replaces` is true, a running job is ended whatever its
-    /// source.
+    /// This is used by programs that do not themselves run as a cluster job. If `replaces` is true, any running job is
+    /// replaced, regardless of its source code.
     ///
     /// - Returns: The human-readable job ID.
     func submit(
@@ -175,7 +178,7 @@ struct ActorPublication {
 
     private func running(_ access: any ClusterAccess) throws -> ActorProgram? {
         guard let known = try self.calls.row(self.key).flatMap({ try? ActorProgram($0.value) }) else { return nil }
-        // A job that the cluster no longer knows ended long ago.
+        // If the cluster no longer has a record of the job, it ended long ago.
         return (try? self.status(of: JobName.text(of: known.job), access))?.hasEnded == false ? known : nil
     }
 

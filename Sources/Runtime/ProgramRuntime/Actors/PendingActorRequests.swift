@@ -2,11 +2,12 @@ internal import Engine
 internal import Environment
 internal import FluentSyntax
 
-/// The requests that a program's top level has sent to actors.
+/// The requests that a program's top-level code has sent to actors, and their most recent replies.
 struct PendingActorRequests {
-    /// The requests whose replies have not been taken.
+    /// The most recent pending request.
     ///
-    /// Most programs have only one at a time, so the newest is stored without hashing.
+    /// It is stored separately from the older ones to avoid hashing, because most programs have only one pending
+    /// request at a time.
     private var newestOpen: ActorRequest?
     private var olderOpen: Set<ActorRequest> = []
 

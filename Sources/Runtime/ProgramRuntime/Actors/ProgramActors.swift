@@ -25,7 +25,7 @@ final class ProgramActors: Sendable {
         var system: ActorSystem?
         var types: [ActorType] = []
 
-        /// The job that the program has found or submitted for the actors.
+        /// The ID of the cluster job that runs the actors, which the program either submitted or found already running.
         var job: String?
 
         /// Whether the actors end with this run.
@@ -35,7 +35,7 @@ final class ProgramActors: Sendable {
         var revision: Int64 = 0
     }
 
-    /// The program name by which its actors are identified.
+    /// The program name that forms part of each actor's address.
     let program: String
     private let running = Mutex(Running())
 
@@ -125,7 +125,7 @@ final class ProgramActors: Sendable {
         )
     }
 
-    /// Makes the nodes of the program's cluster run the actors.
+    /// Registers the actors with the program's cluster, so that its nodes run them.
     func publish(_ program: ActorProgram, in context: ProgramContext) throws {
         let publication = try ActorPublication(self.program, by: context.calls(try self.client(in: context).writer))
         if case .cluster(let cluster) = context.options.actors {
@@ -163,9 +163,10 @@ final class ProgramActors: Sendable {
         return limits
     }
 
-    /// The step limit for one message in a simulation, which runs a program a thousand times.
+    /// The step limit for processing one message in a simulation.
     ///
-    /// A message that exceeds it is assumed to loop forever.
+    /// It is low because a simulation runs the program a thousand times. A handler that exceeds it is assumed to loop
+    /// forever.
     private static let simulatedSteps = 10_000_000
 
     private func startSystem(on log: any DataLog, in context: ProgramContext) throws -> ActorSystem {
@@ -185,7 +186,7 @@ final class ProgramActors: Sendable {
         return system
     }
 
-    /// Returns whether only the top level can still change the program's data.
+    /// Returns whether nothing other than the program's top-level code can still change its data.
     ///
     /// Simulated actors are run to completion first.
     func leaveDataAlone(_ context: ProgramContext) -> Bool {

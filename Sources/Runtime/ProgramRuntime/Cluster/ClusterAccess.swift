@@ -4,9 +4,9 @@ package import JobExecution
 package import JobsCore
 package import RaftKV
 
-/// The members and the Raft key-value groups of a cluster, which may be a cluster of one.
+/// An interface to a cluster's membership and Raft key-value groups.
 ///
-/// Calls block, so they must not be made from an event loop.
+/// The cluster may consist of a single node. Calls block, so they must not be made from an event loop.
 package protocol GroupAccess: Sendable {
     /// Returns the cluster status as seen by the node that is contacted.
     func status() throws(ClusterError) -> NodeStatus
@@ -14,9 +14,9 @@ package protocol GroupAccess: Sendable {
     /// Creates a replicated map unless one with this name exists.
     func makeGroup(_ name: String, times: GroupTimes?) throws(ClusterError)
 
-    /// Returns the item for a key.
+    /// Returns the value and version of a key, or nil if it does not exist.
     ///
-    /// If `isStale` is true, an outdated value is acceptable.
+    /// If `isStale` is true, a stale value is acceptable.
     func item(of key: [UInt8], in group: String, isStale: Bool) throws(ClusterError) -> KeyValueStore.Item?
     func change(_ command: KeyValueCommand, in group: String) throws(ClusterError) -> KeyValueOutcome
     func entries(of group: String, after key: [UInt8]?) throws(ClusterError) -> KeyValuePage
@@ -42,7 +42,7 @@ package protocol ClusterAccess: GroupAccess {
 package struct SubmittedJobStatus: Sendable {
     package let hasEnded: Bool
 
-    /// `submitted`, `running`, `finished`, `failed` or `cancelled`.
+    /// The job's state: `submitted`, `running`, `finished`, `failed` or `cancelled`.
     package let state: String
 
     /// The result, or nil until the job has ended.

@@ -6,9 +6,9 @@ internal import RaftKV
 
 /// The builtins for replicated maps, which programs define as Raft groups.
 extension ClusterBuiltins {
-    /// Records the definition.
+    /// Records a `define-raft-node` definition.
     ///
-    /// The group is created and its state restored after the form has been evaluated.
+    /// The Raft group is created, and its state restored, after the form has been evaluated.
     mutating func defineRaftNode(_ arguments: [Value], at range: SourceRange) throws(EvaluationError) -> Value {
         let options = arguments.count > 2 ? arguments[1] : .nil
         guard arguments[0].isText, ClusterNode.isGroupName(arguments[0].text.string) else {
@@ -56,7 +56,7 @@ extension ClusterBuiltins {
         }
     }
 
-    /// Returns the group of a Raft node, and creates it on first use.
+    /// Returns the Raft group that the given Raft node handle refers to, creating the group on first use.
     private mutating func group(
         of value: Value,
         _ builtin: Builtin,
@@ -83,9 +83,9 @@ extension ClusterBuiltins {
 
     // MARK: Changing and reading
 
-    /// Proposes a change.
+    /// Proposes a change to a replicated map.
     ///
-    /// Returns false if the key did not have the expected value, or did not exist for a delete.
+    /// Returns false if the key did not have the expected value, or if the key to delete did not exist.
     mutating func propose(_ arguments: [Value], at range: SourceRange) throws(EvaluationError) -> Bool {
         let (index, group) = try self.group(of: arguments[0], .raftPropose, at: range)
         guard !self.forms.isWaiting(index) else {
@@ -117,7 +117,8 @@ extension ClusterBuiltins {
 
     /// Applies the change if the current value equals the expected one according to `=`.
     ///
-    /// Bytes are not compared, because another client may have encoded the same value differently.
+    /// Decoded values are compared rather than bytes, because another client may have encoded the same value
+    /// differently.
     ///
     /// - Returns: False if the value differs.
     private func exchange(
@@ -214,12 +215,12 @@ extension ClusterBuiltins {
 
     // MARK: State
 
-    /// A marker key that exists while a state is being restored.
+    /// A marker key that exists while a map's saved state is being restored.
     ///
     /// Programs cannot refer to it.
     private static var restoringKey: [UInt8] { [0] }
 
-    /// Returns whether a Raft node is empty or contains only an incomplete restore.
+    /// Returns whether a Raft node's map is empty or was only partially restored.
     func isNew(_ index: Int) throws(EvaluationError) -> Bool {
         let node = self.forms.raftNodes[index]
         let isRestoring = try self.context.askCluster(node.range) { access throws(ClusterError) in

@@ -10,7 +10,7 @@ internal import PathCalls
 internal import Platform
 internal import RaftKV
 
-/// The handler for the builtins for cluster membership and Raft key-value groups.
+/// The handler for the builtins that deal with cluster membership and Raft key-value groups.
 struct ClusterBuiltins {
     let context: ProgramContext
     let handles: ProgramHandles
@@ -95,7 +95,7 @@ struct ClusterBuiltins {
 
     /// Parses stored bytes as JSON.
     ///
-    /// Other clients may have stored bytes that are not JSON, and these become a string.
+    /// Bytes that are not valid JSON, which other clients may have stored, are returned as a string.
     func value(
         ofJSON text: [UInt8],
         in arena: inout Arena,
@@ -154,8 +154,9 @@ struct ClusterBuiltins {
         return .nil
     }
 
-    /// Checks the cluster name in `cluster:join`, which is all that it does in a submitted program because that is
-    /// already a member.
+    /// Verifies that the name passed to `cluster:join` matches the current cluster.
+    ///
+    /// In a submitted program, `cluster:join` does nothing else, because the program is already a member.
     private func checkIsMember(of name: String, at range: SourceRange) throws(EvaluationError) {
         if let actual = try self.status(at: range).name, actual != name {
             let message = "cannot join '\(name)': this program was submitted to the cluster '\(actual)'"
@@ -222,9 +223,10 @@ struct ClusterBuiltins {
 
     // MARK: Files
 
-    /// Returns the file name from the arguments.
+    /// Returns the file name given in the arguments.
     ///
-    /// The default is a file in the working directory, named after the Raft node whose function is being called.
+    /// The default is a file in the working directory, named after the Raft node whose `:persist` or `:restore`
+    /// function is running.
     private func fileName(
         _ arguments: ArraySlice<Value>,
         _ builtin: Builtin,

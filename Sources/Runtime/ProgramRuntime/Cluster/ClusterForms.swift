@@ -17,14 +17,14 @@ struct ClusterForms {
         var isMade = false
     }
 
-    /// A function that is called when a node joins, or when a node leaves.
+    /// A program function that is called either when a node joins the cluster or when one leaves.
     struct Hook {
         let function: Int
         let isForJoins: Bool
         let range: SourceRange
     }
 
-    /// An event for which the program's functions are called between top-level forms.
+    /// An event whose handler in the program is called between top-level forms.
     enum Event {
         case defined(node: Int)
         case changed(node: Int)
@@ -33,13 +33,15 @@ struct ClusterForms {
 
     var raftNodes: [RaftNode] = []
 
-    /// The Raft node whose function is being called.
+    /// The index of the Raft node whose `:persist` or `:restore` function is running.
     ///
-    /// Its name is the default file name.
+    /// That node's name is the default file name.
     var running: Int?
     private(set) var hooks: [Hook] = []
 
-    /// The hooks of a cluster of one, which take effect if the program joins a cluster later.
+    /// The hooks registered while the program has no cluster.
+    ///
+    /// They take effect if it joins one later.
     var deferredHooks: [Hook] = []
     private var events: [Event] = []
 

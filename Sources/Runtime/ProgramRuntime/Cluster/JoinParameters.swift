@@ -8,18 +8,18 @@ package struct JoinParameters: Sendable {
 
     /// The seed nodes.
     ///
-    /// The first one creates the cluster if no seed responds.
+    /// The first seed bootstraps a new cluster if no other seed responds.
     package var seeds: [NodeAddress] = []
 
-    /// The ports on which to listen for other nodes.
+    /// The port on which to listen for other nodes, or nil to use any free port.
     ///
-    /// If nil, any free port is used and there is no second port.
+    /// `secondPort` is an optional additional port.
     package var port: Int?
     package var secondPort: Int?
 
-    /// The host at which other nodes reach this one.
+    /// The host address that other nodes use to reach this node.
     ///
-    /// If nil, a seed address of this machine is used, or else the loopback address.
+    /// If nil, a seed address that belongs to this machine is used or, failing that, the loopback address.
     package var host: String?
     package var token: JoinToken?
 
@@ -33,7 +33,7 @@ package struct JoinParameters: Sendable {
 
     /// The node's roles.
     ///
-    /// If nil, a seed is a voter and any other node has no role, so that nothing depends on it.
+    /// If nil, a seed node becomes a voter, and any other node gets no role, so that the cluster does not depend on it.
     package var roles: NodeRoles?
 
     package init(clusterName: String) { self.clusterName = clusterName }

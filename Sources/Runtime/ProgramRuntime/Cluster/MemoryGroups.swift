@@ -4,9 +4,10 @@ internal import CoreTypes
 internal import RaftKV
 internal import Synchronization
 
-/// The Raft groups of a program that has no cluster and no state directory.
+/// The in-memory Raft groups of a program that has neither a cluster nor a state directory.
 ///
-/// With a single voter every command commits at once, so the state machines are used without a log.
+/// With a single voter, every command commits immediately, so commands are applied directly to the state machines
+/// without a log.
 final class MemoryGroups: GroupAccess {
     private struct State {
         var groups: [String: KeyValueStore] = [:]

@@ -4,13 +4,13 @@ internal import JobExecution
 internal import Platform
 
 extension ProgramContext {
-    /// The maximum number of attempts after transient failures, and the pause between them.
+    /// The maximum number of attempts for a request that fails with a transient error.
     private static var tries: Int { 40 }
     private static var pauseMilliseconds: Int64 { 250 }
 
-    /// Whether the program has no cluster and so acts as a cluster of one node.
+    /// Whether the program has no cluster, and therefore acts as a single-node cluster.
     ///
-    /// This is false in a worker process, whose cluster exists although the program cannot reach it.
+    /// This is false in a worker process, which belongs to a cluster even though the program cannot access it.
     var isClusterOfOne: Bool {
         if case .nowhere = self.options.actors { false } else { self.membership.access == nil }
     }

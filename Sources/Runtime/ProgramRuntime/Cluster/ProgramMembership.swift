@@ -15,9 +15,9 @@ package protocol ClusterMembership: Sendable {
     func leave()
 }
 
-/// A means for a program to join a cluster.
+/// An interface through which a program joins a cluster.
 package protocol ClusterJoining: Sendable {
-    /// Blocks until the program is a member.
+    /// Joins a cluster, and blocks until the program is a member.
     ///
     /// `log` receives progress messages.
     func join(
@@ -31,21 +31,23 @@ final class ProgramMembership: Sendable {
     private let given: (any ClusterAccess)?
     private let joined = Mutex<(any ClusterMembership)?>(nil)
 
-    /// The groups of a program without a cluster, or nil until the first one is used.
+    /// The local Raft groups of a program without a cluster, or nil until one is first used.
     private let own = Mutex<(any GroupAccess)?>(nil)
 
     init(_ given: (any ClusterAccess)?) { self.given = given }
 
-    /// The access to the cluster, or nil for a program without a cluster.
+    /// The interface to the cluster, or nil if the program has no cluster.
     var access: (any ClusterAccess)? { self.joined.withLock { $0?.access } ?? self.given }
 
-    /// The transactional store of the cluster that was joined.
+    /// The transactional store of the cluster that the program has joined, if any.
     var data: (any DataLog)? { self.joined.withLock { $0?.data } }
 
-    /// The services of the node with which the program has joined.
+    /// The service host of the node through which the program has joined a cluster, if any.
     var serving: ServingNodeService? { self.joined.withLock { $0?.serving } }
 
-    /// Returns the groups of a program without a cluster, which are kept in memory if `directory` is nil.
+    /// Returns the local Raft groups of a program without a cluster.
+    ///
+    /// They are held in memory if `directory` is nil.
     func ownGroups(
         in directory: String?,
         warn: @escaping @Sendable (String) -> Void
@@ -76,7 +78,7 @@ final class ProgramMembership: Sendable {
         self.joined.withLock { $0 = node }
     }
 
-    /// Leaves the cluster that was joined, or closes the program's own groups.
+    /// Leaves the cluster that the program has joined, or closes its local Raft groups.
     func end() {
         self.joined.withLock { $0.take() }?.leave()
         (self.own.withLock { $0.take() } as? StoredGroups)?.close()

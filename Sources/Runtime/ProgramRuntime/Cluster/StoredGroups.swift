@@ -53,7 +53,7 @@ final class StoredGroups: GroupAccess {
         return page
     }
 
-    /// Blocks the program's thread until an asynchronous call of the node has returned.
+    /// Blocks the program's thread until an asynchronous call to the node has returned.
     private func wait(
         for body: @escaping @Sendable (ClusterNode) async throws(ClusterError) -> Void
     ) throws(ClusterError) {

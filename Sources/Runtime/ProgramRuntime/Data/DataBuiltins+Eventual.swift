@@ -2,9 +2,11 @@ internal import DataService
 internal import Engine
 internal import FluentSyntax
 
-/// Eventually consistent maps, counters and sets at the top level.
+/// The builtins for eventually consistent maps, counters and sets in a program's top-level code.
 extension DataBuiltins {
-    /// Returns nil if the first argument is not eventually consistent.
+    /// Performs a builtin on an eventually consistent collection.
+    ///
+    /// Returns nil if the first argument is not such a collection.
     mutating func performEventual(
         _ builtin: Builtin,
         _ arguments: [Value],
@@ -31,9 +33,10 @@ extension DataBuiltins {
         return value
     }
 
-    /// Submits the journal entry of a write immediately, without waiting for its commit.
+    /// Submits the journal entry for a write immediately, without waiting for it to commit.
     ///
-    /// Other entries wait for the program's next transaction, and a restart before then would repeat the write.
+    /// Normally an entry is deferred until the program's next transaction, but a restart before then would repeat the
+    /// write.
     private func journalWrite() throws(EvaluationError.Code) {
         let notes = self.journal.notes(for: .nil)
         guard !notes.isEmpty else { return }

@@ -32,7 +32,7 @@ struct HeldLock {
     }
 }
 
-/// Queues and locks outside transactions.
+/// The builtins for queues and locks that are called outside transactions.
 extension DataBuiltins {
     /// Leases the first item of a queue.
     ///
@@ -80,7 +80,7 @@ extension DataBuiltins {
         return nil
     }
 
-    /// Returns the `:wait` option of a call, which may follow its arguments.
+    /// Returns the timeout in milliseconds from a call's optional `:wait` option, or 0 if it is absent.
     static func timeout(
         _ options: ArraySlice<Value>,
         for builtin: Builtin,
@@ -112,7 +112,7 @@ extension DataBuiltins {
         }
     }
 
-    /// Finishes a leased item, and returns whether this program still held the lease.
+    /// Acknowledges a leased queue item, and returns whether this program still held the lease.
     mutating func finishItem(
         _ value: Value,
         of queue: DataReference,
@@ -168,9 +168,9 @@ extension DataBuiltins {
         return outcome
     }
 
-    /// Acquires a lock, or releases it if there is a second argument.
+    /// Acquires a lock, or releases it if a second argument is given.
     ///
-    /// A restarted run holds the locks of the previous run.
+    /// A restarted run inherits the locks held by the previous run.
     mutating func useLock(
         _ lock: DataReference,
         _ arguments: [Value],
@@ -230,7 +230,8 @@ extension DataBuiltins {
 
     /// Releases a lock.
     ///
-    /// Throws if it was lost, because another program may then have held it during the critical section.
+    /// Throws if the lease had expired, because another program may then have held the lock during the critical
+    /// section.
     private mutating func releaseLock(_ lock: DataReference, at range: SourceRange) throws(EvaluationError) {
         guard let place = self.locks.firstIndex(where: { $0.name == lock.name }) else { return }
         let held = self.locks.remove(at: place)

@@ -132,8 +132,9 @@ struct DataBuiltins {
         return Value(.list, of: list)
     }
 
-    /// Returns key-value pairs in the order of the encoded keys, optionally only for string keys that start with
-    /// `prefix`.
+    /// Returns a map's key-value pairs, ordered by encoded key.
+    ///
+    /// If `prefix` is given, only string keys that start with it are included.
     private func entries(
         of map: DataReference,
         prefix: Value?,
@@ -291,7 +292,9 @@ extension DataOutcome {
 extension ProgramTransaction {
     private static let pauseMillisecondsLimit: Int64 = 64
 
-    /// Backs off before a retry, for longer after each attempt.
+    /// Backs off before a retry.
+    ///
+    /// The delay grows with each attempt.
     fileprivate func pause(for builtin: Builtin, _ entropy: any Entropy) throws(EvaluationError.Code) {
         guard !self.calls.isOver else {
             let reason =
@@ -300,7 +303,7 @@ extension ProgramTransaction {
             // This is not a program error, because a later attempt may succeed.
             throw .host(message: "\(builtin.name): \(reason)")
         }
-        // Other transactions wait for one that has priority, so it must not pause.
+        // A transaction that has priority must not back off, because other transactions are waiting for it.
         guard self.tryCount > 1, self.priority == nil else { return }
         let longest = min(1 << Int64(min(self.tryCount, 10)), Self.pauseMillisecondsLimit)
         self.calls.log.wait(for: Wakeup(), atMost: Int64(entropy.next() % UInt64(longest)))

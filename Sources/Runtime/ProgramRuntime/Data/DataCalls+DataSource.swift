@@ -10,7 +10,7 @@ extension DataCalls: DataSource {
             .map { DataItem($0) }
     }
 
-    /// Returns true, because the commit checks the lease.
+    /// Always returns true, because the lease is checked at commit time.
     package func mayHold(_ number: UInt64, attempt: UInt16, of queue: DataPlace) throws(EvaluationError.Code) -> Bool {
         true
     }

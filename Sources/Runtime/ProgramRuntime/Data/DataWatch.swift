@@ -22,6 +22,6 @@ final class DataWatch: DataFollower {
 
     /// Waits until the condition may hold or the timeout expires.
     ///
-    /// The timeout is needed because this process may have no replica.
+    /// The timeout is needed because a process without a replica is not notified of changes.
     func wait(atMost milliseconds: Int64) { self.log.wait(for: self.wakeup, atMost: milliseconds) }
 }

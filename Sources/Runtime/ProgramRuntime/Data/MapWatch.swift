@@ -4,7 +4,7 @@ internal import Engine
 internal import FluentSyntax
 internal import JobExecution
 
-/// The result of `watch-map`: a function of the program, and its position in the changes of a map.
+/// A subscription created by `watch-map`: the program's callback function and its position in the map's change feed.
 struct MapWatch {
     /// The index under which the virtual machine stores the function.
     let function: Int
@@ -13,18 +13,19 @@ struct MapWatch {
     private let writer: JournalWriter
     private let context: ProgramContext
 
-    /// The key of the row in which a job records its position for its next run.
+    /// The key of the row in which a job saves its position in the change feed, so that its next run can resume from
+    /// there.
     private var bookmark: DataKey?
     private(set) var seen: UInt64 = .max
     private let keys = WatchedKeys()
 
-    /// Whether the watch starts at the bookmark of an earlier run and has not fetched changes yet.
+    /// Whether the watch resumes from a position saved by an earlier run and has not fetched any changes yet.
     private var isResuming = false
 
-    /// An eventually consistent map, and the position in the changes that this node has seen.
+    /// The watched map and this node's position in its change feed, if the map is eventually consistent.
     private var eventual: (store: any EventualStore, collection: Int, position: UInt64)?
 
-    /// Starts after the newest change, or at the position of the job's previous run.
+    /// Creates a watch that starts after the latest change, or at the position saved by the job's previous run.
     ///
     /// `number` is the index of the watch within the program.
     init(
@@ -59,7 +60,7 @@ struct MapWatch {
 
     private var calls: DataCalls { self.context.calls(self.writer) }
 
-    /// Reads the keys that the map has now.
+    /// Loads the map's current keys.
     private func loadKeys() throws(EvaluationError.Code) {
         let space = DataKey.space(ofMap: self.map)
         var last: DataKey?
@@ -73,9 +74,10 @@ struct MapWatch {
         }
     }
 
-    /// Returns some changes that the function has not received.
+    /// Returns the next batch of changes for the callback function.
     ///
-    /// If the store no longer has them, it returns a removal for each key that has vanished, and then the newest values.
+    /// If the store has already discarded those changes, the batch instead contains a removal for each key that no
+    /// longer exists, followed by the latest values.
     mutating func next() throws(EvaluationError.Code) -> [MapChanges.Change] {
         guard self.eventual == nil else { return try self.nextEventual() }
         let (space, seen) = (DataKey.space(ofMap: self.map), self.seen)
@@ -121,7 +123,7 @@ struct MapWatch {
         return changes
     }
 
-    /// Records that the function has received all changes up to this version.
+    /// Records that the callback function has received all changes up to the given version.
     func note(_ version: UInt64) throws(EvaluationError.Code) {
         guard let bookmark else { return }
         try self.writer.post(

@@ -41,7 +41,7 @@ final class StandaloneEventualStore: Sendable {
                 }
             }
             let store = try LocalEventualStore(LocalEventualStore.Configuration(directory: directory, warn: warn))
-            // Without the server, the calls of workers fail with an error of their own.
+            // If the server fails to start, calls from workers report their own errors.
             open = Open(store: store, lock: lock, server: hasWorkers ? try? WorkerEventualServer(store) : nil)
             return store
         }
@@ -57,7 +57,8 @@ final class StandaloneEventualStore: Sendable {
 }
 
 extension ProgramContext {
-    /// Returns the eventually consistent data of the program's cluster, or its own if it has none.
+    /// Returns the eventually consistent store of the program's cluster, or a local store if the program has no
+    /// cluster.
     func openEventual() throws(EvaluationError.Code) -> any EventualStore {
         if let store = self.membership.eventual ?? self.options.eventual { return store }
         switch self.options.actors {
@@ -78,19 +79,21 @@ extension ProgramContext {
         }
     }
 
-    /// Returns the store for the program's actors, or nil if the program uses no eventually consistent data.
+    /// Returns the eventually consistent store for the program's actors, or nil if the program does not use one.
     func eventualStoreForActors() throws(EvaluationError.Code) -> (any EventualStore)? {
         self.mayUseEventual ? try self.openEventual() : nil
     }
 
-    /// Opens the store for the functions of a job now, because their worker processes connect to it.
+    /// Returns the handle through which a job's functions access the eventually consistent store.
+    ///
+    /// The store is opened eagerly, because worker processes connect to it.
     func jobDataAccess() -> JobDataAccess? {
         guard self.mayUseEventual else { return nil }
         let store = Result { () throws(EvaluationError.Code) in try self.openEventual() }
         return JobDataAccess { store }
     }
 
-    /// Waits until the program's writes of eventually consistent data are on disk.
+    /// Waits until the program's writes to the eventually consistent store are on disk.
     func flushEventual() throws(EvaluationError.Code) {
         guard self.mayUseEventual else { return }
         try self.data.eventual.store?.flush()

@@ -6,12 +6,14 @@ internal import FluentSyntax
 internal import Platform
 internal import Synchronization
 
-/// The transactional store of a running program: either that of its cluster or its own.
+/// The transactional store of a running program: either the cluster's store or a local one.
 ///
 /// Isolation: any thread.
 final class ProgramStorage: Sendable {
     private struct State {
-        /// The writers for the store that the program starts with, and for that of the cluster that it has joined.
+        /// The writer for the store that the program starts with.
+        ///
+        /// `joined` is the writer for the store of a cluster that the program joins later.
         var first: JournalWriter?
         var joined: JournalWriter?
 

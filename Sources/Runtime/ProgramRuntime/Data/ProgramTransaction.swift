@@ -3,7 +3,7 @@ internal import DataService
 internal import Engine
 internal import Environment
 
-/// A transaction that the top level of a program runs on the transactional store.
+/// A transaction that a program's top-level code runs against the transactional store.
 struct ProgramTransaction {
     let calls: DataCalls
     var work: DataWork
@@ -17,7 +17,9 @@ struct ProgramTransaction {
     /// Whether an earlier run has already completed the transaction.
     var isReplayed = false
 
-    /// The priority of the last attempt; the store may hold a reservation for it.
+    /// The priority of the most recent attempt.
+    ///
+    /// The store may hold a reservation for that attempt.
     private(set) var priority: DataTransaction.Priority?
     private var owner: UInt64?
 
@@ -32,7 +34,7 @@ struct ProgramTransaction {
         self.tryCount += 1
     }
 
-    /// Decides whether the attempt that is about to be committed asks for priority.
+    /// Decides whether the upcoming commit attempt requests priority over conflicting transactions.
     mutating func updatePriority(_ entropy: any Entropy) {
         guard self.tryCount > 1 else { return }
         let owner = self.owner ?? entropy.next()
@@ -45,7 +47,9 @@ struct ProgramTransaction {
         )
     }
 
-    /// Releases the reservation of a transaction that ends without a commit; if this fails, the reservation expires.
+    /// Releases the store reservation of a transaction that ends without committing.
+    ///
+    /// If the release fails, the reservation eventually expires.
     func releaseReservation() {
         guard let priority else { return }
         var release = DataTransaction(operations: [])

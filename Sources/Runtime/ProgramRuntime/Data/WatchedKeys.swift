@@ -1,18 +1,20 @@
 internal import DataCore
 
-/// The keys of a watched map as last known to the watcher, used to derive the removals that it has missed.
+/// A watcher's record of the keys in a map, used to work out which removals it has missed.
 ///
 /// Isolation: the thread of the program. It is a class so that copies of a watch do not copy the keys.
 final class WatchedKeys {
     private var keys: Set<DataKey> = []
     private var byteCount = 0
 
-    /// Whether every key is known; false after the limit has been exceeded.
+    /// Whether the set contains all of the map's keys.
+    ///
+    /// It becomes false if the memory limit is exceeded.
     private(set) var isComplete = true
 
     static let bytesLimit = 256 << 20
 
-    /// The memory overhead of a key in addition to its bytes.
+    /// The memory overhead per key, in bytes, in addition to the key itself.
     private static let overheadBytes = 128
 
     func insert(_ key: DataKey) {
@@ -34,7 +36,7 @@ final class WatchedKeys {
         }
     }
 
-    /// Returns a removal for each known key that is not among the present ones, in the order of the keys.
+    /// Returns a removal for each recorded key that is missing from `present`, in key order.
     func removals(leaving present: [DataKey], version: UInt64) -> [MapChanges.Change] {
         let vanished = self.keys.subtracting(present).sorted()
         (self.keys, self.byteCount, self.isComplete) = ([], 0, true)

@@ -8,7 +8,7 @@ internal import JobsCore
 internal import Platform
 internal import Synchronization
 
-/// A stream that runs in the worker process of a cluster job, on behalf of a top level in this process.
+/// A stream that runs in a cluster job's worker process, on behalf of top-level program code that runs in this process.
 final class DelegatedStream: JobDriver {
     let id: JobID
     private let name: String
@@ -55,7 +55,7 @@ final class DelegatedStream: JobDriver {
 }
 
 extension ProgramContext {
-    /// Makes the job's worker process run a stream.
+    /// Delegates a stream to the job's worker process.
     func delegate(
         _ stream: StreamDefinition,
         to streams: DelegatedStreams,

@@ -7,7 +7,8 @@ internal import Platform
 internal import Synchronization
 internal import WorkerService
 
-/// The part of a worker process that runs the streams submitted by the top level on the job's manager.
+/// The component of a worker process that runs the streams submitted by the program's top-level code, which runs on the
+/// job's manager.
 ///
 /// Isolation: ``serve(_:in:)`` blocks the program's thread; ``add(_:)`` may be called from any thread.
 final class StreamFeed: Sendable {
@@ -37,7 +38,7 @@ final class StreamFeed: Sendable {
                 }
                 if request.isCancelled { running[request.number]?.cancel() }
             }
-            // After a failure the manager starts another worker, and the streams that were stopped for it run again.
+            // After a failure, the manager starts another worker, which reruns the streams that the failure stopped.
             for (number, job) in running where [.finished, .cancelled].contains(job.state) && !context.wasCancelled {
                 let report = ProgramReport()
                 report.jobEnded(job.wait())

@@ -4,9 +4,10 @@ internal import Engine
 internal import FluentSyntax
 internal import Platform
 
-/// A journal that records the calls of a job's top level, and replays them if the job restarts on another node.
+/// A journal that records the calls made by a job's top-level code, and replays them if the job restarts on another
+/// node.
 ///
-/// A call that an earlier run has made returns its recorded result and has no effect
+/// A call that an earlier run has already made returns its recorded result and has no effect
 /// (`docs/decisions/0080-programs-replay-their-journal.md`).
 ///
 /// Isolation: the thread of the program.
@@ -21,13 +22,14 @@ final class CallJournal {
     /// This is false if the program is never restarted, and inside hooks, which run at different times in each run.
     var isOn = false
 
-    /// The current call, until its entry has been submitted.
+    /// The fingerprint of the call in progress, or nil once its journal entry has been submitted.
     var call: CallNote.Fingerprint?
 
     /// The error that ends this run after it has diverged from the journal.
     private(set) var deviation: EvaluationError?
 
-    /// The entries of the open transaction, which are written together with it; nil outside a transaction.
+    /// The journal entries of the open transaction, which are committed atomically with it, or nil outside a
+    /// transaction.
     private var transactionNotes: [[UInt8]]?
     private var transactionNoteBytes = 0
 
@@ -37,7 +39,7 @@ final class CallJournal {
 
     private static var pauseMilliseconds: Int64 { 250 }
 
-    /// Takes over the journal of earlier runs, if the program is a job that has one.
+    /// Takes over the journal from earlier runs, if the program is a journaled cluster job.
     func takeOver() throws(EvaluationError.Code) {
         guard self.context.isJournaled, case .cluster(let cluster) = self.context.options.actors else { return }
         let writer = try self.context.openData()
@@ -50,9 +52,10 @@ final class CallJournal {
         }
     }
 
-    /// Performs a call whose result and effect must not be repeated after a restart.
+    /// Performs a call that must not be repeated after a restart.
     ///
-    /// `body` passes ``notes(for:)`` to the transaction that applies its effect. Any other outcome is recorded here.
+    /// If the call changes the store, `body` includes ``notes(for:)`` in the same transaction. Any other outcome is
+    /// journaled by this function.
     func performOnce(
         _ arguments: [Value],
         at range: SourceRange,
@@ -78,7 +81,7 @@ final class CallJournal {
         }
     }
 
-    /// Returns the result that an earlier run recorded for this call, or nil if no run got this far.
+    /// Returns the result that an earlier run recorded for the given call, or nil if no earlier run reached it.
     func recall(
         _ call: CallNote.Fingerprint,
         at range: SourceRange
@@ -95,13 +98,14 @@ final class CallJournal {
         throw deviation
     }
 
-    /// Returns the journal entries that record this value as the result of the current call.
+    /// Returns the journal entries that record the given value as the result of the current call.
     func notes(for value: Value) -> [[UInt8]] {
         guard let call = self.call else { return [] }
         return (self.transactionNotes ?? []) + [CallNote(call, CallNote.Outcome(value)).encoded]
     }
 
-    /// Records the current call after the `earlier` entries, unless its transaction has already recorded it.
+    /// Journals the outcome of the current call, preceded by the `earlier` entries, unless its transaction has already
+    /// done so.
     func note(
         _ outcome: @autoclosure () -> CallNote.Outcome,
         after earlier: [[UInt8]] = [],
@@ -127,9 +131,9 @@ final class CallJournal {
 
     func beginTransaction() { (self.transactionNotes, self.transactionNoteBytes) = ([], 0) }
 
-    /// Discards the entries of an attempt that is retried.
+    /// Discards the journal entries of the current transaction attempt, which is about to be retried.
     func retryTransaction() { if self.transactionNotes != nil { self.beginTransaction() } }
 
-    /// Returns the entries of the last attempt.
+    /// Ends the transaction, and returns the journal entries of its final attempt.
     func endTransaction() -> [[UInt8]] { self.transactionNotes.take() ?? [] }
 }

@@ -6,7 +6,7 @@ internal import WireFormat
 struct CallNote {
     enum Outcome {
         case value([UInt8])
-        /// A value that cannot be stored, which must therefore be the call's last argument: the default of a `get`.
+        /// The result cannot be serialised, so it must be the call's last argument: the default value passed to `get`.
         case lastArgument
         case failure(EvaluationError.Code)
 
@@ -24,11 +24,11 @@ struct CallNote {
         }
     }
 
-    /// A hash of a call, with which a run detects that it has diverged from the previous run.
+    /// A hash of a call, used during replay to detect that a run has diverged from the previous run.
     struct Fingerprint: Hashable {
         fileprivate var hash: UInt32
 
-        /// Computes the FNV-1a hash of a call's source position and of those arguments that can be stored.
+        /// Computes the FNV-1a hash of a call's source position and its serialisable arguments.
         init(_ arguments: [Value], at range: SourceRange) {
             var buffer = ByteBuffer(capacity: 128)
             for argument in arguments { try? ValueCodec.encode(argument, into: &buffer) }

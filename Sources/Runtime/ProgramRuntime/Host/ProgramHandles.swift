@@ -2,25 +2,25 @@ internal import Engine
 internal import FluentSyntax
 internal import JobPlan
 
-/// An object outside the virtual machine to which a value of the program refers.
+/// An object outside the virtual machine that a program value refers to.
 enum ProgramHandle {
     case definition(ProgramDefinition)
     case connector(ConnectorCall)
     case job(RunningJob)
-    /// The index in ``ClusterForms/raftNodes``.
+    /// A Raft node, identified by its index in ``ClusterForms/raftNodes``.
     case raftNode(Int)
     case data(DataReference, ConnectorCall)
 }
 
-/// The handles of one evaluation of a program.
+/// The table of handles created during one evaluation of a program.
 ///
 /// Isolation: the thread of the program.
 final class ProgramHandles {
     private var handles: [ProgramHandle] = []
 
-    /// The existing handles for data.
+    /// The handles that have been created for maps, queues and locks.
     ///
-    /// A program may name the same map, queue or lock many times, but each gets only one handle.
+    /// A program may name the same one many times, but it always gets the same handle.
     private var dataHandles: [DataReference: Value] = [:]
 
     func add(_ handle: ProgramHandle) -> Value {

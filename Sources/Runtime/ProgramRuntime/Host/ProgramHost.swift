@@ -2,15 +2,15 @@ internal import Engine
 internal import FluentSyntax
 internal import JobExecution
 
-/// The host that evaluates the calls with side effects in the top level of a program.
+/// The virtual machine host that performs the side-effecting calls in a program's top-level code.
 ///
-/// It checks that a call is allowed, journals it, and passes it to the builtin's handler.
+/// It checks that each call is allowed, journals it, and dispatches it to the builtin's handler.
 struct ProgramHost: ~Copyable, MachineHost {
     let context: ProgramContext
 
-    /// Whether only the definitions are wanted.
+    /// Whether the program is evaluated only to collect its definitions.
     ///
-    /// The program then prints, starts and changes nothing.
+    /// In this mode it prints nothing, starts no jobs and changes no data.
     let isPlanning: Bool
 
     /// Whether a call was skipped because the program is being planned.

@@ -6,7 +6,7 @@ internal import JobExecution
 internal import Platform
 internal import Synchronization
 
-/// A job that a cluster runs for a program in this process.
+/// A job that runs on a cluster on behalf of a program in this process.
 final class ClusterJob: JobDriver {
     let id: JobID
     private let name: String
@@ -16,9 +16,9 @@ final class ClusterJob: JobDriver {
 
     private static let pollMilliseconds: Int64 = 250
 
-    /// The number of consecutive failed polls after which waiting is abandoned.
+    /// The number of consecutive failed polls after which the wait is abandoned.
     ///
-    /// They take at least a minute.
+    /// This corresponds to at least one minute.
     private static let failuresLimit = 240
 
     /// Submits the job.

@@ -10,7 +10,7 @@ struct JobBuiltins {
     private let handles: ProgramHandles
     private var results: [ResultReader] = []
 
-    /// The error that the last wait for a failed job raised.
+    /// The error raised by the most recent wait for a job that failed.
     private(set) var failure: EvaluationError?
 
     init(context: ProgramContext, handles: ProgramHandles) {

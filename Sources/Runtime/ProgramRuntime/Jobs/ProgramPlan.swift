@@ -59,14 +59,14 @@ extension ConnectorCall {
     }
 }
 
-/// One job of a program, with the option values that it was defined with in the submitting process.
+/// A single job from a program, together with its option values as evaluated in the submitting process.
 package struct SubmittedJob: Sendable {
     let name: String
 
     /// The option values, encoded by ``OptionValues``.
     let optionValues: [UInt8]
 
-    /// Returns nil if the name is empty, which means that the whole program is submitted.
+    /// Creates a submitted job, or returns nil if the name is empty, which means that the whole program was submitted.
     package init?(_ name: String, optionValues: [UInt8]) {
         guard !name.isEmpty else { return nil }
         self.name = name
@@ -81,7 +81,7 @@ package struct SubmittedJob: Sendable {
         self.optionValues = try OptionValues(lambdas).encode(definition.optionValues)
     }
 
-    /// Finds the job in a program that was checked in this process.
+    /// Returns this job's definition from the given program, which was checked in this process.
     package func definition(in program: Program) throws(WorkerRefusal) -> ProgramDefinition {
         for form in program.forms {
             guard case .defineJob(let job) = form.kind, job.name == self.name else { continue }

@@ -11,11 +11,10 @@ internal import Synchronization
 internal import Telemetry
 package import WorkerService
 
-/// A session that runs a streaming program in a worker process, for a manager elsewhere in the cluster.
+/// A session that runs a streaming program in a worker process, on behalf of a job manager elsewhere in the cluster.
 ///
-/// The program's state is stored in a directory of the node. A checkpoint is committed only when the manager confirms
-/// it.
-/// Until then, the thread that wrote it waits and none of its output becomes visible.
+/// The program's state is stored in a directory on the node. A checkpoint is committed only when the manager confirms
+/// it. Until then, the thread that wrote the checkpoint waits, and none of its output becomes visible.
 ///
 /// ## Order of calls
 /// Call ``run()`` once, on a thread that may block.
@@ -28,7 +27,9 @@ package final class ProgramSession: Sendable {
         var program: LocalProgram?
         var isStopRequested = false
 
-        /// The newest committed checkpoint of each stream, and the threads that wait for the next one.
+        /// The number of the latest committed checkpoint of each stream.
+        ///
+        /// `waiting` holds the threads that are waiting for the next commit.
         var stored: [String: Int64] = [:]
         var waiting: [String: Wakeup] = [:]
         var lastContact: Duration
@@ -51,9 +52,9 @@ package final class ProgramSession: Sendable {
 
     private static let progressMilliseconds: Int64 = 250
 
-    /// The timeout for the manager.
+    /// The timeout for messages from the job manager.
     ///
-    /// A manager that is silent for this long has abandoned this worker and starts another.
+    /// A manager that has been silent for this long is assumed to have abandoned this worker and started another.
     private static let silenceLimit = Duration.seconds(8)
 
     /// Creates a session.
@@ -64,9 +65,8 @@ package final class ProgramSession: Sendable {
     ///   - host: The local address on which to accept connections from other workers.
     ///   - runtime: The connectors of this build.
     ///   - echo: A function that receives each line that the program prints or logs.
-    ///   - onEnd: A function that is called with the reason as soon as the manager is lost, which makes the remaining
-    ///     work
-    ///     obsolete.
+    ///   - onEnd: A function that is called with the reason as soon as contact with the manager is lost. Any remaining
+    ///     work is then obsolete.
     package init(
         stateDirectory: String,
         nodeDirectory: String? = nil,
@@ -84,7 +84,7 @@ package final class ProgramSession: Sendable {
         self.state = Mutex(State(lastContact: self.clock.now))
     }
 
-    /// Serves the manager until the program has ended.
+    /// Connects to the job manager and executes its commands until the program has ended.
     ///
     /// `security` is the TLS configuration of this worker's node.
     package func run(manager: (host: String, port: Int), token: JobToken, incarnation: Int, security: NodeTLS?) {

@@ -16,7 +16,7 @@ final class ReorderedStream: JobDriver {
     private let state: Mutex<State>
     let id: JobID
 
-    /// The note in the summary of the second run.
+    /// The note that is added to the job summary if the stream had to be rerun.
     static let summaryNote =
         "the input is not ordered by time, so it was read again and windows were kept open until the end of the input"
 

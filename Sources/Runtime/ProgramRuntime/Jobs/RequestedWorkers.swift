@@ -64,8 +64,9 @@ final class RequestedWorkers: WorkerLauncher {
     }
 }
 
-/// A launcher for batch jobs that reports every worker's exit, because leftover output is removed only after all
-/// writers have stopped.
+/// A worker launcher for batch jobs that reports the exit of every worker.
+///
+/// This is needed because leftover output can be removed only after all writers have stopped.
 private struct WaitedWorkers: WorkerLauncher {
     let requested: RequestedWorkers
 

@@ -19,12 +19,12 @@ final class RestartingStream: JobDriver {
     private let wakeup = Wakeup()
     let id: JobID
 
-    /// The maximum number of consecutive runs that end without a checkpoint.
+    /// The maximum number of consecutive runs that may fail without completing a checkpoint.
     ///
-    /// Whatever ended them would end the next one too.
+    /// After that, the failure is assumed to be permanent.
     private static let fruitlessLimit = 5
 
-    /// The pause before a restart that follows a run without progress.
+    /// The delay before a restart if the previous run made no progress.
     private static let pauseMilliseconds: Int64 = 500
 
     /// Creates the stream.

@@ -3,10 +3,10 @@ internal import Engine
 internal import FluentSyntax
 internal import JobPlan
 
-/// A reader of a job's output, pair by pair, which implements `job:get-results`.
+/// A reader that returns a job's output one record at a time, for `job:get-results`.
 ///
-/// Text is returned as `[key value]`, with fields that look like numbers converted to numbers. JSON and CSV are
-/// returned as they were written.
+/// Text records are returned as `[key value]`, with fields that look like numbers converted to numbers. JSON and CSV
+/// records are returned as they were written.
 final class ResultReader {
     private let source: any Source
     private let format: RecordFormat
@@ -68,7 +68,7 @@ final class ResultReader {
 
     /// Reads the next block.
     ///
-    /// Returns false at the end of the last part.
+    /// Returns false at the end of the last output file.
     private func fill() throws(ConnectorError) -> Bool {
         guard let reader = self.reader else {
             guard self.nextSplit < self.splits.count else { return false }

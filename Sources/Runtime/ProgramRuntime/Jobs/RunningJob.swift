@@ -27,7 +27,7 @@ extension StreamJob: JobDriver {}
 final class RunningJob: Sendable {
     let name: String
 
-    /// The definition through which the results can be read, or nil for a stream, which has no final results.
+    /// The job's definition, which is needed to read its results, or nil for a stream, which has no final results.
     let definition: JobDefinition?
     private let job: any JobDriver
     private let observer: any RunObserver

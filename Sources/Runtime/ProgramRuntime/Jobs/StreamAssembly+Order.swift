@@ -3,13 +3,13 @@ internal import JobPlan
 internal import WorkerService
 
 extension StreamAssembly {
-    /// Returns what may be assumed about the time order of a complete input for which no lateness is specified.
+    /// Returns the assumption to make about the time order of a bounded input for which no lateness is specified.
     ///
-    /// The results must then include all records, whatever their order. `allowsRestart` specifies whether the stream
-    /// can be
-    /// restarted if a record is out of order, which requires that nothing has been delivered or stored by then.
+    /// The results for such an input must include all records, regardless of their order. `allowsRestart` specifies
+    /// whether the stream can be restarted if a record is out of order, which requires that nothing has been delivered
+    /// or stored by then.
     ///
-    /// - Returns: Nil if records may be late or nothing depends on time.
+    /// - Returns: Nil if records may be late or the results do not depend on event time.
     static func order(of plan: StreamPlan, _ sources: StreamSources, allowsRestart: Bool) -> TimeOrder? {
         let settings = plan.definition.settings
         let specifiesLateness =

@@ -6,14 +6,14 @@ internal import WorkerService
 
 /// A builder for the components of a stream.
 ///
-/// It is used both by the managing process and by those that run some of the subtasks.
+/// It is used both by the process that manages the stream and by the worker processes that run its subtasks.
 struct StreamAssembly {
     let connectors: StoreConnectors
 
     /// The default out-of-orderness bound for the records of a topic's partition, in milliseconds.
     private static let unboundedDisorder: Int64 = 2_000
 
-    /// Compiles the functions of a stream that reads these sources.
+    /// Compiles the functions of a stream that reads the given sources.
     static func compile(
         _ plan: StreamPlan,
         parallelism: Int,
@@ -59,7 +59,7 @@ struct StreamAssembly {
 
     /// Returns the lookup tables of a batch job.
     ///
-    /// `processCount` is the number of processes that share its memory.
+    /// `processCount` is the number of processes that share the job's memory budget.
     func tables(of job: CompiledJob, processCount: Int) throws(EvaluationError) -> JobTables? {
         let tables = try self.tables(job.tables, warnings: job.warnings)
         guard !tables.isEmpty else { return nil }

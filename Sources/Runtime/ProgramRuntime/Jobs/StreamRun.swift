@@ -39,7 +39,7 @@ extension ProgramContext {
         let memoryBytes = self.memoryBytes(stream.settings.memoryBytes)
         let limits = self.recordLimits(memoryBytes: memoryBytes)
         let parallelism = try self.parallelism(of: stream)
-        // A restart with another order would repeat the increments of eventually consistent data.
+        // A restart under a different ordering assumption would repeat increments to eventually consistent data.
         let mayRestart = self.isAlone(parallelism) && !self.mayUseEventual
         let order = StreamAssembly.order(of: planned, endpoints.sources, allowsRestart: mayRestart)
         let compile: @Sendable (TimeOrder?) throws(EvaluationError) -> CompiledStream = {
@@ -80,8 +80,8 @@ extension ProgramContext {
         }
     }
 
-    /// Returns whether a stream with this parallelism stores no state and runs in this process, so that it can be rerun
-    /// from the beginning.
+    /// Returns whether a stream with the given parallelism runs entirely in this process and stores no state, so that
+    /// it can be rerun from the beginning.
     private func isAlone(_ parallelism: Int) -> Bool {
         let streaming = self.options.streaming
         return streaming.stateDirectory == nil && streaming.beginning == nil
@@ -130,8 +130,8 @@ extension ProgramContext {
 
     /// Returns the parallelism of a stream.
     ///
-    /// A stream that resumes from a checkpoint keeps its parallelism unless another is specified, even on fewer
-    /// machines, because not all checkpointed state can be repartitioned.
+    /// Unless a parallelism is specified, a stream that resumes from a checkpoint keeps the checkpoint's parallelism,
+    /// even on fewer machines, because not all checkpointed state can be repartitioned.
     private func parallelism(of stream: StreamDefinition) throws(EvaluationError) -> Int {
         let standard = min(self.threadCount, CompiledStream.keyGroupCount)
         guard self.options.settings.parallelism == nil else { return standard }
@@ -176,8 +176,10 @@ extension ProgramContext {
         )
     }
 
-    /// Returns the checkpoint in a directory `…/checkpoint-N`, or else the newest one in the subdirectory named after
-    /// the stream.
+    /// Returns the checkpoint at the given path.
+    ///
+    /// If the path is not a `checkpoint-N` directory, returns the latest checkpoint in its subdirectory named after the
+    /// stream.
     private static func checkpoint(
         _ path: String,
         of stream: String,

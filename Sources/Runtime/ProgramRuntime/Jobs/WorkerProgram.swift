@@ -11,18 +11,17 @@ internal import Platform
 internal import Storage
 package import WorkerService
 
-/// The worker's side of a job that another process has submitted.
+/// The worker-side counterpart of a job that another process has submitted.
 ///
 /// The job is sent as source text and evaluated options, and every worker checks and compiles it independently.
 package struct WorkerProgram: Sendable {
     private let connectors: StoreConnectors
     private let checking: any ConnectorChecking & Sendable
 
-    /// Creates the worker's side.
+    /// Creates the worker-side program.
     ///
-    /// `checking` must be the checker that the program was originally checked with.
-    ///
-    /// `nodeDirectory`, or else `parameters`, locates the store of the parent process.
+    /// `checking` must be the checker that the program was originally checked with. The parent process's store is
+    /// located through `nodeDirectory` or, if that is nil, through `parameters`.
     package init(
         connectors: any ConnectorResolver,
         checking: any ConnectorChecking & Sendable,
@@ -34,7 +33,7 @@ package struct WorkerProgram: Sendable {
         self.checking = checking
     }
 
-    /// Creates the described job or stream.
+    /// Creates a job or stream from the given description.
     package func prepare(_ description: JobDescription) throws(WorkerRefusal) -> PreparedWork {
         let source = SourceFile(name: description.sourceName, bytes: description.source)
         guard let program = Frontend.check(source, connectors: self.checking).program else {
@@ -141,7 +140,7 @@ package struct WorkerProgram: Sendable {
     }
 }
 
-/// A worker's handle to a sink of the job's manager.
+/// A worker's handle to a sink that the job's manager owns.
 private struct JoinedSink {
     let sink: any Sink
 

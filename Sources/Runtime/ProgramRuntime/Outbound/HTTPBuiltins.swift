@@ -19,10 +19,10 @@ struct HTTPBuiltins {
     /// The interval at which a waiting program checks whether it was cancelled.
     private static let pollMilliseconds: Int64 = 50
 
-    /// Performs a call between two commits of the journal.
+    /// Performs an HTTP call, committing the journal before and after it.
     ///
-    /// The first commit makes the arguments reproducible, such as an idempotency key from `uuid`, and stops a run that
-    /// has been superseded. The second one ensures that a restart repeats at most the call that was in progress.
+    /// The first commit makes the arguments reproducible (an idempotency key from `uuid`, for example), and stops a run
+    /// that has been superseded. The second ensures that a restart repeats at most the call that was in progress.
     func perform(
         _ builtin: Builtin,
         _ arguments: [Value],
@@ -77,7 +77,7 @@ struct HTTPBuiltins {
 }
 
 extension OutboundRequest {
-    /// Shortens the timeout so that the call ends by `deadline`, a time of the monotonic clock.
+    /// Shortens the timeout so that the call ends by `deadline`, which is measured on the monotonic clock.
     mutating func limitTimeout(to deadline: Int64) {
         let remaining = deadline - SystemMonotonicClock().milliseconds
         self.timeoutMilliseconds = max(1, min(self.timeoutMilliseconds, remaining))

@@ -6,9 +6,9 @@ internal import HTTPCalls
 internal import HTTPCore
 internal import Platform
 
-/// The handler that evaluates the builtins of other components for a waiting task or clause.
+/// The handler that performs HTTP and cluster builtins on behalf of a suspended service task or actor clause.
 package struct ExternalBuiltins: Sendable {
-    /// A function that fetches the cluster status, or nil for a cluster of one.
+    /// A function that fetches the cluster status, or nil if the program has no cluster.
     private let status: (@Sendable (@escaping @Sendable (NodeStatus) -> Void) -> Void)?
 
     /// Whether HTTP calls obey the allow-list of a node.

@@ -7,12 +7,12 @@ internal import ServingCore
 internal import ServingService
 internal import Synchronization
 
-/// The interface of a running program's top level to its services.
+/// The interface between a running program's top-level code and the services that the program defines.
 ///
 /// Isolation: any thread.
 final class ProgramServing: Sendable {
     private struct State {
-        /// The host of a program that has no node, or nil until it is needed.
+        /// The local service host for a program that does not run on a node, or nil until it is needed.
         var ownHost: ServiceHost?
         var services: ProgramServices?
 
@@ -25,12 +25,15 @@ final class ProgramServing: Sendable {
 
     private let state = Mutex(State())
 
-    /// Returns the service of the node that the program runs on or has joined, or nil if there is none.
+    /// Returns the service-hosting component of the node that the program runs on or has joined through, or nil if
+    /// there is none.
     func node(in context: ProgramContext) -> ServingNodeService? {
         context.membership.serving ?? context.options.serving
     }
 
-    /// Returns the services that the top level shares with the tasks of its job.
+    /// Returns the services that the program's top-level code shares with its job's tasks.
+    ///
+    /// Throws if the program uses a cluster but does not run on a node.
     func current(in context: ProgramContext) throws(EvaluationError.Code) -> ProgramServices {
         guard self.node(in: context) != nil || context.membership.access == nil else {
             throw .host(
@@ -41,7 +44,7 @@ final class ProgramServing: Sendable {
         return self.services(in: context)
     }
 
-    /// Returns the services for actors that run in the program's own process, or else those of its job.
+    /// Returns the services of the program's cluster job or, if its actors run in this process, the local services.
     func services(in context: ProgramContext) -> ProgramServices {
         let host = self.host(in: context)
         return self.state.withLock { state in
@@ -64,7 +67,7 @@ final class ProgramServing: Sendable {
             }
     }
 
-    /// Whether nothing can reach the program from outside, and no consumer has work.
+    /// Whether no service is listening for requests and no consumer has pending work.
     var isIdle: Bool { self.state.withLock { $0.services }.map { !$0.isListening && $0.isIdle } ?? true }
 
     /// Blocks until the services can be called, and reports their addresses.
@@ -92,7 +95,8 @@ final class ProgramServing: Sendable {
         }
     }
 
-    /// Lets the requests in flight finish, if the program has a host of its own or its predecessor is about to resume.
+    /// Waits for in-flight service requests to finish, if the program hosts its services locally or the job that it was
+    /// replacing is about to resume.
     func drain(_ program: String, in context: ProgramContext) {
         let state = self.state.withLock { $0 }
         if case .cluster(let cluster) = context.options.actors, context.program.definesTasks, cluster.isOnTrial() {

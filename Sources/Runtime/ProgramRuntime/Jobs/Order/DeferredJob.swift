@@ -6,7 +6,7 @@ internal import JobsCore
 internal import Platform
 internal import Synchronization
 
-/// The earlier jobs for which a job waits.
+/// The earlier jobs that a job must wait for before it starts.
 struct JobPrerequisites: Sendable {
     var entries: [(job: RunningJob, condition: JobOrder.Prerequisite.Condition)] = []
 
@@ -14,7 +14,8 @@ struct JobPrerequisites: Sendable {
 
     /// Blocks until all conditions hold or `isCancelled` returns true.
     ///
-    /// - Returns: The reason why the job must not start, if the writer of one of its inputs did not finish.
+    /// - Returns: The reason why the job must not start, if a job that writes one of its inputs failed or was
+    ///   cancelled.
     func wait(unless isCancelled: () -> Bool) -> String? {
         let pause = Wakeup()
         for (job, condition) in self.entries {
@@ -34,9 +35,9 @@ struct JobPrerequisites: Sendable {
     }
 }
 
-/// A job that starts after its prerequisites.
+/// A job that starts only after its prerequisites are met.
 ///
-/// Its input is not listed before then.
+/// Its input files are not listed until then.
 final class DeferredJob: JobDriver {
     private struct State {
         var driver: (any JobDriver)?

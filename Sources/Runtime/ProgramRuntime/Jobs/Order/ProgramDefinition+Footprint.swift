@@ -5,7 +5,7 @@ internal import JobsCore
 internal import PathCalls
 
 extension ProgramDefinition {
-    /// Returns the data that the job reads and writes.
+    /// Returns the data sets that the job reads and writes.
     ///
     /// `stopsWhenIdle` specifies whether streams end when their input is idle.
     func footprint(stopsWhenIdle: Bool) -> JobFootprint {
@@ -41,7 +41,7 @@ extension ProgramDefinition {
         return sinks.compactMap(\.self) + [call]
     }
 
-    /// The tables and maps of `enrich` steps and of functions.
+    /// The tables and maps that the job's `enrich` steps and functions look up.
     private var lookups: [ConnectorCall] {
         let steps = Set((0..<ProcessorForm.stepLimit).map { ProcessorForm.tableOption($0) })
         return self.optionValues.sorted { $0.key < $1.key }.flatMap { name, value in
@@ -57,7 +57,8 @@ extension ConnectorCall {
         self.options.contains { $0.name == name && $0.value == .boolean(true) }
     }
 
-    /// Returns an absolute path without `.` and `..`, in which the symbolic links of the existing part are resolved.
+    /// Returns the absolute form of a path, with `.` and `..` removed and symbolic links resolved as far as the path
+    /// exists.
     private static func canonical(_ path: String) -> String {
         var resolved = path.hasPrefix("/") ? "" : PathCalls.real(".") ?? "."
         for name in path.split(separator: "/") where name != "." {

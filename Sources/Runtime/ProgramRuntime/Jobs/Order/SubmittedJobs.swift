@@ -1,7 +1,7 @@
 internal import JobsCore
 internal import Synchronization
 
-/// The jobs that a program has submitted, and the order among them.
+/// The jobs that a program has submitted, and the dependencies between them.
 ///
 /// Isolation: the program's thread adds jobs; any thread may read.
 final class SubmittedJobs: Sendable {
@@ -9,8 +9,9 @@ final class SubmittedJobs: Sendable {
         var jobs: [RunningJob] = []
         var order = JobOrder()
 
-        /// A cache of the results of ``JobOrder/upstream(of:)`` since the last change, because streams query them on
-        /// every tick.
+        /// A cache of ``JobOrder/upstream(of:)`` results, which streams query on every tick.
+        ///
+        /// It is cleared whenever the job order changes.
         var upstream: [Int: [Int]] = [:]
     }
 
@@ -36,7 +37,7 @@ final class SubmittedJobs: Sendable {
         }
     }
 
-    /// Returns whether a job that feeds the stream with this number is still running.
+    /// Returns whether any job that produces input for the given stream is still running.
     func hasUpstream(_ number: Int) -> Bool {
         self.state.withLock { state in
             let upstream = state.upstream[number] ?? state.order.upstream(of: number)

@@ -7,7 +7,7 @@ internal import Platform
 internal import Synchronization
 internal import WorkerService
 
-/// The transactional store as used by the jobs of one program or one worker process.
+/// Access to the transactional store, shared by the jobs of one program or one worker process.
 ///
 /// Isolation: any thread.
 final class JobStore: Sendable {
@@ -22,10 +22,10 @@ final class JobStore: Sendable {
 
     /// Creates the store.
     ///
-    /// `open` is called when a job first needs it.
+    /// `open` is called when a job first accesses the store.
     init(open: @escaping @Sendable () throws -> any DataLog) { self.open = open }
 
-    /// Returns a client whose requests are retried for the timeout of a map or a queue.
+    /// Returns a store client that retries requests until the given timeout expires.
     func client(
         timeoutMilliseconds: Int64,
         isCancelled: @escaping @Sendable () -> Bool = { false }
@@ -37,7 +37,9 @@ final class JobStore: Sendable {
         }
     }
 
-    /// Numbers the sinks of batch jobs, in the same way in every run of the program.
+    /// Returns the next sequence number for a batch job's sink.
+    ///
+    /// The numbering is the same in every run of the program.
     func nextBatchSinkNumber() -> Int {
         self.state.withLock { state in
             state.batchSinkCount += 1
@@ -63,7 +65,9 @@ final class JobStore: Sendable {
         }
     }
 
-    /// Ends the threads that use the store, after the last job has ended.
+    /// Stops the background threads that use the store.
+    ///
+    /// Call it after the last job has ended.
     func close() {
         let state = self.state.withLock { exchange(&$0, with: State()) }
         for follower in state.maps.values { follower.close() }
@@ -75,11 +79,13 @@ final class JobStore: Sendable {
 package final class StoreRelay: Sendable {
     private let listener: ParentListener
 
-    /// The file in a node's directory that holds the address; only the node's user can read it.
+    /// The name of the file in the node's directory that holds the relay's address.
+    ///
+    /// Only the user that runs the node can read it.
     private static let fileName = "store-relay"
     private static let fileBytesLimit = 256
 
-    /// The parameter that holds the address for workers that do not belong to a node.
+    /// The name of the parameter that passes the relay's address to workers that do not belong to a node.
     static let parameter = "weir.store-relay"
 
     var address: ParentAddress { self.listener.address }
@@ -98,9 +104,10 @@ package final class StoreRelay: Sendable {
 
     package func close() { self.listener.close() }
 
-    /// Returns the store of the process that started this worker; it connects on the first request.
+    /// Returns the store of the process that started this worker.
     ///
-    /// The worker of a node ignores the parameters, because the submitter of the job has chosen them.
+    /// The connection is opened on the first request. A worker that belongs to a node ignores `parameters`, because the
+    /// job's submitter controls them.
     static func parentStore(nodeDirectory: String?, parameters: [String: String]) -> any DataLog {
         let known = Mutex<ParentLink?>(nil)
         return RelayedDataLog { request, receive in
@@ -129,7 +136,7 @@ extension ConnectorError {
         self.init(.external, retry: retry, "cannot \(attempt): \(failure.message)")
     }
 
-    /// Runs requests to the store for a connector.
+    /// Runs `body`, and converts any store failure to a connector error.
     static func wrapping<Result>(
         _ attempt: @autoclosure () -> String,
         _ body: () throws(StoreFailure) -> Result
@@ -138,7 +145,7 @@ extension ConnectorError {
     }
 }
 
-/// A flag that one thread raises and others read.
+/// A flag that one thread sets and other threads read.
 final class StopFlag: Sendable {
     private let value = Atomic(false)
 

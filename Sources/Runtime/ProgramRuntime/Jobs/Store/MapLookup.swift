@@ -5,7 +5,7 @@ internal import FluentSyntax
 internal import Platform
 internal import Synchronization
 
-/// The cache of one map, and the thread that applies the map's changes to it.
+/// A local cache of one map, together with the thread that keeps it up to date.
 ///
 /// Isolation: any thread.
 final class MapFollower: Sendable {
@@ -17,7 +17,7 @@ final class MapFollower: Sendable {
     private let stop = StopFlag()
     private let wakeup = Wakeup()
 
-    /// The pause between two requests for changes.
+    /// The interval between polls for changes to the map.
     private static let pollMilliseconds: Int64 = 50
 
     init(_ reference: DataReference, limitBytes: Int64) {
@@ -28,7 +28,9 @@ final class MapFollower: Sendable {
     // A simulation never closes its store.
     deinit { self.close() }
 
-    /// Returns the cache, and starts to follow the map on the first call.
+    /// Returns the cache.
+    ///
+    /// The first call starts the thread that tracks the map's changes.
     func open(in store: JobStore) throws(StoreFailure) -> FollowedMap {
         try self.map.withLock { known throws(StoreFailure) in
             if let known { return known }
@@ -65,9 +67,9 @@ final class MapFollower: Sendable {
     }
 }
 
-/// The table that `lookup` reads in one job.
+/// The view of a map that `lookup` reads in one job.
 ///
-/// It sees all changes that committed before its first call.
+/// It reflects all changes that committed before the first lookup.
 final class MapLookup: LiveTable {
     private let store: JobStore
     private let name: String
@@ -77,7 +79,8 @@ final class MapLookup: LiveTable {
     private let map = Mutex<FollowedMap?>(nil)
     let changes: ChangeCounter
 
-    /// Creates the table for `call`, which may be any distributed value that the job's functions refer to.
+    /// Creates the lookup table for `call`, which may denote any distributed data structure that the job's functions
+    /// refer to.
     init(_ call: ConnectorCall, limitBytes: Int64, in store: JobStore) {
         let isStrongMap = call.name == StoreConnector.map.rawValue && !call.isEventualMap
         let reference = isStrongMap ? try? DataReference(.map, call) : nil

@@ -9,9 +9,9 @@ internal import JobPlan
 internal import Platform
 internal import Synchronization
 
-/// A resolver that finds the actors for a type name.
+/// A resolver that maps an actor type name to the mailboxes that a sink writes to.
 struct SinkActors: Sendable {
-    /// The mailboxes of one type.
+    /// The location of the mailboxes of one actor type.
     struct Mailboxes: Sendable {
         let program: String
         let placement: ActorPlacement?
@@ -24,9 +24,9 @@ struct SinkActors: Sendable {
     /// Whether no other program shares the store.
     private let isAlone: Bool
 
-    /// The maximum number of attempts to find a type.
+    /// The maximum number of attempts to find an actor type.
     ///
-    /// A cluster may start a stream shortly before it publishes the actors.
+    /// Retries are needed because a cluster may start a stream shortly before the actors are registered.
     private static let attemptLimit = 50
     private static let pauseMilliseconds: Int64 = 200
 
@@ -101,7 +101,7 @@ final class SinkTarget: Sendable {
         }
     }
 
-    /// Runs requests to the store, and names the sink in their errors.
+    /// Runs `body`, and converts any store failure to a connector error that names this sink.
     func writing<Result>(_ body: () throws(StoreFailure) -> Result) throws(ConnectorError) -> Result {
         try ConnectorError.wrapping("write to \(self.summary)", body)
     }
@@ -110,7 +110,7 @@ final class SinkTarget: Sendable {
         try self.store.client(timeoutMilliseconds: self.timeoutMilliseconds, isCancelled: isCancelled)
     }
 
-    /// Returns a session whose marker no other run needs, and the key of that marker.
+    /// Returns a write session with a commit marker that is private to this run, and the key of that marker.
     func makePrivateSession() throws(StoreFailure) -> (session: SinkSession, marker: DataKey) {
         let marker = try Self.markerKey("run-\(SystemEntropy().next())")
         return (try self.makeSession(marker), marker)
@@ -134,16 +134,16 @@ final class SinkTarget: Sendable {
         return key
     }
 
-    /// Removes a private marker.
+    /// Removes a private commit marker.
     ///
-    /// A failure is ignored, because a leftover marker takes only a few bytes.
+    /// Failures are ignored, because a leftover marker occupies only a few bytes.
     func removeMarker(_ key: DataKey) {
         _ = try? self.store.client(timeoutMilliseconds: 0).commit(DataTransaction(operations: [.remove(key)]))
     }
 
-    /// Returns the routing of records.
+    /// Returns the mapping from records to store operations.
     ///
-    /// The first call may wait for the store.
+    /// The first call may block on the store.
     func routing() throws(StoreFailure) -> RecordRouting {
         try self.resolved.withLock { known throws(StoreFailure) in
             if let known { return known }
@@ -185,12 +185,14 @@ enum RecordRouting: Sendable {
     case entries(space: String)
     case items(DataKey)
 
-    /// Messages to actors.
+    /// Records are sent as messages to actors.
     ///
-    /// The key is that of a singleton, or the key prefix of a keyed type.
+    /// The key is the mailbox key of a singleton actor, or the common key prefix of a keyed actor type.
     case messages(DataKey, isKeyed: Bool, Envelope)
 
-    /// Checks the lengths of an encoded key and value; a record without a key has a key of length 0.
+    /// Throws if the length of an encoded key or value is out of range.
+    ///
+    /// `keyCount` is 0 for a record without a key.
     func check(keyCount: Int, valueCount: Int) throws(StoreFailure) {
         let keyLimit: Int? =
             switch self {

@@ -4,9 +4,9 @@ internal import DataService
 internal import Engine
 internal import Synchronization
 
-/// A map, a queue or an actor type as the sink of a batch job.
+/// A batch job sink that writes to a map, a queue or an actor type.
 ///
-/// Parts are staged on the local disk, and nothing reaches the store before the job commits.
+/// Output is staged on the local disk, and nothing reaches the store before the job commits.
 ///
 /// Isolation: any thread.
 final class StoreBatchSink: Sink {
@@ -18,12 +18,12 @@ final class StoreBatchSink: Sink {
 
     private let target: SinkTarget
 
-    /// The marker that all runs of a cluster job share, or nil if the job is never repeated.
+    /// The commit marker that all runs of a cluster job share, or nil if the job is never rerun.
     private let sharedMarker: (key: DataKey, epoch: UInt64)?
     private let spill: (any SpillStore)?
     private let session = Mutex<Session?>(nil)
 
-    /// The finished parts that are not empty, by their tokens.
+    /// The completed, non-empty output parts, keyed by token.
     private let runs = Mutex<[String: any SpillRun]>([:])
 
     init(_ target: SinkTarget, sharedMarker: (key: DataKey, epoch: UInt64)?, spill: (any SpillStore)?) {
@@ -34,7 +34,7 @@ final class StoreBatchSink: Sink {
 
     var summary: String { self.target.summary }
 
-    /// Claims the marker now, so that a run that stalls before its commit is fenced off.
+    /// Claims the commit marker up front, so that an earlier run that stalled before committing is fenced off.
     func prepare() throws(ConnectorError) {
         try self.target.writing { () throws(StoreFailure) in
             _ = try self.target.routing()
@@ -92,7 +92,9 @@ final class StoreBatchSink: Sink {
         private var run: (any SpillRunWriter)?
         private var byteCount: Int64 = 0
 
-        /// The bytes of the current header, and the number of bytes until the next one.
+        /// The bytes of the current frame header received so far.
+        ///
+        /// `remainingBytes` is the distance to the next header.
         private var header: [UInt8] = []
         private var remainingBytes = 0
 
@@ -118,10 +120,10 @@ final class StoreBatchSink: Sink {
             self.byteCount += Int64(bytes.count)
         }
 
-        /// Validates frames, because a record that the store would reject must fail the job before any record is
-        /// written.
+        /// Validates the frames in a chunk, so that a record that the store would reject fails the job before anything
+        /// is written.
         ///
-        /// The parts that worker processes relay may be split at any byte.
+        /// Output relayed by worker processes may be split at any byte.
         private func check(_ bytes: UnsafeRawBufferPointer) throws(StoreFailure) {
             var offset = self.remainingBytes
             while offset < bytes.count {

@@ -8,9 +8,9 @@ internal import JobsCore
 internal import Synchronization
 internal import WorkerService
 
-/// A resolver that adds maps, queues and actor types to the connectors of the binary.
+/// A connector resolver that adds maps, queues and actor types to the built-in connectors.
 ///
-/// The jobs service sees them as ordinary connectors, so it does not depend on the store or on actors.
+/// The jobs service treats them as ordinary connectors, so it does not depend on the store or on actors.
 struct StoreConnectors: ConnectorResolver {
     let base: any ConnectorResolver
     let store: JobStore
@@ -27,7 +27,8 @@ struct StoreConnectors: ConnectorResolver {
     /// Whether jobs run entirely in this process, so that their paths may name pipes.
     var readsPipes = false
 
-    /// The cluster job that evaluates the program, if another run may repeat its batch jobs.
+    /// The ID and epoch of the cluster job that evaluates the program, if a later run of that job may repeat its batch
+    /// jobs.
     var repeatedJob: (job: UInt64, epoch: UInt64)?
 
     init(_ base: any ConnectorResolver, store: JobStore) {
@@ -35,7 +36,8 @@ struct StoreConnectors: ConnectorResolver {
         self.store = store
     }
 
-    /// The name in the settings of `(changes MAP)`, which no connector of another package can have.
+    /// The internal connector name for `(changes MAP)`, chosen so that it cannot clash with a connector from another
+    /// package.
     fileprivate static let changesName = "(changes)"
 
     func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> any Source {
@@ -89,7 +91,7 @@ struct StoreConnectors: ConnectorResolver {
         return SinkTarget(kind, call, in: self.store)
     }
 
-    /// Returns the table that represents a distributed value in a job's functions.
+    /// Returns the lookup table through which a job's functions read the given distributed data structure.
     func table(for call: ConnectorCall) -> TableSource {
         TableSource { [store] limitBytes in MapLookup(call, limitBytes: limitBytes, in: store) }
     }
@@ -108,7 +110,7 @@ extension ConnectorSettings {
 }
 
 extension ConnectorCall {
-    /// The settings of `(changes MAP)`, which include those of the map, or nil for any other call.
+    /// The connector settings of a `(changes MAP)` call, including the map's own settings, or nil for any other call.
     var changesSettings: ConnectorSettings? {
         guard self.name == StoreConnector.changes.rawValue, case .connector(let map)? = self.arguments.first else {
             return nil
@@ -129,14 +131,17 @@ extension ConnectorCall {
 }
 
 extension JobStore {
-    /// Creates the store of a program: that of the cluster that it has joined or runs on, or else its own.
+    /// Creates the store for a program's jobs.
+    ///
+    /// It is the store of the cluster that the program has joined or runs on or, if there is none, the program's local
+    /// store.
     convenience init(_ storage: ProgramStorage, _ membership: ProgramMembership, _ options: RunOptions) {
         self.init { try membership.data ?? options.jobData ?? storage.open(joined: nil).log }
     }
 }
 
 extension ProgramContext {
-    /// The connectors of the binary, and those of the program's store.
+    /// The built-in connectors, plus the connectors for the program's maps, queues and actors.
     var connectors: StoreConnectors {
         var connectors = StoreConnectors(self.catalog, store: self.jobStore)
         connectors.actors = SinkActors(

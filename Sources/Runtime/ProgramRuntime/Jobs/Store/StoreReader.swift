@@ -13,7 +13,7 @@ private struct FetchedPage: Sendable {
 
     /// The time at which the page was read.
     ///
-    /// It serves as the records' timestamp, because the store keeps none.
+    /// It serves as the timestamp of the records, because the store does not record timestamps.
     let time = SystemWallClock().millisecondsSince1970
 
     init(_ records: [CursorPage.Record]) {
@@ -33,12 +33,13 @@ private final class PageFetcher: Sendable {
     struct State {
         var pages: [FetchedPage] = []
 
-        /// A lower bound on the number of records in the store after these pages, or nil before the first response.
+        /// A lower bound on the number of records that remain in the store after the prefetched pages, or nil before
+        /// the first response.
         var remainingCount: UInt64?
         var warning: String?
         var failure: StoreFailure?
 
-        /// The position that is to be acknowledged next.
+        /// The next position to acknowledge.
         var covered: UInt64?
         var closedAt: Duration?
     }
@@ -49,15 +50,15 @@ private final class PageFetcher: Sendable {
 
     private static let pagesLimit = 2
 
-    /// The maximum pause after an empty page.
+    /// The maximum polling delay after an empty page.
     ///
-    /// The pause doubles until it reaches this value.
+    /// The delay doubles until it reaches this value.
     private static let pauseMillisecondsLimit: Int64 = 50
     private static let retryMilliseconds: Int64 = 500
 
-    /// The time for which the last acknowledgement is retried.
+    /// The timeout for the final acknowledgement when the reader is closed.
     ///
-    /// If it fails, the next run repeats it.
+    /// If the acknowledgement fails, the next run repeats it.
     private static let closingTimeout = Duration.seconds(3)
 
     var hasGivenUp: Bool {
@@ -141,12 +142,16 @@ final class StoreReader: StreamReader {
     private var fetcher: PageFetcher?
     private var hasCheckpoints = true
 
-    /// The page that is being delivered, whose bytes are in `memory`, and the index of its next record.
+    /// The page that is being delivered.
+    ///
+    /// Its bytes are in `memory`, and `index` identifies its next record.
     private var page = FetchedPage([])
     private var index = 0
     private let memory = SourceBlock(capacity: 64 << 10)
 
-    /// The position after the last record that was polled, and after the last that was acknowledged.
+    /// The position after the last polled record.
+    ///
+    /// `acknowledged` is the position after the last acknowledged record.
     private var position: Int64 = 0
     private var acknowledged: Int64 = 0
     private var isPaused = false
@@ -218,7 +223,9 @@ final class StoreReader: StreamReader {
         fetcher.wakeup.signal()
     }
 
-    /// Returns the current position plus the number of waiting records, because item numbers have gaps.
+    /// Returns an estimate of the split's end position: the current position plus the number of unread records.
+    ///
+    /// Item numbers cannot be used for this, because they have gaps.
     func endPosition(of split: Int) -> Int64? {
         let waiting = self.fetcher?.state.withLock { state in
             state.remainingCount.map { Int64(clamping: $0) + Int64(state.pages.reduce(0) { $0 + $1.records.count }) }

@@ -4,10 +4,10 @@ internal import Environment
 internal import Platform
 internal import Synchronization
 
-/// A queue, or the changes of a map, as the source of a stream.
+/// A stream source that reads a queue or the change feed of a map.
 ///
-/// It has one split, whose name includes the stream's registration in the store. Checkpoints and worker processes
-/// thus learn the registration together with the position.
+/// It has a single split, whose name encodes the stream's registration in the store. Checkpoints and worker processes
+/// therefore receive the registration along with the position.
 final class StoreSource: RetainingSource {
     enum Origin: Sendable {
         case queue
@@ -21,7 +21,8 @@ final class StoreSource: RetainingSource {
     private let hasCheckpoints: Bool
     private let splitName = Mutex<String?>(nil)
 
-    /// The suffix of the name of a split whose records are acknowledged as soon as they are read.
+    /// The split name suffix that indicates that records are acknowledged as soon as they are read, rather than at
+    /// checkpoints.
     private static let uncheckpointedSuffix = "!"
 
     /// The position of the first record.
@@ -82,7 +83,7 @@ final class StoreSource: RetainingSource {
         return numbers.count == parts.count ? numbers : nil
     }
 
-    /// Returns the cursor of a split, and whether checkpoints cover its records.
+    /// Returns the cursor for the given split, and whether its records are acknowledged at checkpoints.
     func cursor(
         of split: String,
         isCancelled: @escaping @Sendable () -> Bool = { false }
@@ -98,7 +99,7 @@ final class StoreSource: RetainingSource {
         return (cursor, !split.hasSuffix(Self.uncheckpointedSuffix))
     }
 
-    /// Runs requests to the store, and names the source in their errors.
+    /// Runs `body`, and converts any store failure to a connector error that names this source.
     func reading<Result>(_ body: () throws(StoreFailure) -> Result) throws(ConnectorError) -> Result {
         try ConnectorError.wrapping("read \(self.summary)", body)
     }

@@ -2,7 +2,7 @@ internal import ConnectorKit
 internal import DataCore
 internal import DataService
 
-/// A map, a queue or an actor type as the sink of a stream.
+/// A stream sink that writes to a map, a queue or an actor type.
 struct StoreStreamSink: ValidatingSink {
     let target: SinkTarget
 
@@ -45,7 +45,7 @@ struct StoreStreamSink: ValidatingSink {
     }
 }
 
-/// The delivery of a stream's checkpointed output to the store.
+/// A writer that delivers a stream's checkpointed output to the store.
 private final class StoreDelivery: PartialDelivery {
     private let target: SinkTarget
     private let interruption: StopFlag
@@ -100,7 +100,7 @@ private final class StoreDelivery: PartialDelivery {
         return .delivered
     }
 
-    /// Does nothing, because markers in the store never expire.
+    /// Does nothing, because commit markers in the store never expire.
     func renew() throws(ConnectorError) {}
 
     func interrupt() { self.interruption.raise() }
@@ -110,7 +110,8 @@ private final class StoreDelivery: PartialDelivery {
 
 /// A writer that stores records immediately, for a stream without checkpoints.
 ///
-/// It waits for the store, which limits the stream to the store's speed. A private marker makes retries safe.
+/// It waits for each write, so the store limits the stream's throughput. A private commit marker makes retries
+/// idempotent.
 private final class DirectWriter: StreamWriter {
     private let target: SinkTarget
     private var open: (session: SinkSession, marker: DataKey)?
