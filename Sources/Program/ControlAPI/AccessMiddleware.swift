@@ -33,8 +33,8 @@ struct OriginMiddleware: RouterMiddleware {
         }
         throw Problem(
             .forbidden,
-            "cannot \(request.method) \(request.uri.path): the request came from a page of \(origin), not of this "
-                + "node; if that is a proxy in front of the node, start the node with --http-host"
+            "cannot \(request.method) \(request.uri.path): the request came from a page served by \(origin), not by "
+                + "this node; if that is a proxy in front of the node, start the node with --http-host"
         )
     }
 

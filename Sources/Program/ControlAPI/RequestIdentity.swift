@@ -69,7 +69,7 @@ struct RequestIdentity: Sendable {
     private static func header(of request: Request) throws(Problem) -> String? {
         guard let text = request.headers[.idempotencyKey] else { return nil }
         guard (1...IdempotencyKey.bytesLimit).contains(text.utf8.count) else {
-            throw Problem(.badRequest, "an Idempotency-Key must have from 1 to \(IdempotencyKey.bytesLimit) bytes")
+            throw Problem(.badRequest, "an Idempotency-Key must be 1 to \(IdempotencyKey.bytesLimit) bytes long")
         }
         return text
     }

@@ -66,7 +66,7 @@ struct RestoreDataCommand: ToolCommand {
     @Argument(help: "The backup file.", transform: OptionValue.path)
     var file: String
 
-    @Flag(help: "First remove the spaces that the file contains from the cluster.")
+    @Flag(help: "Before restoring, remove the cluster's existing copies of the spaces in the file.")
     var replace = false
 
     @OptionGroup var address: ServerAddress

@@ -42,7 +42,7 @@ struct EvalCommand: ToolCommand {
     @Flag(help: "Overwrite the output directories of the program's jobs.")
     var overwrite = false
 
-    @Flag(help: "Stop the job that runs another version of the program's actors, and take them over.")
+    @Flag(help: "Stop the job that runs another version of the program's actors, and take over those actors.")
     var replace = false
 
     @OptionGroup var server: ServerAddress

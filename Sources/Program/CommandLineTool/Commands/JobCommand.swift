@@ -8,7 +8,7 @@ struct JobCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "job",
         abstract: "Show the status or result of a job.",
-        discussion: "If the job has restarted, it shows the number of restarts and the last 8 reasons."
+        discussion: "If the job has restarted, also shows the number of restarts and the last 8 reasons."
     )
 
     @Argument(help: "The job id, as listed by weir jobs.", completion: JobCompletion.kind)

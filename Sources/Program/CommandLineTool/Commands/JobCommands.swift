@@ -83,7 +83,7 @@ struct SubmitCommand: ToolCommand {
     @Option(
         help: ArgumentHelp(
             "Fail a stream after this many consecutive restarts without progress, or a batch job after this many "
-                + "restarts in all. (default: 7 for streams, 10 for batch jobs)",
+                + "restarts in total. (default: 7 for streams, 10 for batch jobs)",
             valueName: "n"
         )
     )
@@ -91,8 +91,8 @@ struct SubmitCommand: ToolCommand {
 
     @Option(
         help: ArgumentHelp(
-            "The delay before streams restart. With a range, it doubles each time. (default: none at first, then "
-                + "400ms..10s)",
+            "The delay before streams restart. If a range is given, the delay doubles with each restart. (default: "
+                + "none at first, then 400ms..10s)",
             valueName: "time[..time]"
         ),
         transform: TimeValue.range

@@ -16,7 +16,7 @@ struct ServicesCommand: ToolCommand {
             """
     )
 
-    @Argument(help: "The name of one service.")
+    @Argument(help: "The name of the service to show.")
     var name: String?
 
     @OptionGroup var watching: WatchOptions

@@ -60,7 +60,7 @@ struct SimulateCommand: ToolCommand {
     )
     var losses = 8
 
-    @Flag(help: "Lose all transient actors at some point in each run, as if their node had crashed.")
+    @Flag(help: "Simulate a node crash that destroys all transient actors at a random point in each run.")
     var loseMemory = false
 
     @Flag(help: "Print a JSON array with an object for each run.")

@@ -66,7 +66,7 @@ struct HistoryLine {
             throw HistoryFileError(
                 line: number,
                 reason:
-                    "expected a field \"f\" that is \"read\", \"write\" or \"cas\", \"txn\", \"enqueue\" or \"dequeue\""
+                    "expected a field \"f\" that is \"read\", \"write\", \"cas\", \"txn\", \"enqueue\" or \"dequeue\""
             )
         }
         guard let function = Function(rawValue: function.text.string) else { return nil }

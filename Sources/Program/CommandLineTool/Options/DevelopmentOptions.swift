@@ -6,7 +6,10 @@ import ProgramRuntime
 
 /// The options with which `weir run` starts an embedded Kafka broker for development.
 struct DevelopmentOptions: ParsableArguments {
-    @Flag(help: "Start a development broker for this run (in memory, at least once), and use it as kafka.brokers.")
+    @Flag(
+        help: "Start an in-memory development broker with at-least-once delivery for this run, and use it as "
+            + "kafka.brokers."
+    )
     var devBroker = false
 
     @Option(

@@ -30,7 +30,7 @@ struct ProgramOptions: ParsableArguments {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "The memory limit of each job, as in 512MiB. Above it, the job spills to disk.",
+            "The memory limit of each job, such as 512MiB. A job that exceeds it spills to disk.",
             valueName: "size"
         ),
         transform: OptionValue.memory

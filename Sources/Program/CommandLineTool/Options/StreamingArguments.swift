@@ -36,7 +36,7 @@ struct StreamingArguments: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "The minimum pause between the end of one checkpoint and the next. (default: 0)",
+            "The minimum pause between the end of one checkpoint and the start of the next. (default: 0)",
             valueName: "time"
         ),
         transform: TimeValue.zeroOrPositive

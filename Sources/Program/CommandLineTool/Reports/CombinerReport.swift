@@ -48,7 +48,7 @@ struct CombinerReport: Sendable {
         case .known(let builtin): return "job \(self.job): the combiner \(builtin.name) is known to be correct"
         case .arbitrary(let builtin):
             return "job \(self.job): the combiner \(builtin.name) keeps only the value that arrives \(builtin.name); "
-                + "this is correct if any of the values is acceptable"
+                + "this is correct if it does not matter which value is kept"
         case .tried(let verdict):
             guard verdict.counterexample == nil else { return nil }
             guard !verdict.shapes.isEmpty else { return self.note(of: verdict.refused) }

@@ -162,8 +162,8 @@ struct MapRoutes {
     static var longName: Problem {
         Problem(
             .badRequest,
-            "invalid name or key: a name must have from 1 to about 100 bytes, and a key at most "
-                + "\(DataKey.keyBytesLimit)"
+            "invalid name or key: a name must be 1 to about 100 bytes long, and a key at most \(DataKey.keyBytesLimit) "
+                + "bytes"
         )
     }
 

@@ -207,7 +207,7 @@ extension ClusterBuiltins {
     private func key(_ value: Value, _ builtin: Builtin, at range: SourceRange) throws(EvaluationError) -> [UInt8] {
         let key = value.isText ? value.text.array : try self.json(of: value, builtin, at: range)
         guard (1...KeyValueStore.keyBytesLimit).contains(key.count) else {
-            let reason = "a key must have from 1 to \(KeyValueStore.keyBytesLimit) bytes"
+            let reason = "a key must be 1 to \(KeyValueStore.keyBytesLimit) bytes long"
             throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
         }
         return key

@@ -199,7 +199,9 @@ private final class FrameReader {
     }
 
     private func take(_ count: Int) throws(StoreFailure) -> ArraySlice<UInt8> {
-        guard try self.fill(count) else { throw StoreFailure("the output ends within a record", isTransient: false) }
+        guard try self.fill(count) else {
+            throw StoreFailure("the output ends in the middle of a record", isTransient: false)
+        }
         defer { self.bytes = self.bytes.dropFirst(count) }
         return self.bytes.prefix(count)
     }

@@ -79,8 +79,8 @@ private final class StoreDelivery: PartialDelivery {
         if marker.completed == checkpoint { return .wasDelivered }
         if let recorded, marker.completed < recorded {
             let message =
-                "checkpoint \(recorded) was delivered to \(self.target.summary), but the store has no record of it: its "
-                + "data were replaced; --allow-duplicates continues without that output"
+                "checkpoint \(recorded) was delivered to \(self.target.summary), but the store has no record of it: "
+                + "its data has been replaced; use --allow-duplicates to continue without that output"
             throw ConnectorError(.external, retry: .never, message)
         }
         var (block, index): (OutputBlock?, Int) = (nil, 0)
