@@ -172,7 +172,8 @@ struct SubmitCommand: ToolCommand {
         submission.restartDelay = self.restartDelay.map { UInt32(clamping: $0.lowerBound) }
         submission.longestRestartDelay = self.restartDelay.map { UInt32(clamping: $0.upperBound) }
         submission.from = self.from
-        guard let body = try? JSONEncoder().encode(submission) else { return .refused }  // Encoding strings cannot fail.
+        // Encoding strings cannot fail.
+        guard let body = try? JSONEncoder().encode(submission) else { return .refused }
         var quiet = self.options
         quiet.json = self.options.json && !self.wait
         switch quiet.ask(.post, "/v1/jobs", body: Array(body), as: JobDocument.self, console) {
