@@ -83,7 +83,7 @@ struct SubmitCommand: ToolCommand {
     @Option(
         help: ArgumentHelp(
             "Fail a stream after this many consecutive restarts without progress, or a batch job after this many "
-                + "restarts in all. (default: 7 for streams, 10 for batch jobs)",
+                + "restarts in total. (default: 7 for streams, 10 for batch jobs)",
             valueName: "n"
         )
     )
@@ -91,8 +91,8 @@ struct SubmitCommand: ToolCommand {
 
     @Option(
         help: ArgumentHelp(
-            "The delay before streams restart. With a range, it doubles each time. (default: none at first, then "
-                + "400ms..10s)",
+            "The delay before streams restart. If a range is given, the delay doubles with each restart. (default: "
+                + "none at first, then 400ms..10s)",
             valueName: "time[..time]"
         ),
         transform: TimeValue.range
@@ -172,7 +172,8 @@ struct SubmitCommand: ToolCommand {
         submission.restartDelay = self.restartDelay.map { UInt32(clamping: $0.lowerBound) }
         submission.longestRestartDelay = self.restartDelay.map { UInt32(clamping: $0.upperBound) }
         submission.from = self.from
-        guard let body = try? JSONEncoder().encode(submission) else { return .refused }  // Strings always encode.
+        // Encoding strings cannot fail.
+        guard let body = try? JSONEncoder().encode(submission) else { return .refused }
         var quiet = self.options
         quiet.json = self.options.json && !self.wait
         switch quiet.ask(.post, "/v1/jobs", body: Array(body), as: JobDocument.self, console) {

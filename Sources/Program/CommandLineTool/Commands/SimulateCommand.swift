@@ -60,7 +60,7 @@ struct SimulateCommand: ToolCommand {
     )
     var losses = 8
 
-    @Flag(help: "Lose all transient actors at some point in each run, as if their node had crashed.")
+    @Flag(help: "Simulate a node crash that destroys all transient actors at a random point in each run.")
     var loseMemory = false
 
     @Flag(help: "Print a JSON array with an object for each run.")
@@ -155,7 +155,9 @@ extension JobSimulation.Trial {
         self.outcome.summary.state == .finished && (self.difference.isEmpty || self.difference.isRounding)
     }
 
-    /// The maximum number of missing lines, and of surplus lines, that are shown.
+    /// The maximum number of missing lines to show.
+    ///
+    /// The same limit applies to unexpected lines.
     private static let shownCount = 3
 
     fileprivate var text: String {

@@ -30,7 +30,7 @@ struct ProgramOptions: ParsableArguments {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "The memory limit of each job, as in 512MiB. Above it, the job spills to disk.",
+            "The memory limit of each job, such as 512MiB. A job that exceeds it spills to disk.",
             valueName: "size"
         ),
         transform: OptionValue.memory
@@ -66,7 +66,7 @@ struct ProgramOptions: ParsableArguments {
         return problems.isEmpty ? checked : nil
     }
 
-    /// The run options that these command-line options determine.
+    /// The run options derived from these command-line options.
     var runOptions: RunOptions {
         var options = RunOptions()
         for parameter in self.parameters { options.parameters[parameter.name] = parameter.value }
