@@ -9,7 +9,7 @@ package import JobPlan
 package struct SourceSampler: RecordSampling {
     private let connectors: any ConnectorResolver
 
-    /// The number of bytes that are sampled from a resource.
+    /// The number of bytes to sample from each input file.
     private static let blockBytes = 256 << 10
     private static let lineBytesLimit = 16 << 20
 

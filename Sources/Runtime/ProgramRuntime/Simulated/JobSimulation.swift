@@ -27,7 +27,7 @@ package struct JobSimulation {
         package let seed: UInt64
         package let outcome: SimulatedJob.Outcome
 
-        /// The difference from the output and dead letters of the fault-free run.
+        /// The difference between this run's output and dead letters and those of the fault-free run.
         package let difference: ResultDifference
     }
 

@@ -11,7 +11,7 @@ package struct ProgramSimulation: Sendable {
     package struct Finding: Sendable {
         package let failure: SimulatedActors.Failure
 
-        /// The seed that reproduces the failure, or nil if it occurs without injected faults.
+        /// The seed that reproduces the failure, or nil if the failure occurs without injected faults.
         package let seed: UInt64?
         package let story: [ActorStory.Event]
     }
@@ -31,7 +31,7 @@ package struct ProgramSimulation: Sendable {
         package var refusalCount = 0
         package var refusal: String?
 
-        /// Whether a message failed in every run, in which case the runs may not have exercised the invariants.
+        /// Whether every run had a failed message, in which case the runs may not have exercised the invariants.
         package var failsEveryRun: Bool { self.refusalCount > 0 && self.refusalCount == self.runCount }
     }
 
@@ -43,9 +43,9 @@ package struct ProgramSimulation: Sendable {
         let story: [ActorStory.Event]
     }
 
-    /// The maximum number of runs for shrinking a schedule.
+    /// The maximum number of runs spent on shrinking a failing schedule.
     ///
-    /// It is lower for infinite loops, in which each run reaches the step limit.
+    /// The limit is lower for infinite loops, because each of those runs reaches the step limit.
     private static let shorteningLimit = 500
     private static let endlessShorteningLimit = 20
 
@@ -63,9 +63,9 @@ package struct ProgramSimulation: Sendable {
     ///
     /// - Parameters:
     ///   - seeds: The seeds of the schedules, which are tried in order after one fault-free schedule.
-    ///   - cutLimit: The number of runs cut short after which the search stops.
-    ///   - losesMemory: Whether the node with the transient actors is lost at some point.
-    /// - Returns: The finding, if any, and the number of schedules that were tried.
+    ///   - cutLimit: The search stops after this many runs have been cut short.
+    ///   - losesMemory: Whether to simulate a node crash that destroys all transient actors.
+    /// - Returns: The failing schedule, if any, and the number of schedules that were tried.
     /// - Throws: An error if the program cannot be simulated.
     package func search(
         _ seeds: some Sequence<UInt64>,

@@ -1,13 +1,15 @@
 /// The difference between two results of a job, ignoring the order of lines.
 package struct ResultDifference: Hashable, Sendable {
-    /// The sorted lines that occur only in the first result, and only in the second, up to a limit.
+    /// The sorted lines that occur only in the first result (`missing`) or only in the second (`surplus`), up to a
+    /// limit.
     package private(set) var missing: [String] = []
     package private(set) var surplus: [String] = []
 
     /// The total number of differing lines.
     package private(set) var count = 0
 
-    /// Whether the results differ only in the last digits of numbers, as sums do if they are added in another order.
+    /// Whether the results differ only by rounding, as floating-point sums do if their terms are added in a different
+    /// order.
     package private(set) var isRounding = false
 
     package var isEmpty: Bool { self.count == 0 }

@@ -2,7 +2,7 @@ internal import CoreTypes
 internal import Environment
 internal import Synchronization
 
-/// A deterministic source of random numbers that is derived from a seed.
+/// A deterministic, seeded source of random numbers.
 final class SeededEntropy: Entropy {
     private let random: Mutex<SplitMix64>
 

@@ -4,15 +4,17 @@ package import Telemetry
 
 /// The services that the hosting process provides to actors.
 package struct ActorContext: Sendable {
-    /// Receives the lines that actors print and log, after they commit.
+    /// The callback that receives the lines that actors print and log, once their turn has committed.
     ///
     /// It is called from any thread and must return immediately.
     let notify: @Sendable (ActorStep.Line) -> Void
 
-    /// The recorder for steps that belong to traces.
+    /// The recorder for the trace spans of actor steps.
     package var recorder: SpanRecorder?
 
-    /// The directory for ``StepMarks``, which belongs to the log and outlives the process.
+    /// The directory for ``StepMarks`` files.
+    ///
+    /// It is the log's directory, so it outlives the process.
     package var directory: String?
 
     /// Sends a frame to a node without blocking.
@@ -46,7 +48,7 @@ package struct ActorMetrics: Sendable {
     /// The number of messages that failed or matched no clause.
     package internal(set) var refusalCount = 0
 
-    /// The number of turns that were discarded because the data that they read had changed.
+    /// The number of actor turns that were discarded because the data they read had changed.
     package internal(set) var conflictCount = 0
 
     /// The number of actors that have pending messages.

@@ -20,15 +20,15 @@ package final class ActorNodeService: NodeService, DataFollower {
         /// The cluster's programs that have actors, by program name.
         var programs: [String: DataStore.Row] = [:]
 
-        /// The newest log entry that has been processed, or nil before the first.
+        /// The version of the last log entry processed, or nil if none has been processed yet.
         var seen: UInt64?
 
         /// The jobs that have not ended.
         var jobs: Set<UInt64> = []
 
-        /// The incarnation from ``DataPlaces``.
+        /// The node's incarnation, as reported by ``DataPlaces``.
         ///
-        /// `arrival` is the time at which this node first got a share of the work in it.
+        /// `arrival` is the time when this incarnation was first assigned work.
         var incarnation: UInt64?
         var arrival: Duration?
     }
@@ -59,7 +59,9 @@ package final class ActorNodeService: NodeService, DataFollower {
     private let state = Mutex(State())
     private let clock = SystemMonotonicClock()
 
-    /// The period after a node's arrival during which the programs that it finds may have started before it arrived.
+    /// The catch-up period after a node joins.
+    ///
+    /// Programs that the node discovers in this period may already be running on other nodes.
     private static let catchingUp = Duration.seconds(10)
 
     /// The hosts by program name, modified only on `thread`.

@@ -67,12 +67,12 @@ package struct ActorProgram: Hashable, Sendable {
         self.source == other.source && self.progress >= other.progress
     }
 
-    /// How far the top level has been evaluated.
+    /// The progress of evaluating the program's top level.
     ///
     /// The first definition covers all functions, and its range is that of the next form to evaluate.
     private var progress: (Int, Int) { (self.definitions.count, self.definitions.first?.range.start ?? 0) }
 
-    /// A number that increases as the top level adds definitions.
+    /// A revision number that increases whenever the program's top level adds definitions.
     package var revision: Int64 { Int64(self.progress.0) << 32 | Int64(self.progress.1) }
 
     package var sourceFile: SourceFile { SourceFile(name: self.sourceName, bytes: self.source) }
@@ -82,8 +82,8 @@ package struct ActorProgram: Hashable, Sendable {
 
     /// Compiles the actors from the stored source.
     ///
-    /// Throws an error if the program fails the checks on this node, which means that another version of Weir stored
-    /// it.
+    /// Throws an error if the program fails validation on this node, which means that a different version of Weir
+    /// stored it.
     package func compiled(
         checking connectors: any ConnectorChecking,
         timeZones: (Program, _ parameters: [String: String]) -> TimeZones

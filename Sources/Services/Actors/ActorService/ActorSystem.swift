@@ -38,7 +38,7 @@ package final class ActorSystem: DataFollower {
         var homes = TransientPlacement.alone
         var nodeNames: [String: ReplicaID] = [:]
 
-        /// The prepared turns that the threads take next.
+        /// The queue of prepared actor turns that are waiting for a thread.
         var turns: [TurnScheduler.Turn] = []
 
         /// The idle threads.
@@ -48,7 +48,8 @@ package final class ActorSystem: DataFollower {
         var isShowing = false
         var isClosed = false
 
-        /// The reasons why actors are blocked, each with its start time, or with nil once it has been reported.
+        /// The reasons why actors are blocked, each mapped to the time when it first occurred, or to nil once it has
+        /// been reported.
         var obstacles: [String: Duration?] = [:]
     }
 
@@ -77,7 +78,9 @@ package final class ActorSystem: DataFollower {
     private static let batchLimit = 16
     private static let batchTime = Duration.milliseconds(1)
 
-    /// The time after which an actor receives no further messages until other actors have had a turn.
+    /// The time slice of an actor.
+    ///
+    /// Once it has elapsed, the actor receives no further messages until other actors have had a turn.
     private static let turnTime = Duration.milliseconds(20)
 
     /// The retry delay for a turn that cannot be written because the program has reached its data limit or the log has
@@ -89,7 +92,7 @@ package final class ActorSystem: DataFollower {
     private static let timeout = Duration.seconds(1)
     private static let obstaclesLimit = 100
 
-    /// The number of consecutive conflicts of one actor that triggers a warning.
+    /// The number of consecutive conflicts after which a warning is logged for an actor.
     private static let lostLimit = 32
 
     /// Creates the system and starts its threads.
@@ -130,7 +133,7 @@ package final class ActorSystem: DataFollower {
         log.add(self)
     }
 
-    /// Switches to these actor definitions.
+    /// Switches to the given actor definitions.
     ///
     /// Running actors finish their current turn first.
     ///
@@ -173,7 +176,8 @@ package final class ActorSystem: DataFollower {
         )
     }
 
-    /// Starts no new turns until this version of the program is running, because new messages may be intended for it.
+    /// Defers new turns until the given program version is running, because new messages may be intended for that
+    /// version.
     package func expect(version: UInt64) { self.state.withLock { $0.newestVersion = max($0.newestVersion, version) } }
 
     /// The system for transient actors, or nil if all actors are durable.
@@ -427,7 +431,9 @@ package final class ActorSystem: DataFollower {
         )
     }
 
-    /// Logs the reason why actors are blocked, once, after it has persisted for the given time.
+    /// Logs why actors are blocked if the condition has persisted for the given time.
+    ///
+    /// Each reason is logged only once.
     private func note(_ text: String, after timeout: Duration) {
         let now = self.timer.now
         let isNew = self.state.withLock { state in

@@ -1,14 +1,15 @@
-/// An encoded `ActorFrame` that only the actors of one job accept.
+/// An encoded `ActorFrame` that is addressed to the actors of a specific job.
 ///
-/// Nodes switch to the next version of a program at different moments. The new version must not connect to the old one
-/// on another node, because it would see that node's switch as a loss. A refused frame is sent again.
+/// Nodes switch to the next version of a program at different times. The new version must not connect to the old
+/// version on another node, because it would mistake that node's later switch for a node failure. A rejected frame is
+/// retransmitted.
 struct JobFrame {
     let job: UInt64
     let frame: [UInt8]
 
-    /// The first byte of the encoding, with which no plain frame starts.
+    /// The marker byte that distinguishes the encoding from a plain frame.
     ///
-    /// The job follows as eight big-endian bytes.
+    /// The job ID follows as eight big-endian bytes.
     private static let marker: UInt8 = 0xFD
     private static let headerBytes: Int = 9
 
@@ -22,7 +23,9 @@ struct JobFrame {
 }
 
 extension JobFrame {
-    /// Returns nil for a plain frame, which nodes send while the cluster has a node of an earlier release.
+    /// Decodes a job frame.
+    ///
+    /// Returns nil for a plain frame, which nodes send while any node in the cluster runs an earlier release.
     init?(_ bytes: [UInt8]) {
         guard bytes.first == Self.marker, bytes.count >= Self.headerBytes else { return nil }
         self.job = bytes[1..<Self.headerBytes].reduce(0) { $0 << 8 | UInt64($1) }

@@ -16,7 +16,7 @@ final class ShardBoard: Sendable {
         /// The assignment of actors to nodes, or nil until this node knows the other nodes.
         var homes: TransientPlacement?
 
-        /// The newest log entry that has been processed.
+        /// The version of the last log entry processed.
         var version: UInt64?
 
         var replies = ClientReplies()
@@ -40,7 +40,8 @@ final class ShardBoard: Sendable {
         self.state = Mutex(state)
     }
 
-    /// Modifies the state from outside the pool and wakes a thread, unless a running thread will find the change.
+    /// Modifies the state from outside the thread pool, and wakes a thread unless one is already running and will
+    /// notice the change.
     func change<Result: Sendable>(_ body: (inout State) -> Result) -> Result {
         let (result, sleeper) = self.state.withLock { state in
             let result = body(&state)
@@ -50,7 +51,7 @@ final class ShardBoard: Sendable {
         return result
     }
 
-    /// Wakes another thread if a shard is waiting.
+    /// Wakes another thread if a shard is waiting to run.
     ///
     /// Busy threads call this.
     ///
@@ -67,9 +68,9 @@ extension ShardBoard.State {
     /// Removes and returns a sleeping thread, or returns nil if none is needed or none is sleeping.
     mutating func takeSleeper() -> Int? { self.schedule.hasFree ? self.sleepers.popLast() : nil }
 
-    /// Distributes a batch among the shards.
+    /// Distributes a batch of messages among the shards.
     ///
-    /// A batch that does not consist of messages for the program's actors is dropped.
+    /// The batch is dropped unless it consists of messages for the program's actors.
     mutating func add(_ batch: [UInt8]) {
         let shards = TransientMessage.divide(batch, for: self.types, shardCount: self.schedule.shardCount) ?? []
         for (shard, rows) in shards.enumerated() { self.schedule.add(rows, to: shard) }

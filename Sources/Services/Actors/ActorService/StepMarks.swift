@@ -3,8 +3,8 @@ internal import CoreTypes
 internal import Environment
 internal import Platform
 
-/// A file in which each thread records the message that it is handling, so that the next process knows which were in
-/// progress at a crash.
+/// A file in which each thread records the message that it is handling, so that a restarted process knows which
+/// messages were in progress when it crashed.
 struct StepMarks: Sendable {
     let history: CrashHistory
     private let path: String
@@ -23,7 +23,9 @@ struct StepMarks: Sendable {
         (self.words, self.history) = (words, history)
     }
 
-    /// Returns the index of a thread's word, which comes after the history.
+    /// Returns the index of the given thread's slot in the file.
+    ///
+    /// The slots follow the crash history.
     private static func place(of thread: Int) -> Int { CrashHistory.messagesLimit + thread * self.wordsPerThread }
 
     /// Records the number of the message that a thread is handling, or 0 when the thread has finished it.

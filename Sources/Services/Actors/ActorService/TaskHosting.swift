@@ -8,7 +8,7 @@ package struct Deployment: Sendable {
     package let program: String
     package let job: UInt64
 
-    /// A number that increases as the program's top level adds definitions.
+    /// A revision number that increases whenever the program's top level adds definitions.
     package let revision: Int64
     package let actors: CompiledActors
     package let source: SourceFile

@@ -7,8 +7,9 @@ internal import Synchronization
 
 /// The handling of events from the log, from other nodes and from timers.
 extension TransientSystem {
-    /// The size from which a batch is left to the pool, because it is more than a request or two and the receiving
-    /// thread has other work.
+    /// The batch size in bytes at or above which a batch is handed to the thread pool.
+    ///
+    /// Such a batch holds more than a few requests, and the receiving thread has other work to do.
     private static var briefBytes: Int { 4 << 10 }
 
     // MARK: The log
@@ -36,10 +37,11 @@ extension TransientSystem {
 
     func makeMaker() -> FailureNotice.Maker { self.board.state.withLock { $0.failureNotices.makeMaker() } }
 
-    /// Adds messages that were removed from the log.
+    /// Enqueues a batch of messages that were dequeued from the log.
     func add(_ batch: [UInt8]) { self.board.change { $0.add(batch) } }
 
-    /// Records that it is unknown whether the messages of a turn were removed from the log.
+    /// Records that a turn's commit has an unknown outcome, so its messages may or may not have been dequeued from the
+    /// log.
     func doubt(_ maker: FailureNotice.Maker) {
         self.board.state.withLock { $0.failureNotices.doubt(maker) }
         self.board.timer.signal()

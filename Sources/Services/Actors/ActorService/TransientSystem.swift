@@ -42,8 +42,9 @@ package final class TransientSystem: Sendable {
     /// The wakeup that is signalled when the in-process client has a reply or can send more messages.
     private let client = Mutex<Wakeup?>(nil)
 
-    /// The number of rounds that a thread outside the pool runs, which is enough for a request and its immediate
-    /// consequences.
+    /// The number of scheduling rounds that a thread outside the pool may run.
+    ///
+    /// This is enough for a request and the work that it directly triggers.
     private static let briefRounds = 4
 
     /// Creates the system and starts its threads.
@@ -88,7 +89,7 @@ package final class TransientSystem: Sendable {
         }
     }
 
-    /// Switches to these actor definitions after the program has added some.
+    /// Switches to the given actor definitions after the program has defined more actors.
     func use(_ actors: CompiledActors) {
         self.board.change { state in
             state.types = actors.types
@@ -123,9 +124,9 @@ package final class TransientSystem: Sendable {
     /// Whether the in-process client must wait before it sends more.
     package var isCrowded: Bool { self.board.state.withLock { $0.schedule.isCrowded } }
 
-    /// A marker of idleness, or nil while work is pending or scheduled.
+    /// An idle token, or nil while work is pending or scheduled.
     ///
-    /// Two equal values mean that no work was done in between.
+    /// If two reads return the same token, no work was done between them.
     package var rest: UInt64? {
         let mark = self.board.state.withLock { $0.schedule.isIdle ? $0.schedule.roundCount : nil }
         return self.writer.pendingBytes == 0 ? mark : nil
@@ -165,7 +166,7 @@ package final class TransientSystem: Sendable {
 
     package var shardCount: Int { self.shards.count }
 
-    /// Sends the encoded row of a plain message to a shard.
+    /// Sends an encoded plain message to the given shard.
     ///
     /// - Returns: False, without sending anything, if the client must wait.
     package func offer(_ row: Bytes, to shard: Int) -> Bool { self.board.change { $0.schedule.offer(row, to: shard) } }
@@ -179,7 +180,9 @@ package final class TransientSystem: Sendable {
         return isTaken
     }
 
-    /// Removes and returns the reply to a request, or returns nil if it has not arrived or arrives through the log.
+    /// Removes and returns the reply to the given request.
+    ///
+    /// Returns nil if the reply has not arrived yet or is delivered through the log.
     package func takeReply(to request: ActorRequest) -> ActorReply? {
         self.board.state.withLock { $0.replies.take(request) }
     }
@@ -192,9 +195,9 @@ package final class TransientSystem: Sendable {
     /// The size above which a task is decoded and started on a pool thread.
     private static let briefTaskBytes = 16 << 10
 
-    /// Starts tasks, on the caller's thread if a shard is free.
+    /// Starts the given tasks, on the caller's thread if a shard is free.
     ///
-    /// Their origins receive the results.
+    /// Each task's result is delivered to its `origin`.
     package func start(_ tasks: [TaskRequest]) {
         var isClosed = false
         let add = { (state: inout ShardBoard.State) in
@@ -208,7 +211,7 @@ package final class TransientSystem: Sendable {
 
     package func start(_ task: TaskRequest) { self.start([task]) }
 
-    /// Adds work and wakes a thread even if another one is running, because that one may be in a long clause.
+    /// Adds work and wakes a thread even if one is already running, because the running thread may be in a long clause.
     private func summoning(_ add: (inout ShardBoard.State) -> Void) {
         self.board.state.withLock { add(&$0) }
         self.board.summon()
@@ -233,8 +236,9 @@ package final class TransientSystem: Sendable {
         }
     }
 
-    /// Runs the work that `add` adds on the caller's thread for as long as it is quick, because waking another thread
-    /// takes longer.
+    /// Calls `add` to enqueue work, then runs that work on the caller's thread as long as it is short.
+    ///
+    /// This is faster than waking another thread.
     func runBriefly(_ add: (inout ShardBoard.State) -> Void) {
         var round = self.board.state.withLock { state in
             add(&state)
@@ -247,7 +251,7 @@ package final class TransientSystem: Sendable {
         }
     }
 
-    /// A round that a thread has taken, with the conditions under which it runs.
+    /// A scheduling round that a thread has claimed, and the conditions under which the round runs.
     private struct Taken: Sendable {
         let round: ShardSchedule.Round
         let version: UInt64
@@ -336,7 +340,7 @@ package final class TransientSystem: Sendable {
         effects.reduce(false) { self.dispatch($1, &state) || $0 }
     }
 
-    /// Dispatches an effect whose order the lock must preserve.
+    /// Dispatches an effect under the lock, which preserves the order of effects.
     ///
     /// - Returns: Whether the effect is a reply to the in-process client.
     private func dispatch(_ effect: TransientActors.Effect, _ state: inout ShardBoard.State) -> Bool {

@@ -7,7 +7,7 @@ package struct ActorStory: Sendable {
     package struct Event: Hashable, Sendable {
         package let text: String
 
-        /// The other things that happened in the same step.
+        /// Descriptions of everything else that happened in the same step.
         package let details: [String]
     }
 
@@ -25,7 +25,9 @@ package struct ActorStory: Sendable {
     package private(set) var events: [Event] = []
     private let hostCount: Int
 
-    /// The author of each log entry, who is also the sender of the messages that the entry added to mailboxes.
+    /// The author of each log entry, by version.
+    ///
+    /// The author is also the sender of any messages that the entry added to mailboxes.
     private var authors: [UInt64: String] = [:]
 
     init(hostCount: Int) {
@@ -74,7 +76,7 @@ package struct ActorStory: Sendable {
 
     /// Describes the map entries that a transaction read.
     ///
-    /// If it commits, `store` holds the values that it saw.
+    /// If the transaction commits, `store` holds the values that it read.
     func reads(in transaction: DataTransaction, of store: DataStore) -> [String] {
         transaction.reads.filter { StoryText.form(of: $0.key) == "map" }.map { read in
             "reads \(StoryText.name(read.key)): \(store[read.key].map { StoryText.text($0.value) } ?? "nothing")"

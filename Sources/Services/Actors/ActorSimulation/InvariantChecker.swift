@@ -47,7 +47,8 @@ final class InvariantChecker {
         return nil
     }
 
-    /// Returns the state that the actor's next message would see, or nil if the actor would have to be spawned first.
+    /// Returns the state in which the actor would handle its next message, or nil if the actor would have to be spawned
+    /// first.
     func state(
         of address: ActorAddress,
         in store: DataStore,

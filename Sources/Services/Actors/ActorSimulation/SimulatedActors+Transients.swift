@@ -2,14 +2,14 @@ package import ActorsCore
 internal import DataCore
 internal import Engine
 
-/// The simulation moves for transient actors.
+/// The simulation steps that involve transient actors.
 extension SimulatedActors {
     package func survey(_ request: TransientSurvey.Request) -> TransientSurvey {
         let coming = self.transients?.messages.map(\.message.row) ?? []
         return self.transients?.actors.survey(request, coming: coming) ?? TransientSurvey()
     }
 
-    /// Adds messages that were removed from the log.
+    /// Enqueues a batch of messages that were dequeued from the log.
     mutating func pass(_ batch: [UInt8], from author: String?) {
         self.transients?.actors.add(batch)
         _ = self.transients?.collect(called: author)
@@ -70,8 +70,8 @@ extension SimulatedActors {
         self.changed()
     }
 
-    /// The milliseconds until the next timer of a transient actor, or until the next timeout if nothing else can happen
-    /// first.
+    /// The time in milliseconds until a transient actor's next timer fires, or until the next timeout if nothing else
+    /// can happen first.
     var transientPause: Int64? {
         let times = [self.transients?.actors.nextTimer, self.isQuiet ? self.transients?.actors.nextScan : nil]
         return times.compactMap(\.self).min().map { max(0, $0 - self.log.store.time) }
@@ -104,7 +104,7 @@ extension SimulatedActors {
         self.transients?.actors.begin(at: moment)
     }
 
-    /// Performs all effects of a message.
+    /// Performs all effects that result from handling a message.
     ///
     /// - Returns: A human-readable description of the effects.
     private mutating func endRound(of sender: TransientID?, called author: String?) -> [String] {

@@ -4,11 +4,12 @@ package import DataCore
 package import Engine
 internal import FluentSyntax
 
-/// A step-by-step simulation of a program's actors on several hosts, driven by a schedule and using the cores of real
-/// hosts.
+/// A step-by-step simulation of a program's actors on several hosts.
 ///
-/// Hosts lag behind the log, stop and restart, take over from each other, and lose the acknowledgements of their
-/// commits. The program's invariants are checked after each change.
+/// It is driven by a schedule and runs the same core logic as real hosts.
+///
+/// Hosts lag behind the log, stop and restart, take over from each other, and lose commit acknowledgements. The
+/// program's invariants are checked after each change.
 ///
 /// ## Order of calls
 /// Call ``use(_:of:limits:)`` before actors receive messages. Before each of its actions, the program's top level calls
@@ -24,12 +25,12 @@ package struct SimulatedActors: ~Copyable {
         case stuck
         /// The top level of the program fails.
         case program(String)
-        /// An actor appears to handle one message forever.
+        /// An actor appears to be in an infinite loop while handling a message.
         case endless(actor: String, steps: Int64)
     }
 
     package enum Progress: Hashable, Sendable {
-        /// Something happened, but it is not yet the program's turn.
+        /// The simulation made progress, but the program's top level may not continue yet.
         case moved
         /// The program may perform its next action.
         case program
@@ -48,14 +49,16 @@ package struct SimulatedActors: ~Copyable {
         var needsScan = true
     }
 
-    /// A limit high enough to prepare all turns, because a real host may start them in any order.
+    /// The maximum number of prepared turns.
+    ///
+    /// It is high enough to prepare all of them, because a real host may start them in any order.
     private static let turnsLimit = 4_096
 
     /// The number of changes after which a run is stopped, because programs may run forever.
     package static let changesLimit = 2_000
     private static let drawsLimit = 50_000
 
-    /// The longest time jump when an actor has a timer.
+    /// The maximum jump of the simulated clock while an actor has a timer.
     ///
     /// `halfDay` applies otherwise.
     private static let century: Int64 = 100 * 366 * 86_400_000
@@ -77,7 +80,7 @@ package struct SimulatedActors: ~Copyable {
     /// The transient actors, or nil if all actors are durable.
     var transients: SimulatedTransients?
 
-    /// The newest log entry that the transient actors have seen.
+    /// The version of the last log entry that the transient actors have processed.
     private var seen: UInt64 = 0
     private var changeCount = 0
     private var drawCount = 0
@@ -85,11 +88,13 @@ package struct SimulatedActors: ~Copyable {
     /// The timeout of the program's current wait, or nil if it waits indefinitely.
     private var timeout: Int64?
 
-    /// The moves so far, which can be replayed.
+    /// The simulation moves made so far, which can be replayed.
     package private(set) var moves: [SimulatedMove] = []
     package private(set) var failure: Failure?
 
-    /// The reason for the first message failure, which the program may have intended.
+    /// The reason why the first failed message failed.
+    ///
+    /// The program may have intended the failure.
     package private(set) var refusal: String?
 
     /// The trace of the run, if one was requested.
@@ -103,7 +108,7 @@ package struct SimulatedActors: ~Copyable {
         self.story = recordsTrace ? ActorStory(hostCount: schedule.hostCount) : nil
     }
 
-    /// Switches to these actor definitions.
+    /// Switches to the given actor definitions.
     package mutating func use(_ actors: CompiledActors, of program: String, limits: MachineLimits) {
         if self.actors == nil {
             self.program = program
@@ -136,12 +141,12 @@ package struct SimulatedActors: ~Copyable {
     /// Whether the run was stopped at its length limit.
     package var isCut: Bool { self.failure == nil && self.isOver }
 
-    /// Advances the simulation until it is the program's turn.
+    /// Advances the simulation until the program's top level may perform its next action.
     package mutating func letOthersAct() {
         while self.advance(isProgramWaiting: false) == .moved {}
     }
 
-    /// Commits a transaction of the program.
+    /// Commits a transaction on behalf of the program's top level.
     package mutating func commit(_ transaction: DataTransaction) -> DataOutcome {
         // Copying the store costs more than the transaction, so copy it only for a trace.
         let before = self.story.map { _ in self.log.store }
@@ -156,7 +161,7 @@ package struct SimulatedActors: ~Copyable {
     /// Adds the program's output to the trace.
     package mutating func note(_ text: String) { if self.failure == nil { self.story?.add("the program \(text)") } }
 
-    /// Records a failure unless there already is one.
+    /// Records the given failure unless one has already been recorded.
     package mutating func fail(_ failure: Failure) { self.failure = self.failure ?? failure }
 
     /// Runs the actors until none has work left.
@@ -201,7 +206,10 @@ package struct SimulatedActors: ~Copyable {
         return move
     }
 
-    /// Returns the next move without faults, which takes messages in send order first, then the program, then time.
+    /// Returns the next move of a fault-free schedule.
+    ///
+    /// Such a schedule first delivers messages in the order they were sent, then runs the program's top level, and then
+    /// advances time.
     private func calmMove(_ isProgramWaiting: Bool) -> SimulatedMove? {
         if self.actors != nil {
             if let host = self.hosts.firstIndex(where: { !$0.isUp }) { return .start(host: host) }
@@ -253,9 +261,9 @@ package struct SimulatedActors: ~Copyable {
         }
     }
 
-    /// The milliseconds until the next relevant deadline.
+    /// The time in milliseconds until the next relevant deadline.
     ///
-    /// The expiry of uncollected replies after a day is not relevant.
+    /// The one-day expiry of uncollected replies is ignored.
     private var pause: Int64? { [self.logPause, self.transientPause].compactMap(\.self).min() }
 
     private var logPause: Int64? {
@@ -332,15 +340,15 @@ package struct SimulatedActors: ~Copyable {
         ActorAddress(mailbox).flatMap { try? self.invariantChecker?.state(of: $0, in: store, at: moment) }
     }
 
-    /// Returns the state that the actor's next message would see.
+    /// Returns the state in which the actor would handle its next message.
     func state(of address: ActorAddress) -> [UInt8]? {
         self.transients?.state(of: address)
             ?? (try? self.invariantChecker?.state(of: address, in: self.log.store, at: self.moment(0)))
     }
 
-    /// Returns the time and random seed of a step.
+    /// Returns the time and random seed for an actor step.
     ///
-    /// The seed is the same each time that the message is retried.
+    /// The seed is the same each time the message is retried.
     private func moment(_ number: UInt64) -> ActorMoment {
         var random = SplitMix64(seed: self.schedule.seed ^ number)
         let seed = UInt128(random.next()) << 64 | UInt128(random.next())

@@ -13,7 +13,7 @@ package struct SimulatedLog: Sendable {
 
     package mutating func commit(_ command: DataCommand) -> DataOutcome {
         var command = command
-        // Priority only removes schedules, and a simulation tries all of them.
+        // Priorities only rule out some schedules, and the simulation must try all of them.
         if case .transact(var transaction) = command, transaction.priority.take() != nil {
             command = .transact(transaction)
         }
@@ -21,10 +21,10 @@ package struct SimulatedLog: Sendable {
         return self.store.perform(command, at: UInt64(self.entries.count))
     }
 
-    /// Returns the store as a reader sees it.
+    /// Returns the given reader's view of the store.
     package func store(of reader: Int) -> DataStore { self.readers[reader].store }
 
-    /// Returns the number of entries that a reader has not seen.
+    /// Returns the number of log entries that the given reader has not yet applied.
     package func delay(of reader: Int) -> Int { self.entries.count - self.readers[reader].entryCount }
 
     /// Applies up to `count` more entries to a reader's store.
@@ -38,7 +38,7 @@ package struct SimulatedLog: Sendable {
 
     // MARK: Time
 
-    /// Returns the milliseconds until the next deadline, or nil if there is none within `limit`.
+    /// Returns the time in milliseconds until the next deadline, or nil if there is none within `limit`.
     package func pause(atMost limit: Int64) -> Int64? {
         guard self.store.hasDeadlines, self.store.needsTick(after: limit) else { return nil }
         var (low, high): (Int64, Int64) = (0, limit)

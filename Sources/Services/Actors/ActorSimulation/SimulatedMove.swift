@@ -18,7 +18,7 @@ package enum SimulatedMove: Hashable, Sendable {
     case work(host: Int, choice: Int, isOutcomeLost: Bool)
     /// A transient actor receives one of its deliverable messages or the outcome of its commit.
     case deliver(choice: Int)
-    /// The node that hosts all transient actors is lost and restarts.
+    /// The node that hosts all transient actors crashes and restarts.
     case loseMemory
     case stop(host: Int)
     case start(host: Int)
@@ -34,7 +34,7 @@ package struct SimulatedSchedule: Hashable, Sendable {
     /// The moves to replay before the run continues without faults, or nil to draw all moves from the seed.
     package var moves: [SimulatedMove]?
 
-    /// Whether ``SimulatedMove/loseMemory`` can be drawn.
+    /// Whether the schedule may include ``SimulatedMove/loseMemory``, a crash that destroys all transient actors.
     ///
     /// Most programs are not designed to survive it.
     package var losesMemory = false
@@ -59,7 +59,7 @@ package struct SimulatedSchedule: Hashable, Sendable {
     ///
     /// - Parameters:
     ///   - moves: The moves of a failed run.
-    ///   - tryLimit: The maximum number of runs to spend.
+    ///   - tryLimit: The maximum number of runs to try.
     ///   - fails: Runs a schedule and returns whether the same failure occurred.
     /// - Returns: The shortest schedule found.
     package func shortened(
@@ -90,21 +90,22 @@ package struct SimulatedSchedule: Hashable, Sendable {
 ///
 /// The fault rates are also drawn from the seed, because a fixed mix would test only one kind of environment.
 struct FaultGenerator {
-    /// The percentage of moves that go to the program.
+    /// The percentage of moves that run the program's top level.
     ///
-    /// The next two are for passing time and for stopping a host.
+    /// `passPercent` and `stopPercent` are the percentages that advance time and that stop a host.
     private let programPercent: Int
     private let passPercent: Int
     private let stopPercent: Int
 
-    /// The percentage of log scans that see only some new entries.
+    /// The percentage of log scans that see only some of the new entries.
     ///
-    /// `lostOutcomePercent` is the percentage of lost outcomes.
+    /// `lostOutcomePercent` is the percentage of commits whose acknowledgement is lost.
     private let delayPercent: Int
     private let lostOutcomePercent: Int
     private var random: SplitMix64
 
-    /// The number of draws until the memory is lost, or nil if no loss is planned or it has already happened.
+    /// The number of random moves left before the transient actors' node crashes, or nil if no crash is planned or it
+    /// has already happened.
     private var lossCountdown: Int?
 
     init(_ schedule: SimulatedSchedule) {
@@ -122,9 +123,10 @@ struct FaultGenerator {
         self.random = random
     }
 
-    /// Draws the next move.
+    /// Generates the next random move.
     ///
-    /// `turnCounts` has the number of ready actors for each host, or nil for a host that is down. `messageCount` is the
+    /// `turnCounts` holds the number of ready actors for each host, or nil for a host that is down. `messageCount` is
+    /// the
     /// number of deliverable messages and commits of transient actors.
     mutating func next(_ turnCounts: [Int?], _ messageCount: Int, isProgramWaiting: Bool) -> SimulatedMove {
         self.lossCountdown? -= 1

@@ -12,15 +12,16 @@ final class SimulatedTransients {
         let message: TransientMessage
         let signal: Signal?
 
-        /// The transient actor that sent the message, or nil for the log, timers and supervisors, whose messages keep
-        /// their order.
+        /// The transient actor that sent the message, or nil if it came from the log, a timer or a supervisor.
+        ///
+        /// Messages from those sources stay in order.
         let sender: TransientID?
 
         /// The sender's name in the trace, or nil for a timer or if no trace is recorded.
         let author: String?
     }
 
-    /// A clause's transaction on its way to the log.
+    /// A transaction that a clause has submitted to the log and that has not yet committed.
     struct Commit {
         let ticket: Int64
         let transaction: DataTransaction
@@ -44,7 +45,7 @@ final class SimulatedTransients {
         (self.program, self.compiled, self.limits, self.seed) = (program, actors, limits, seed)
     }
 
-    /// Returns the same node after it has lost its memory.
+    /// Returns the empty set of transient actors with which the node restarts after a crash.
     func makeSuccessor() -> SimulatedTransients {
         SimulatedTransients(self.compiled, of: self.program, limits: self.limits, seed: self.seed &+ 1)
     }
@@ -80,7 +81,7 @@ final class SimulatedTransients {
         let receiver: TransientID
     }
 
-    /// Moves requests into the backlogs of their blocked receivers, where deadlock probes look for them.
+    /// Moves requests into the backlogs of their blocked receivers, so that deadlock probes can find them.
     func enqueueRequests() {
         var blocked: Set<Pair> = []
         self.messages = self.messages.filter { sent in
@@ -96,7 +97,7 @@ final class SimulatedTransients {
 
     func remove(at place: Int) -> Sent { self.messages.remove(at: place) }
 
-    /// Moves the shard's outgoing messages into flight and returns them.
+    /// Marks the shard's outgoing messages as in flight and returns them.
     func collect(from sender: TransientID? = nil, called author: String?) -> [Sent] {
         let new = self.actors.takeMessages().map {
             Sent(message: $0, signal: Signal($0, typeCount: self.types.count), sender: sender, author: author)

@@ -6,7 +6,7 @@ internal import Engine
 enum StoryText {
     static let program = "the program"
 
-    /// The maximum number of characters shown of a value.
+    /// The maximum number of characters to show for a value.
     private static let limit = 100
 
     /// Returns an actor's name, such as `counter` or `account "a"`.

@@ -1,7 +1,7 @@
 package import DataCore
 package import Engine
 
-/// The keys under which the ``DataStore`` keeps an actor's data.
+/// The keys under which the ``DataStore`` stores an actor's data.
 ///
 /// The state and the mailbox share one key.
 extension ActorAddress {
@@ -14,9 +14,9 @@ extension ActorAddress {
 
     package static func space(of program: String) -> String { self.spacePrefix + program }
 
-    /// Returns the key space that holds the nodes explicitly chosen for actors.
+    /// Returns the key space that records explicit assignments of actors to nodes.
     ///
-    /// Other actors go to nodes with free capacity.
+    /// Unassigned actors run on nodes with free capacity.
     package static func placeSpace(of program: String) -> String { KeySpace.actorPlacements.name(of: program) }
 
     /// Returns the key space in which `distribute-state` stores values.
@@ -34,12 +34,12 @@ extension ActorAddress {
         return [.set(place, Array(node.utf8), milliseconds: nil), message]
     }
 
-    /// Returns the program that owns an actor key space, or nil for any other space.
+    /// Returns the name of the program that owns the given actor key space, or nil if it is not an actor key space.
     package static func program(ofSpace space: String) -> String? {
         space.hasPrefix(self.spacePrefix) ? String(space.dropFirst(self.spacePrefix.count)) : nil
     }
 
-    /// Decodes an actor's key, or returns nil for any other key.
+    /// Decodes an actor address from a store key, or returns nil if the key does not belong to an actor.
     package init?(_ key: DataKey) {
         let space = key.space
         guard space.hasPrefix(Self.spacePrefix), let end = key.key.firstIndex(of: 0) else { return nil }

@@ -1,7 +1,7 @@
 package import DataCore
 internal import Engine
 
-/// The numbers of actors and of their pending messages, by program and type.
+/// Counts of actors and their pending messages, by program and actor type.
 package struct ActorCensus: Hashable, Sendable {
     package struct Count: Hashable, Sendable {
         package let program: String
@@ -10,22 +10,22 @@ package struct ActorCensus: Hashable, Sendable {
         /// The number of actors that have a state.
         package var actorCount = 0
 
-        /// The number of messages waiting in their mailboxes.
+        /// The number of messages waiting in the actors' mailboxes.
         package var messageCount = 0
 
         /// The number of durable timer messages that have not fired.
         package var delayedCount = 0
 
-        /// The number of their dead letters that are still retained.
+        /// The number of dead letters still retained for actors of this type.
         package var deadLetterCount = 0
     }
 
     /// The counts, sorted by program and type.
     package let counts: [Count]
 
-    /// Counts by scanning every actor, which is slow if there are many.
+    /// Takes a census by scanning every actor, which is slow if there are many.
     ///
-    /// `transients` has the counts of the actors in the nodes' memory.
+    /// `transients` holds the counts for the transient actors in the nodes' memory.
     package init(_ store: DataStore, transients: [Count] = []) {
         let programs = store.bytes.keys.compactMap { ActorAddress.program(ofSpace: $0) } + transients.map(\.program)
         self.counts = Set(programs).sorted().flatMap { Self.counts(of: $0, in: store, transients) }

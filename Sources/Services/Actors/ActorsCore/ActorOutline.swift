@@ -2,7 +2,7 @@ package import Engine
 package import FluentSyntax
 package import WireFormat
 
-/// The summary of an actor type that other programs and later versions of the same program need.
+/// A summary of an actor type, for use by other programs and by later versions of the same program.
 package struct ActorOutline: Hashable, Sendable {
     package let name: String
     package let isExported: Bool
@@ -16,7 +16,7 @@ package struct ActorOutline: Hashable, Sendable {
     private let version: Int64
     private let hasUpgrade: Bool
 
-    /// The shape of the initial state, or an empty string if that state reveals no shape.
+    /// The shape of the initial state, or an empty string if no shape can be inferred from it.
     private let shape: String
 
     package static func all(of actors: CompiledActors, limits: MachineLimits) -> [ActorOutline] {

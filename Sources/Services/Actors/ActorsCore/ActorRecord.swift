@@ -7,19 +7,20 @@ package struct ActorRecord: Hashable, Sendable {
     /// The version of the actor type that wrote the state.
     package var version: Int64
 
-    /// The encoded state that the actor's functions see.
+    /// The encoded state that is passed to the actor's functions.
     package var state: [UInt8]
 
     /// The actors to notify when this actor ends.
     package var watchers: [ActorAddress] = []
 
-    /// The state that the actor was spawned with, which supervisors restore on restart, or nil for the type's initial
-    /// state.
+    /// The state that the actor was spawned with, or nil if it started with its type's initial state.
+    ///
+    /// Supervisors restore this state on restart.
     package var first: [UInt8]?
 
-    /// The maximum number of watchers.
+    /// The maximum number of watchers per actor.
     ///
-    /// Further watchers are notified immediately that the actor has ended.
+    /// Any additional watcher is notified immediately that the actor has ended.
     static let watchersLimit = 1_000
 
     package init(version: Int64, state: [UInt8]) {
@@ -129,7 +130,7 @@ package enum MailboxMessage: Hashable, Sendable {
 package enum ActorReply: Hashable, Sendable {
     /// An encoded value.
     case value([UInt8])
-    /// The reason why there is no value.
+    /// A failure, with its reason.
     case failure(String)
 
     package var encoded: [UInt8] {

@@ -6,7 +6,9 @@ package import FluentSyntax
 package protocol ActorSource: DataSource {
     func row(_ key: DataKey) throws(EvaluationError.Code) -> DataStore.Row?
 
-    /// Returns a page of the actors of a type that have a state or messages, starting after the key `last`.
+    /// Returns one page of the keys of actors of the given type, starting after the key `last`.
+    ///
+    /// Only actors that have a state or pending messages are included.
     func actors(
         ofType type: String,
         of program: String,
@@ -17,9 +19,9 @@ package protocol ActorSource: DataSource {
 
 /// The supervision of an actor whose step has failed.
 ///
-/// It is part of the same turn, so it takes effect exactly once.
+/// Supervision runs in the same turn as the failed step, so it takes effect exactly once.
 extension ActorTurn {
-    /// The maximum number of actors that one message restarts.
+    /// The maximum number of actors that are restarted while handling a single message.
     static let restartedLimit = 500
 
     /// Applies the verdict of the actor's supervisor, escalating if necessary.
@@ -67,7 +69,9 @@ extension ActorTurn {
         }
     }
 
-    /// Restarts the actor, and returns false if the restart limit is reached or the actor cannot start.
+    /// Restarts the actor.
+    ///
+    /// Returns false if the restart limit has been reached or the actor cannot start.
     private mutating func restart(
         _ child: String,
         by place: Int,
@@ -139,7 +143,7 @@ extension ActorTurn {
 
     // MARK: Restart limits
 
-    /// A supervisor's restart history, including the changes of this turn.
+    /// A supervisor's restart history, including the changes made in this turn.
     struct Restarts {
         /// The version of the history's row.
         let version: UInt64

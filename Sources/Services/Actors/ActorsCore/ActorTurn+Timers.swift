@@ -3,7 +3,9 @@ internal import Engine
 
 /// The named timers of a durable actor, which are stored as named items in its mailbox.
 extension ActorTurn {
-    /// The timers that this turn has replaced or cancelled; their old messages may be among the messages of the turn.
+    /// The timers that this turn has replaced or cancelled.
+    ///
+    /// Their obsolete messages may still be in the turn's batch.
     struct RevokedTimers: Sendable {
         var names: Set<[UInt8]> = []
         var includesAll = false
@@ -21,7 +23,7 @@ extension ActorTurn {
         self.operations.append(.append(self.key, item, milliseconds: milliseconds))
     }
 
-    /// Cancels all named timers, because the actor stops or restarts.
+    /// Cancels all named timers when the actor stops or restarts.
     mutating func cancelTimers() {
         guard !self.isPassing else { return }
         self.revokedTimers.includesAll = true

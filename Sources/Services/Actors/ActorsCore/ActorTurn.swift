@@ -10,7 +10,8 @@ internal import WireFormat
 /// Call ``take(_:by:at:)`` for each message in order while ``hasCapacity`` is true, and then call
 /// ``transaction(reading:)``.
 package struct ActorTurn: Sendable {
-    /// The maximum number of messages in a turn, and therefore for one actor in one round of the log.
+    /// The maximum number of messages in a turn, which is also the most that one actor can handle per round trip to the
+    /// log.
     package static let messageLimit = 512
 
     let address: ActorAddress
@@ -29,7 +30,7 @@ package struct ActorTurn: Sendable {
     /// A batch of messages to forward to a transient actor after the turn commits.
     package internal(set) var passed: [UInt8] = []
 
-    /// The reads and writes of the messages in the transactional store, or nil if no store is available.
+    /// The store reads and writes made while handling the messages, or nil if no store is available.
     var work: DataWork?
     let source: (any ActorSource)?
 
@@ -56,16 +57,16 @@ package struct ActorTurn: Sendable {
 
     package private(set) var spans: [TracedStep] = []
 
-    /// The envelope of the current message, if the last span belongs to that message.
+    /// The envelope of the current message, or nil unless the last trace span belongs to that message.
     private var traced: Envelope?
 
-    /// The number of consumed messages.
+    /// The number of messages consumed.
     ///
-    /// `refusalCount` is the number of those that the actor rejected.
+    /// `refusalCount` is how many of them the actor rejected.
     package private(set) var messageCount = 0
     package private(set) var refusalCount = 0
 
-    /// The transaction size after which no further message is processed.
+    /// The transaction size in bytes at which the turn stops processing messages.
     private static let bytesLimit = 4 << 20
 
     /// Starts a turn, or returns nil if the program does not define the actor or a newer program wrote its state.
@@ -106,8 +107,8 @@ package struct ActorTurn: Sendable {
             + ":upgrade"
     }
 
-    /// Returns a warning that names the data on which this actor keeps conflicting, or nil if the conflict was not
-    /// about shared data.
+    /// Returns a warning that names the data on which this actor's transactions keep conflicting, or nil if the
+    /// conflict did not involve shared data.
     package func obstacle(_ outcome: DataOutcome?) -> String? {
         // The first read is the actor's own state.
         guard case .conflict(let read)? = outcome, read > 0 else { return nil }
@@ -187,7 +188,7 @@ package struct ActorTurn: Sendable {
         }
     }
 
-    /// Consumes a message as failed without delivering it to the actor.
+    /// Consumes a message and marks it as failed, without delivering it to the actor.
     package mutating func refuse(_ item: QueueItem, because reason: String) {
         self.consume(item)
         self.fail(item, reason)
@@ -286,7 +287,7 @@ package struct ActorTurn: Sendable {
         if step.stops { self.end("stopped") }
     }
 
-    /// Handles a failed step by consuming its message and letting a supervisor decide about the actor.
+    /// Handles a failed step by consuming its message and letting a supervisor decide what happens to the actor.
     private mutating func fail(
         _ item: QueueItem,
         _ error: EvaluationError,
@@ -391,8 +392,8 @@ package struct ActorTurn: Sendable {
         self.operations.append(.set(key, copy.state, milliseconds: nil))
     }
 
-    /// Reports a consumed message's failure to the caller, or keeps the message as a dead letter if no caller waits for
-    /// a reply.
+    /// Reports a consumed message's failure to the caller, or stores the message as a dead letter if no caller is
+    /// waiting for a reply.
     private mutating func fail(_ item: QueueItem, _ reason: String) {
         guard case .message(let content, _)? = try? MailboxMessage(item.content),
             let asker = ActorMessage.failure(of: content, reason: "\(self.address.type): \(reason)")

@@ -1,6 +1,6 @@
-/// The messages that were being handled when the process crashed.
+/// A record of the messages that were being handled when the process crashed.
 ///
-/// The history prevents a poison message from crashing the process forever.
+/// It prevents a poison message from crashing the process repeatedly.
 package struct CrashHistory: Sendable {
     /// The message numbers, one entry for each crash, with the newest last.
     package let messages: [UInt64]

@@ -44,7 +44,7 @@ extension DataWork {
         return transaction
     }
 
-    /// The queue reads, expressed as operations that check but change nothing.
+    /// The queue reads, expressed as operations that check a condition and change nothing.
     package var transactionChecks: [DataTransaction.Operation] {
         self.reads.compactMap { read in
             guard case .item(let queue, let after, let number) = read else { return nil }

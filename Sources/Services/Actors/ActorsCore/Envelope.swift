@@ -3,13 +3,17 @@ internal import WireFormat
 
 /// The metadata that accompanies a message.
 package struct Envelope: Hashable, Sendable {
-    /// Whether the message is an unsolicited one from another program, which only exported actors accept.
+    /// Whether the message was sent unsolicited by another program.
+    ///
+    /// Only exported actors accept such messages.
     package var isForeign: Bool
 
     /// The span that sent the message, or nil if the message is not traced.
     package var parent: TraceContext?
 
-    /// The maximum number of spans for the message and its consequences, because actors can exchange messages forever.
+    /// The maximum number of trace spans for this message and all messages that it causes.
+    ///
+    /// A limit is needed because actors can exchange messages forever.
     package var spanBudget: UInt16
 
     package static let spansLimit: UInt16 = 128
@@ -20,7 +24,9 @@ package struct Envelope: Hashable, Sendable {
         self.spanBudget = self.parent == nil ? 0 : spanBudget
     }
 
-    /// Returns the envelope for one of the `count` messages that a step sends, which share the remaining span budget.
+    /// Returns the envelope for one of the `count` messages that a step sends.
+    ///
+    /// The remaining span budget is divided among those messages.
     func handedOn(by span: TraceContext, place: Int, of count: Int) -> Envelope {
         let (share, rest) = (Int(self.spanBudget) - 1).quotientAndRemainder(dividingBy: count)
         return Envelope(parent: span, spanBudget: UInt16(clamping: place < rest ? share + 1 : share))
@@ -48,7 +54,7 @@ package struct Envelope: Hashable, Sendable {
     }
 }
 
-/// A step that belongs to a trace.
+/// An actor step that is recorded as a span in a distributed trace.
 package struct TracedStep: Hashable, Sendable {
     package let context: TraceContext
     package let parent: UInt64

@@ -16,9 +16,9 @@ struct Supervision {
         return named.flatMap { named in self.supervisors.firstIndex { $0.name == named } }
     }
 
-    /// Returns the types whose actors are all reset when `supervisor` restarts `child`.
+    /// Returns the actor types that must be reset in full when `supervisor` restarts `child`.
     ///
-    /// If `child` is an actor type, it represents only the one actor that failed.
+    /// If `child` is an actor type, it stands for only the actor that failed.
     func restarted(with child: String, by supervisor: Int) -> [String] {
         let children = self.children(of: supervisor)
         let own = self.supervisors.contains { $0.name == child } ? self.types(below: child) : []
@@ -62,7 +62,7 @@ package struct RestartHistory: Hashable, Sendable {
 
     init() {}
 
-    /// Records a restart and returns true, or returns false if the supervisor's limit is reached.
+    /// Records a restart and returns true, or returns false if the supervisor's restart limit has been reached.
     mutating func add(_ moment: Int64, for supervisor: ActorSupervisor) -> Bool {
         self.moments.removeAll { moment - $0 >= supervisor.milliseconds }
         guard self.moments.count < supervisor.restartLimit else { return false }

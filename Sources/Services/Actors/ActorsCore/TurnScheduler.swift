@@ -19,13 +19,13 @@ package struct TurnScheduler: Sendable {
         /// The number of the actor's consecutive turns that ended in a conflict.
         package let lostCount: Int
 
-        /// The start time of the first of those turns by the caller's clock, or nil if there was none or the caller
-        /// gave no time.
+        /// The start time of the first conflicting turn, according to the caller's clock, or nil if there was no
+        /// conflict or the caller gave no time.
         package let lostSince: Duration?
 
         package var isRepeated: Bool { self.lostCount > 0 }
 
-        /// The newest log entry on which the turn is based.
+        /// The version of the last log entry on which the turn is based.
         let seen: UInt64
     }
 
@@ -34,7 +34,7 @@ package struct TurnScheduler: Sendable {
 
     private let space: String
 
-    /// The key space that holds the nodes explicitly chosen for actors.
+    /// The key space that records explicit assignments of actors to nodes.
     private let placeSpace: String
     private var places: DataPlaces?
     private var ownBuckets: [Bool] = []
@@ -42,7 +42,7 @@ package struct TurnScheduler: Sendable {
     /// The placement of transient actors, or nil if any process may forward their messages.
     private var transients: (types: [ActorType], homes: TransientPlacement)?
 
-    /// The newest log entry whose changes have been processed.
+    /// The version of the last log entry whose changes have been processed.
     private var seen: UInt64 = 0
 
     /// The non-empty mailboxes that have no turn in progress, without duplicates.
@@ -52,7 +52,8 @@ package struct TurnScheduler: Sendable {
     /// The mailboxes that have a turn in progress.
     private var busy: Set<DataKey> = []
 
-    /// The busy mailboxes whose outcome is known, each with the entry that this process must see before the next turn.
+    /// The busy mailboxes whose turn has a known outcome, each with the log entry that this process must apply before
+    /// starting the next turn.
     private var settling: [(mailbox: DataKey, index: UInt64)] = []
 
     /// The mailboxes whose last turn conflicted, with their ``Turn/lostCount`` and ``Turn/lostSince``.
@@ -72,7 +73,9 @@ package struct TurnScheduler: Sendable {
     /// Whether any actor is waiting for a turn to start.
     package var hasWaiting: Bool { !self.waiting.isEmpty }
 
-    /// Sets the placement of transient actors, whose messages are taken from the log by the nodes that host them.
+    /// Sets the placement of transient actors.
+    ///
+    /// The node that hosts a transient actor dequeues that actor's messages from the log.
     package mutating func use(_ types: [ActorType], _ homes: TransientPlacement) {
         self.transients = types.allSatisfy(\.isDurable) ? nil : (types, homes)
         self.places = nil
@@ -112,9 +115,10 @@ package struct TurnScheduler: Sendable {
         self.waiting.append(mailbox)
     }
 
-    /// Returns whether this process runs an actor.
+    /// Returns whether this process is responsible for running the given actor.
     ///
-    /// It does if it is the actor's chosen node, or if no chosen node is up and it owns the actor's bucket.
+    /// That is the case if the actor is explicitly assigned to this node, or if no assigned node is up and this node
+    /// owns the actor's bucket.
     private func isOwn(_ mailbox: DataKey, _ store: DataStore) -> Bool {
         if let (types, homes) = self.transients, let address = ActorAddress(mailbox),
             let actor = TransientID(address, of: address.program, types), let node = homes.node(of: actor, types)
@@ -169,9 +173,9 @@ package struct TurnScheduler: Sendable {
         return turns
     }
 
-    /// Records the end of a turn.
+    /// Records that a turn has ended.
     ///
-    /// `outcome` is the log's result, or nil if that is unknown.
+    /// `outcome` is the result of its commit, or nil if the result is unknown.
     package mutating func ended(_ turn: Turn, _ outcome: DataOutcome?, beganAt: Duration? = nil) {
         let index =
             switch outcome {

@@ -3,18 +3,18 @@ package import WireFormat
 
 /// An action that a transaction performs on a change feed.
 package enum FeedAction: Hashable, Sendable {
-    /// Registers a feed of the map with this space, unless it exists.
+    /// Registers a change feed for the map in the given key space, unless the feed already exists.
     case open(space: String, limitBytes: Int)
 
-    /// Appends the entries of the next buckets, unless the feed is half full.
+    /// Appends the next buckets of the map's initial snapshot to the feed, unless the feed is at least half full.
     case copy
 
-    /// Discards the changes up to and including this number.
+    /// Discards the changes up to and including the given sequence number.
     case acknowledge(through: UInt64)
     case close
 }
 
-/// A change of one entry, or an entry of the initial snapshot.
+/// A change to one map entry, or an entry of the initial snapshot.
 package struct FeedChange: Hashable, Sendable {
     package let key: DataKey
 
@@ -24,16 +24,19 @@ package struct FeedChange: Hashable, Sendable {
     var cost: Int { DataStore.cost(self.key, self.value ?? []) }
 }
 
-/// The changes of one map that one reader has not acknowledged, numbered from 1 without gaps.
+/// The changes to one map that a reader has not yet acknowledged, numbered from 1 without gaps.
 ///
-/// The snapshot is appended bucket by bucket. A change is recorded only if its bucket has been copied, because a later
-/// copy includes it. Each key thus appears with its value at the time of the copy, and then with every change.
+/// The initial snapshot is appended bucket by bucket. A change is recorded only if its bucket has already been copied,
+/// because otherwise the later copy includes it. Each key thus appears first with its value at the time of the copy,
+/// and then once for every change.
 struct ChangeFeed: Sendable {
     let id: UInt64
     let space: String
     let limitBytes: Int
 
-    /// The version that opened the feed, which distinguishes it from a feed that a delayed request opens again.
+    /// The store version at which the feed was opened.
+    ///
+    /// It distinguishes the feed from one that a delayed request reopens.
     let openedAt: UInt64
     var usedAt: UInt64
     var copiedBuckets = 0
@@ -61,12 +64,12 @@ package struct ChangeFeeds: Sendable {
 
     /// The maximum number of feeds.
     ///
-    /// Opening another evicts the least recently used.
+    /// Opening a feed beyond this limit evicts the least recently used one.
     static let countLimit = 256
 
     /// The maximum total size of all feeds.
     ///
-    /// The largest feed is dropped if it is exceeded.
+    /// If this limit is exceeded, the largest feed is dropped.
     package static let bytesLimit = 1 << 30
 
     /// The number of changes in one part of a snapshot.
@@ -119,7 +122,9 @@ package struct ChangeFeeds: Sendable {
         }
     }
 
-    /// Copies about one page, because nothing else is applied meanwhile.
+    /// Copies the next buckets into the feed.
+    ///
+    /// It copies only about one page, because no other command can be applied in the meantime.
     private static func copy(from buckets: [DataStore.Bucket], to feed: inout ChangeFeed) {
         let (count, byteCount) = (feed.changes.count, feed.byteCount)
         while feed.mayCopy, DataQuery.fits(feed.changes.count - count, feed.byteCount - byteCount) {
@@ -165,7 +170,9 @@ package struct ChangeFeeds: Sendable {
         }
     }
 
-    /// Writes one run of changes, and returns false if there are fewer runs.
+    /// Writes the snapshot part with the given number, which holds a chunk of changes.
+    ///
+    /// Returns false if there is no such part.
     func write(part number: Int, to writer: inout MessageWriter) -> Bool {
         var start = number * Self.partLength
         for feed in self.all {
@@ -193,7 +200,7 @@ package struct FeedPage: Sendable {
     package let openedAt: UInt64
     package let acknowledged: UInt64
 
-    /// The number of the last change that the feed has.
+    /// The sequence number of the feed's most recent change.
     package let newest: UInt64
 
     /// Whether the whole snapshot has been appended.
@@ -233,7 +240,7 @@ package struct FeedPage: Sendable {
         self.changes = try reader.readArray(FeedChange.init(from:))
     }
 
-    /// Returns nil if the store has no such feed.
+    /// Decodes a response, or returns nil if the store has no such feed.
     package static func read(_ reply: [UInt8]) throws(MessageError) -> FeedPage? {
         var reader = MessageReader(reply)
         return try reader.readOptional(FeedPage.init(from:))

@@ -1,14 +1,16 @@
 internal import WireFormat
 
-/// The wall clock of one node, in milliseconds since 1970.
+/// A reading of one node's wall clock, in milliseconds since 1970.
 ///
-/// It is an interval, because the leader cannot know when during a request the node read its clock.
+/// The reading is an interval, because the leader cannot know exactly when during a request the node read its clock.
 package struct ClockReading: Hashable, Sendable {
     package var node: UInt32
     package var earliest: Int64
     package var latest: Int64
 
-    /// Readings are clamped to about 35,000 years, so that sums and differences cannot overflow.
+    /// The range to which readings are clamped.
+    ///
+    /// It spans about 35,000 years, so that sums and differences cannot overflow.
     static let range: ClosedRange<Int64> = 0...(1 << 50)
 
     package init(node: UInt32, earliest: Int64, latest: Int64) {
@@ -36,23 +38,25 @@ package struct ClockReading: Hashable, Sendable {
     }
 }
 
-/// A tick that carries the clocks of the voters, so that the store can account for time in which it had no leader.
+/// A command that advances the store clock and carries the voters' clock readings, so that the store can account for
+/// periods without a leader.
 package struct ClockTick: Hashable, Sendable {
     /// The version of the last tick.
     ///
     /// The store ignores this tick if there has been another one since.
     package var previous: UInt64
 
-    /// The time that the leader has measured since that tick, or nil if it was not the leader for all of that time.
+    /// The time that the leader has measured since the previous tick, or nil if it was not the leader for that whole
+    /// period.
     package var milliseconds: Int64?
 
-    /// The newest version whose deadlines this tick starts.
+    /// The highest store version whose deadlines start running at this tick.
     package var seen: UInt64
 
     /// The number of voters, including those without a reading.
     package var voterCount: UInt8
 
-    /// The readings, in ascending order of their nodes.
+    /// The clock readings, sorted by node number.
     package var readings: [ClockReading]
 
     static let readingsLimit = 64

@@ -7,10 +7,12 @@ package struct DataBatch: Sendable {
     package private(set) var commands: [[UInt8]] = []
     private var byteCount = 0
 
-    /// The proposer's clock, or nil while some member cannot decode clocks.
+    /// The proposer's clock reading, or nil while any member is too old to decode clock readings.
     package var clock: ClockReading?
 
-    /// The maximum number of commands, limited because a replica applies an entry without pausing.
+    /// The maximum number of commands in a batch.
+    ///
+    /// The limit is needed because a replica applies a log entry without pausing.
     static let commandsLimit = 256
     private static let bytesLimit = 256 << 10
 
@@ -54,7 +56,7 @@ package struct DataBatch: Sendable {
         return writer.bytes
     }
 
-    /// Returns the commands or outcomes of a batch, and nil for anything else.
+    /// Returns the commands or outcomes in an encoded batch, or nil if the bytes are not a batch.
     package static func parts(of bytes: [UInt8]) -> [[UInt8]]? { DataBatch(bytes)?.commands }
 
     init?(_ bytes: [UInt8]) {

@@ -3,7 +3,7 @@ internal import ClusterCore
 
 /// The binary encoding of commands, which starts with a format number.
 ///
-/// An unknown number indicates another version of Weir.
+/// An unknown number means that a different version of Weir wrote the command.
 extension DataCommand {
     /// The first format, used by outcomes, snapshots and most commands.
     ///
@@ -25,8 +25,7 @@ extension DataCommand {
         }
     }
 
-    /// Returns the nearest equivalent of an encoded command for members that read only an older format, or nil if there
-    /// is none.
+    /// Converts an encoded command to its closest equivalent in an older format, or returns nil if there is none.
     ///
     /// Transactions lose their priority, versions are not skipped, and in the first format replaced rows lose their
     /// deadlines.
@@ -298,7 +297,9 @@ extension MessageReader {
         return key
     }
 
-    /// Reads a count of elements, each of which takes at least one byte.
+    /// Reads an element count.
+    ///
+    /// Each element must occupy at least one byte.
     fileprivate mutating func readSize(limit: Int) throws(MessageError) -> Int {
         let count = Int(try self.read(UInt32.self))
         guard count <= min(limit, self.count) else {

@@ -13,14 +13,14 @@ package enum DataCommand: Hashable, Sendable {
     case renewSession(SessionID)
     case closeSession(SessionID)
 
-    /// Advances the store clock by the time that the leader measured since the tick at `previous`, provided that is
-    /// still the last tick.
+    /// Advances the store clock by the time that the leader has measured since the tick at `previous`, provided that no
+    /// other tick has followed it.
     ///
-    /// It starts the deadlines of entries up to `seen`, because only those are known to predate the leader's
-    /// measurement.
+    /// The tick starts the deadlines set by entries up to `seen`, because only those entries are known to predate the
+    /// leader's measurement.
     case tick(previous: UInt64, milliseconds: Int64, seen: UInt64)
 
-    /// A tick with the clocks of the voters.
+    /// A tick that includes the voters' clock readings.
     ///
     /// Requires format 4.
     case clockTick(ClockTick)
@@ -55,15 +55,18 @@ package struct DataTransaction: Hashable, Sendable {
         case renew(DataKey, milliseconds: Int64)
         /// Appends an item to a queue, immediately or after a delay.
         case append(DataKey, [UInt8], milliseconds: Int64)
-        /// Removes a finished item, which must exist and have been delivered exactly `attempt` times.
+        /// Removes an item that has been processed.
+        ///
+        /// The item must exist and must have been delivered exactly `attempt` times.
         case take(DataKey, number: UInt64, attempt: UInt16)
-        /// Asserts that the first unleased item after `after` has this number, or that there is none if `number` is 0.
+        /// Asserts that the first unleased item after `after` has the given number, or that there is no such item if
+        /// `number` is 0.
         case expect(DataKey, after: UInt64, number: UInt64)
         /// Removes the first unleased item from a queue.
         case dequeue(DataKey)
         /// Leases the first unleased item for `milliseconds`.
         ///
-        /// The item is redelivered unless it is taken before the lease expires.
+        /// The item is redelivered unless it is removed with `take` before the lease expires.
         ///
         /// Items that have been delivered `attemptLimit` times move to the queue `failures` instead.
         case lease(DataKey, milliseconds: Int64, attemptLimit: UInt16, failures: DataKey)
@@ -73,15 +76,15 @@ package struct DataTransaction: Hashable, Sendable {
         case renewLease(DataKey, number: UInt64, attempt: UInt16, milliseconds: Int64)
         /// Removes all rows and queues of a space in a range of buckets.
         case clear(space: String, buckets: Range<Int>)
-        /// Acts on the change feed with this identifier.
+        /// Performs an action on the change feed with the given identifier.
         ///
         /// Requires format 3.
         case feed(UInt64, FeedAction)
-        /// Removes the items of a queue that have this ``NamedItem`` name, or any name if it is nil.
+        /// Removes the items in a queue that have the given ``NamedItem`` name, or all named items if the name is nil.
         ///
         /// Requires format 4.
         case removeNamed(DataKey, name: [UInt8]?)
-        /// Makes the versions of later transactions greater than this one.
+        /// Ensures that later transactions get versions greater than the given version.
         ///
         /// Requires format 4.
         case skipVersions(to: UInt64)
@@ -92,7 +95,7 @@ package struct DataTransaction: Hashable, Sendable {
     package var reads: [Read]
     package var operations: [Operation]
 
-    /// The priority, which is nil unless the transaction has lost several conflicts.
+    /// The transaction's priority, or nil unless it has repeatedly failed because of conflicts.
     ///
     /// Requires format 4.
     package var priority: Priority?
@@ -102,8 +105,9 @@ package struct DataTransaction: Hashable, Sendable {
     /// The maximum number of operations, which is enough for all the effects that one message can have.
     package static let operationsLimit = 32_768
 
-    /// The number of operations for callers that can split their work, because nothing else is applied during a
-    /// transaction.
+    /// The recommended number of operations per transaction for callers that can split their work.
+    ///
+    /// Nothing else can be applied while a transaction is being applied.
     package static let portionLimit = 4_096
 
     package init(request: SessionRequest? = nil, reads: [Read] = [], operations: [Operation]) {
@@ -143,12 +147,14 @@ package struct SessionRequest: Hashable, Sendable {
 package enum DataOutcome: Hashable, Sendable {
     /// The transaction committed.
     ///
-    /// `version` is the version of all rows that it set. `items` has the result of each `dequeue` and `lease`, which is
-    /// nil for an empty queue.
+    /// `version` is the new version of all rows that it set. `items` holds the result of each `dequeue` and `lease`,
+    /// which
+    /// is nil for an empty queue.
     case done(version: UInt64, items: [QueueItem?])
     /// The read at this index in the transaction is no longer current.
     case conflict(read: Int)
-    /// The item of the operation at this index does not exist or has since been delivered to another consumer.
+    /// The operation at the given index refers to a queue item that does not exist or has since been delivered to
+    /// another consumer.
     case missing(operation: Int)
     /// A space or the whole store has reached its quota.
     case full
@@ -162,13 +168,17 @@ package enum DataOutcome: Hashable, Sendable {
     /// The command is outdated, for example because another tick came first.
     case stale
     case unreadable
-    /// Nothing was done, because another transaction has reserved a key. Logs retry it, so their callers never see this.
+    /// The transaction was not applied, because another transaction has reserved one of its keys.
+    ///
+    /// A `DataLog` retries it automatically, so callers never see this outcome.
     case deferred
 }
 
-/// A queue item as a consumer receives it.
+/// A queue item as delivered to a consumer.
 package struct QueueItem: Hashable, Sendable {
-    /// The item's number, which increases along the queue with gaps.
+    /// The item's sequence number.
+    ///
+    /// Numbers increase in queue order but are not consecutive.
     package var number: UInt64
     package var content: [UInt8]
 
@@ -181,8 +191,8 @@ package struct QueueItem: Hashable, Sendable {
         self.attempt = attempt
     }
 
-    /// The version that enqueued the item.
+    /// The store version at which the item was enqueued.
     ///
-    /// For a delayed item, this is the tick that ended the delay.
+    /// For a delayed item, this is the version of the tick that ended the delay.
     package var version: UInt64 { Stamp(rawValue: self.number).index }
 }

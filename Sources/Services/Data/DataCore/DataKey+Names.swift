@@ -1,4 +1,4 @@
-/// The keys of the maps, queues and locks that programs name.
+/// The store keys of the named maps, queues and locks that programs use.
 extension DataKey {
     /// Creates the key of a map entry.
     ///
@@ -8,7 +8,7 @@ extension DataKey {
     /// Creates the key of a program's queue.
     package init?(queue name: String) { self.init(KeySpace.queue.name(of: name), []) }
 
-    /// Creates the key of the queue for items that have used up their delivery attempts.
+    /// Creates the key of the queue for items that have exhausted their delivery attempts.
     package init?(failuresOf name: String) { self.init(KeySpace.queueFailures.name(of: name), []) }
 
     /// Creates the key of a lock.

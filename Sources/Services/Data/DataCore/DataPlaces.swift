@@ -1,6 +1,6 @@
 package import CoreTypes
 
-/// The nodes that replicate a cluster's data and share the work on it.
+/// The nodes that replicate a cluster's data and divide the work on that data among themselves.
 package struct DataPlaces: Hashable, Sendable {
     /// The local replica.
     package let itself: ReplicaID
@@ -8,12 +8,12 @@ package struct DataPlaces: Hashable, Sendable {
     /// The replicas that are up, in ascending order, or none if this process is disconnected from the others.
     package let all: [ReplicaID]
 
-    /// The replicas by the names that programs use for them, which are numbers, addresses and labels.
+    /// The replicas, indexed by the names that programs use for them: node numbers, addresses and labels.
     package let names: [String: ReplicaID]
 
-    /// The incarnation of this process, which changes whenever the other nodes have declared it lost.
+    /// The incarnation of this process, which changes whenever the other nodes declare it lost.
     ///
-    /// It is nil until the process rejoins.
+    /// It is nil from then until the process rejoins.
     package var incarnation: UInt64? = 0
 
     package init(itself: ReplicaID, all: [ReplicaID], names: [String: ReplicaID] = [:]) {
@@ -22,7 +22,7 @@ package struct DataPlaces: Hashable, Sendable {
         self.names = names
     }
 
-    /// Returns the names of a node that other nodes may share, which are its host, its labels and their values.
+    /// Returns the node's non-unique names, which are its host name, its labels and the label values.
     package static func sharedNames(address: String, labels: [String]) -> [String] {
         let host = address[..<(address.lastIndex(of: ":") ?? address.endIndex)]
         let values = labels.map { $0.drop { $0 != "=" }.dropFirst() }
@@ -30,15 +30,15 @@ package struct DataPlaces: Hashable, Sendable {
         return labels + ([host] + values).filter { UInt32($0) == nil }.map { String($0) }
     }
 
-    /// Returns the replica that a row names, or nil if no replica with that name is up.
+    /// Returns the replica whose name is stored in the given row, or nil if no replica with that name is up.
     package func named(in row: DataStore.Row) -> ReplicaID? {
         self.names[String(decoding: row.value, as: UTF8.self)].flatMap { self.all.contains($0) ? $0 : nil }
     }
 
-    /// Whether this process owns each bucket.
+    /// A flag for each bucket that is true if this process owns the bucket.
     ///
-    /// When a node joins or leaves, only its own buckets change owner. While nodes disagree about which nodes are up,
-    /// two may do the same work, and the log accepts the work of only one.
+    /// When a node joins or leaves, only that node's buckets change owner. While nodes disagree about which nodes are
+    /// up, two of them may do the same work, but the log accepts the work of only one.
     package var ownBuckets: [Bool] {
         (0..<DataKey.bucketCount).map { self.owner(of: $0) == self.itself }
     }

@@ -6,19 +6,20 @@ package enum DataQuery: Hashable, Sendable {
     case row(DataKey)
     /// A consistent snapshot of several rows, in the order of the keys.
     case these([DataKey])
-    /// The rows of a space whose keys have a prefix, in an unspecified order, starting after a key.
+    /// The rows in a space whose keys start with the given prefix, in an unspecified order, continuing after the given
+    /// key.
     case rows(space: String, prefix: [UInt8], after: DataKey?)
-    /// The free items of a queue after an item number.
+    /// The available items in a queue that follow the given item number.
     case items(DataKey, after: UInt64)
-    /// The first free item after an item number, as a page.
+    /// The first available item after the given item number, returned as a page.
     case firstItem(DataKey, after: UInt64)
-    /// The queues of a space that have free items, starting after a key.
+    /// The queues in a space that have available items, continuing after the given key.
     case queues(space: String, after: DataKey?)
-    /// The number of items in a queue, and its first free item.
+    /// The number of items in a queue, and its first available item.
     case extent(of: DataKey)
-    /// The ``MapChanges`` after a version, as far as the responding replica has retained them.
+    /// The ``MapChanges`` after the given version, if the responding replica still retains them.
     case changes(space: String, after: UInt64)
-    /// The ``FeedPage`` of a change feed after a number.
+    /// The ``FeedPage`` of a change feed that follows the given sequence number.
     case feed(UInt64, after: UInt64)
 
     /// The maximum size of a page in bytes, not counting its last element.
@@ -101,7 +102,7 @@ package enum DataQuery: Hashable, Sendable {
         try reader.end()
     }
 
-    /// Returns whether a page with `count` elements and `bytes` bytes can take another element.
+    /// Returns whether another element fits in a page that holds `count` elements and `bytes` bytes.
     static func fits(_ count: Int, _ bytes: Int) -> Bool { count < self.elementsLimit && bytes < self.pageBytes }
 }
 
@@ -161,13 +162,13 @@ extension DataStore {
         return writer.bytes
     }
 
-    /// Returns the keys of a space's rows that have a prefix, in no particular order.
+    /// Returns the row keys in a space that start with the given prefix, in no particular order.
     package func keys(in space: String, prefix: [UInt8]) -> [DataKey] {
         self.buckets.flatMap { $0.shards[space]?.rows.keys.filter { $0.key.starts(with: prefix) } ?? [] }
     }
 
-    /// Returns a page ordered by bucket and then by key, so that only one bucket's share of the space is sorted at a
-    /// time.
+    /// Returns one page of a space's elements, ordered by bucket and then by key so that only one bucket needs to be
+    /// sorted at a time.
     ///
     /// `bytes` returns the approximate size of an element, or nil to skip it.
     private func page<Value>(

@@ -1,6 +1,6 @@
 internal import ClusterCore
 
-/// The client sessions, which keep the outcomes of requests that may be retried.
+/// The client sessions, which retain the outcomes of requests that may be retried.
 struct DataSessions: Sendable {
     struct Session: Sendable {
         let birth: IdempotencyKey
@@ -54,8 +54,9 @@ struct DataSessions: Sendable {
         while case .session(let id) = self.timetable.takeDue(now: now) { _ = self.close(id) }
     }
 
-    /// Returns the outcome of a request that must not be executed, such as a duplicate, or nil if the request must be
-    /// executed.
+    /// Returns the outcome to report for a request that must not be executed, such as a duplicate.
+    ///
+    /// Returns nil if the request should be executed.
     mutating func outcome(of request: SessionRequest) -> DataOutcome? {
         guard self.sessions[request.session] != nil else { return .noSession }
         self.forget(before: request.firstOpen, of: request.session)

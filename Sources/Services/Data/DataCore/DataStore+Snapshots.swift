@@ -1,13 +1,17 @@
 internal import ClusterCore
 internal import WireFormat
 
-/// The snapshot encoding, whose parts are the state outside the buckets, then the buckets, then the changes of feeds.
+/// The snapshot encoding of the store.
+///
+/// A snapshot consists of a header with the state outside the buckets, then the buckets, then the contents of the
+/// change feeds.
 extension DataStore {
-    /// The number that all parts with changes of feeds carry.
+    /// The part number shared by all snapshot parts that hold change feed contents.
     private static let feedPart = DataKey.bucketCount + 1
 
-    /// The oldest format that can express the first part, so that older nodes can read it until a newer command is
-    /// applied.
+    /// The oldest format that can represent the snapshot header.
+    ///
+    /// Using it lets older nodes read snapshots until a newer command is applied.
     private var headForm: UInt8 {
         guard self.clock.isEmpty, self.reservations.isEmpty else { return DataCommand.clockForm }
         return self.feeds.all.isEmpty ? DataCommand.form : DataCommand.feedForm

@@ -1,6 +1,6 @@
 internal import WireFormat
 
-/// The numbers of items in a queue, by status.
+/// Counts of the items in a queue, by status.
 package struct QueueExtent: Hashable, Sendable {
     /// The number of items that are available to consumers.
     package var freeCount = 0
@@ -11,7 +11,7 @@ package struct QueueExtent: Hashable, Sendable {
     /// The number of delayed items.
     package var delayedCount = 0
 
-    /// The first free item, if any.
+    /// The first available item, if any.
     package var first: QueueItem?
 
     package var count: Int { self.freeCount + self.heldCount + self.delayedCount }
@@ -84,15 +84,15 @@ extension DataStore {
         self.buckets.flatMap { $0.shards[space]?.queues.map { ($0.key, $0.value.count) } ?? [] }
     }
 
-    /// Returns the queues of a space with their counts of free, held and delayed items, in no particular order.
+    /// Returns the queues in a space with their counts of available, leased and delayed items, in no particular order.
     package func extents(in space: String) -> [(queue: DataKey, extent: QueueExtent)] {
         self.buckets.flatMap { $0.shards[space]?.queues.map { ($0.key, $0.value.extent) } ?? [] }
     }
 
     /// Exports a bucket's entries of one kind, sorted by space and key, with items in queue order.
     ///
-    /// A leased item is exported as free, in its original position, because its consumer cannot acknowledge it in the
-    /// copy.
+    /// A leased item is exported as available, in its original position, because its consumer cannot acknowledge it in
+    /// the importing store.
     package func entries(_ kind: Entry.Kind, inBucket number: Int, of isWanted: (String) -> Bool) -> [Entry] {
         let bucket = self.buckets[number]
         let shards = bucket.shards.filter { isWanted($0.key) }.sorted { $0.key < $1.key }.map(\.value)

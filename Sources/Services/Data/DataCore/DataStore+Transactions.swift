@@ -132,7 +132,7 @@ extension DataStore {
         return item
     }
 
-    /// Leases the first free item, moving items that have used up their delivery attempts to `failures`.
+    /// Leases the first available item, moving items that have exhausted their delivery attempts to `failures`.
     private mutating func lease(
         _ key: DataKey,
         _ milliseconds: Int64,

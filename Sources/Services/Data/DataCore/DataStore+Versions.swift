@@ -1,12 +1,14 @@
-/// The skipping of versions, which keeps them unique across restores so that an old `ETag` never matches another value.
+/// Version skipping, which keeps versions unique across restores so that an old `ETag` never matches a different value.
 ///
-/// The original of a restored store may have issued versions after the backup. The store therefore skips the versions
-/// that the original could have used in the time since then.
+/// The original store may have issued more versions after the backup was taken. A restored store therefore skips all
+/// versions that the original could have used since then.
 extension DataStore {
-    /// The average rate of transactions that the skipped ranges allow for.
+    /// The average transaction rate that is assumed when computing how many versions to skip.
     private static let versionsPerMillisecond: UInt64 = 64
 
-    /// The highest version to skip to, which is half of the range, regardless of what a clock reports.
+    /// The highest version to skip to, regardless of what any clock reports.
+    ///
+    /// It is half of the version range.
     private static let skipLimit = UInt64(Stamp.indexLimit / 2)
 
     /// The start of 2025 in milliseconds since 1970.
@@ -14,10 +16,12 @@ extension DataStore {
     /// No store is older.
     private static let epoch: Int64 = 1_735_689_600_000
 
-    /// The minimum distance to the saved version, which protects a restore on a machine whose clock is wrong.
+    /// The minimum number of versions to skip beyond the version in the backup.
+    ///
+    /// This margin protects a restore on a machine whose clock is wrong.
     package static let restoreMargin: UInt64 = 1 << 32
 
-    /// Returns a version above all that the source of a backup has issued.
+    /// Returns a version higher than any that the backed-up store has issued.
     ///
     /// `saved` is 0 if the backup records no version.
     package static func firstVersion(restoring saved: UInt64, millisecondsSince1970 clock: Int64) -> UInt64 {

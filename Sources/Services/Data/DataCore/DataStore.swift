@@ -29,9 +29,9 @@ package struct DataStore: StateMachine {
 
     package static let valueBytesLimit = 1 << 20
 
-    /// The maximum size of a row or an item.
+    /// The maximum size of a row or a queue item.
     ///
-    /// It exceeds `valueBytesLimit` because actors store more than just a state or a message.
+    /// It exceeds `valueBytesLimit` because actors store metadata in addition to a state or a message.
     package static let contentBytesLimit = 8 << 20
 
     /// The size limits for the keys and contents of one space and of the whole store.
@@ -39,17 +39,18 @@ package struct DataStore: StateMachine {
         var spaceBytes = 1 << 30
         var storeBytes = 8 << 30
 
-        /// The higher quota for transactions that take items, so that full mailboxes can be drained after external
-        /// writes are refused.
+        /// The higher quota for transactions that remove queue items.
+        ///
+        /// It lets full mailboxes be drained even after external writes are being refused.
         var withReserve: Quota {
             Quota(spaceBytes: self.spaceBytes + self.spaceBytes / 8, storeBytes: self.storeBytes + self.storeBytes / 8)
         }
     }
 
-    /// The size charged for a row or an item in addition to its bytes.
+    /// The fixed overhead in bytes that each row or queue item counts against the quota.
     static let overheadBytes = 64
 
-    /// The maximum number of deadlines that one tick applies.
+    /// The maximum number of expired deadlines that one tick processes.
     ///
     /// If more are due, the next tick follows immediately.
     static let dueLimit = 10_000
@@ -138,16 +139,16 @@ package struct DataStore: StateMachine {
 
     package subscript(key: DataKey) -> Row? { self.buckets[key.bucket].shards[key.space]?.rows[key] }
 
-    /// The version of the last change of any map.
+    /// The version of the most recent change to any map.
     package var mapsVersion: UInt64 { self.history.newest }
 
-    /// Returns the first free items of a queue after an item number.
+    /// Returns up to `limit` available items that follow the given item number in a queue.
     package func items(of queue: DataKey, after number: UInt64 = 0, limit: Int) -> [QueueItem] {
         guard let queue = self.buckets[queue.bucket].shards[queue.space]?.queues[queue] else { return [] }
         return queue.ready(after: number, limit: limit)
     }
 
-    /// Returns whether a queue has free items.
+    /// Returns whether a queue has items that are available to consumers.
     package func hasItems(_ queue: DataKey) -> Bool {
         self.buckets[queue.bucket].shards[queue.space]?.queues[queue]?.ready.isEmpty == false
     }
@@ -156,10 +157,10 @@ package struct DataStore: StateMachine {
         self.buckets[queue.bucket].shards[queue.space]?.queues[queue]?.numbers(named: name).isEmpty == false
     }
 
-    /// Returns whether the consumer of this delivery attempt may still hold the item, which is false if it was
-    /// redelivered or finished.
+    /// Returns whether the consumer of the given delivery attempt may still hold the item.
     ///
-    /// A lagging replica may not know of the attempt yet.
+    /// The result is false if the item has been redelivered or removed. A lagging replica may not know of the attempt
+    /// yet.
     package func mayHold(_ number: UInt64, attempt: UInt16, of queue: DataKey) -> Bool {
         guard let known = self.buckets[queue.bucket].shards[queue.space]?.queues[queue]?.attempt(of: number) else {
             return number >> 16 > self.changes.newest
@@ -167,14 +168,14 @@ package struct DataStore: StateMachine {
         return known <= attempt
     }
 
-    /// Returns the queues of a space that have free items, in no particular order.
+    /// Returns the queues in a space that have available items, in no particular order.
     package func filledQueues(in space: String) -> [DataKey] {
         self.buckets.flatMap { bucket in
             bucket.shards[space]?.queues.compactMap { $1.ready.isEmpty ? nil : $0 } ?? []
         }
     }
 
-    /// Returns whether a space has any items, whether free, held or delayed.
+    /// Returns whether a space has any queue items, whether available, leased or delayed.
     package func hasAnyItems(in space: String) -> Bool {
         self.buckets.contains { $0.shards[space]?.queues.isEmpty == false }
     }
@@ -188,7 +189,7 @@ package struct DataStore: StateMachine {
 
     // MARK: Time
 
-    /// Whether the log contains clocks, which implies that all members can read them.
+    /// Whether the log contains clock readings, which implies that all members can decode them.
     package var usesClocks: Bool { !self.clock.isEmpty }
 
     /// Returns whether the leader should propose a tick, given that `elapsed` milliseconds have passed since the last
@@ -205,7 +206,7 @@ package struct DataStore: StateMachine {
             || !self.reservations.isEmpty
     }
 
-    /// Starts the deadlines that a tick has seen, and applies those that have passed.
+    /// Starts the deadlines set by versions up to `seen`, and processes those that have expired.
     private mutating func expire(seen: UInt64, starts: [StoreClock.Start] = [], at index: UInt64) -> DataOutcome {
         self.reservations.expire(seen: seen, now: self.time)
         self.sessions.expire(seen: seen, now: self.time)
@@ -234,7 +235,7 @@ package struct DataStore: StateMachine {
         body(&self.buckets[key.bucket].shards[key.space, default: Shard()])
     }
 
-    /// Frees the shard of a key if it is empty.
+    /// Frees the shard that holds the given key if the shard is empty.
     mutating func tidy(_ key: DataKey) {
         if self.buckets[key.bucket].shards[key.space]?.isEmpty == true {
             self.buckets[key.bucket].shards[key.space] = nil

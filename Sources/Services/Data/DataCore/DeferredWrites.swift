@@ -1,4 +1,4 @@
-/// The transactions that a reservation has deferred, until their log submits them again.
+/// The transactions that are blocked by another transaction's reservation and are waiting to be resubmitted.
 package struct DeferredWrites<Request: Sendable>: Sendable {
     private struct Entry: Sendable {
         let request: Request
@@ -10,7 +10,7 @@ package struct DeferredWrites<Request: Sendable>: Sendable {
 
     /// The maximum number of deferred transactions.
     ///
-    /// Further ones fail as overloaded.
+    /// Beyond this limit, transactions fail with an overload error.
     private static var countLimit: Int { 16_384 }
 
     /// The maximum wait between two attempts, which is needed because the local copy of the store may be outdated.
@@ -30,7 +30,7 @@ package struct DeferredWrites<Request: Sendable>: Sendable {
 
     /// Removes and returns the requests to resubmit, in order.
     ///
-    /// `store` is nil if this process has no copy.
+    /// `store` is nil if this process has no replica.
     package mutating func takeDue(in store: DataStore?, at now: Int64) -> [Request] {
         var due: [Request] = []
         let interval = store == nil ? Self.blindRetryMilliseconds : Self.retryMilliseconds

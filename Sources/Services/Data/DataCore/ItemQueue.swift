@@ -2,7 +2,7 @@ internal import DequeModule
 
 /// The items of one queue, or of an actor's mailbox.
 struct ItemQueue: Sendable {
-    /// The free items, ordered by number.
+    /// The items that are available to consumers, ordered by number.
     private(set) var ready = Deque<QueueItem>()
 
     /// The leased items, by number.
@@ -11,7 +11,9 @@ struct ItemQueue: Sendable {
     /// The delayed items, by number.
     private(set) var delayed: [UInt64: [UInt8]] = [:]
 
-    /// An index from each ``NamedItem`` name to the numbers of its free and delayed items, derived from their contents.
+    /// An index from each ``NamedItem`` name to the numbers of the available and delayed items with that name.
+    ///
+    /// It is derived from the items' contents.
     private var named: [[UInt8]: Set<UInt64>] = [:]
 
     var isEmpty: Bool { self.ready.isEmpty && self.held.isEmpty && self.delayed.isEmpty }
@@ -27,13 +29,13 @@ struct ItemQueue: Sendable {
         (self.held[number] ?? self.place(of: number).map { self.ready[$0] })?.attempt
     }
 
-    /// Returns the index of a free item, which is usually the first.
+    /// Returns the index of the available item with the given number, which is usually the first item.
     private func place(of number: UInt64) -> Int? {
         let place = self.position(from: number)
         return place < self.ready.count && self.ready[place].number == number ? place : nil
     }
 
-    /// Returns the count of free items that have smaller numbers.
+    /// Returns how many available items have a number smaller than the given one.
     private func position(from number: UInt64) -> Int {
         guard let first = self.ready.first, first.number < number else { return 0 }
         var (low, high) = (0, self.ready.count)
@@ -44,7 +46,7 @@ struct ItemQueue: Sendable {
         return low
     }
 
-    /// Returns the free items after an item number, in order.
+    /// Returns the available items that follow the given item number, in order.
     func ready(after number: UInt64, limit: Int) -> [QueueItem] {
         // A client may send any number, so guard against overflow.
         guard number < .max else { return [] }
@@ -68,7 +70,7 @@ struct ItemQueue: Sendable {
         self.delayed[number] = content
     }
 
-    /// Removes and returns a free or held item, or returns nil if it does not exist.
+    /// Removes and returns an available or leased item, or returns nil if it does not exist.
     mutating func remove(_ number: UInt64) -> QueueItem? {
         if let item = self.held.removeValue(forKey: number) { return item }
         return self.unindex(self.place(of: number).map { self.ready.remove(at: $0) })
@@ -78,9 +80,9 @@ struct ItemQueue: Sendable {
 
     mutating func hold(_ item: QueueItem) { self.held[item.number] = item }
 
-    /// Frees an item whose deadline has passed.
+    /// Makes an item available after its lease or delay has expired.
     ///
-    /// A held item returns to its original position, and a delayed item is appended.
+    /// A leased item returns to its original position, and a delayed item is appended.
     ///
     /// - Returns: Whether the item existed.
     mutating func release(_ number: UInt64, as next: UInt64) -> Bool {
@@ -100,13 +102,14 @@ struct ItemQueue: Sendable {
 
     // MARK: Named items
 
-    /// Returns the numbers of the items with this name, or with any name if it is nil, in ascending order.
+    /// Returns the numbers of the items with the given name, or of all named items if the name is nil, in ascending
+    /// order.
     func numbers(named name: [UInt8]?) -> [UInt64] {
         guard let name else { return self.named.values.joined().sorted() }
         return self.named[name]?.sorted() ?? []
     }
 
-    /// Removes an item, whether it is free or delayed.
+    /// Removes an item, whether it is available or delayed.
     mutating func cancel(_ number: UInt64) -> QueueItem? { self.removeDelayed(number) ?? self.remove(number) }
 
     private mutating func index(_ content: [UInt8], _ number: UInt64) {

@@ -1,12 +1,12 @@
-/// Every kind of space in the transactional store.
+/// The kinds of key space in the transactional store.
 ///
-/// A space is named by the raw value of its kind, followed by the name of its owner if it has one. The names are
-/// stored on disk, so a raw value never changes.
+/// A space's name is the raw value of its kind, followed by the name of its owner if it has one. The names are stored
+/// on disk, so a raw value must never change.
 package enum KeySpace: String, CaseIterable, Sendable {
     // One space for each map, queue or lock.
     case map = "map:"
     case queue = "queue:"
-    /// The items of a queue that have used up their delivery attempts.
+    /// The queue items that have exhausted their delivery attempts.
     case queueFailures = "failures:"
     case lock = "lock:"
 
@@ -23,24 +23,26 @@ package enum KeySpace: String, CaseIterable, Sendable {
     /// The notices that are delivered if the node of a transient actor is lost.
     case failureNotices = "will:"
 
-    /// One space for each job, named by its number.
+    /// A job's journal.
+    ///
+    /// There is one space for each job, named after the job number.
     case journal = "journal-"
 
     // One space for the whole cluster.
     /// The definitions of the actors of each program.
     case programs = "program"
-    /// The replies of actors that callers have not collected.
+    /// The actor replies that callers have not yet collected.
     case replies = "answer"
-    /// The journal heads of writers that are not jobs.
+    /// The journal head rows of writers that are not jobs.
     case clients = "client"
     /// The outcomes of HTTP requests with an idempotency key.
     case requests = "request"
-    /// The markers of jobs that write to maps, queues or actors.
+    /// The progress markers of jobs that write to maps, queues or actors.
     case sinkMarkers = "sink"
     /// For each queue, the stream that reads it.
     case queueReaders = "reader"
 
-    /// The kinds that together hold the actors of a program.
+    /// The kinds of key space that together hold a program's actors.
     package static let ofActors: [KeySpace] = [
         .actors, .deadLetters, .actorCopies, .supervisors, .actorPlacements, .failureNotices,
     ]

@@ -1,7 +1,7 @@
-/// A bounded copy of a map, which is kept current with the map's changes.
+/// A size-limited cache of a map, which is kept up to date by following the map's changes.
 ///
-/// While the whole map fits, the cache applies changes and knows which keys are absent. Otherwise it holds the keys
-/// that were used recently, and a change invalidates its key.
+/// While the whole map fits, the cache applies changes and knows which keys are absent. Otherwise it holds only
+/// recently used keys, and a change invalidates the affected key.
 package struct MapCache: Sendable {
     package enum Entry: Hashable, Sendable {
         case present([UInt8])
@@ -20,7 +20,7 @@ package struct MapCache: Sendable {
     private var recentBytes = 0
     private let generationBytes: Int
 
-    /// Whether a key that the cache lacks is absent from the map.
+    /// Whether the cache holds the whole map, so that a cache miss means that the key is absent.
     package private(set) var isComplete = false
 
     /// The number of invalidations in each bucket.
@@ -39,7 +39,7 @@ package struct MapCache: Sendable {
 
     /// Returns a ticket for ``fill(_:with:_:)``.
     ///
-    /// Take it before querying the store.
+    /// Call this before querying the store.
     package func ticket(for key: DataKey) -> Ticket { Ticket(invalidationCount: self.invalidations[key.bucket]) }
 
     /// Caches the store's response, unless the key may have changed while the request was in flight.
@@ -61,7 +61,7 @@ package struct MapCache: Sendable {
         for bucket in self.invalidations.indices { self.invalidations[bucket] += 1 }
     }
 
-    /// Returns whether a whole map of this size fits.
+    /// Returns whether the cache can hold an entire map of the given size.
     package func holds(bytes: Int) -> Bool { bytes <= self.generationBytes }
 
     package static func cost(_ key: DataKey, _ entry: Entry) -> Int { DataStore.cost(key, entry.value ?? []) }

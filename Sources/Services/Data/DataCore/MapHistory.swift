@@ -1,7 +1,7 @@
 internal import DequeModule
 package import WireFormat
 
-/// The changes of a map after a version, as reported to a watcher.
+/// The changes to a map since a given version, as reported to a watcher.
 package struct MapChanges: Hashable, Sendable {
     package struct Change: Hashable, Sendable {
         package let key: DataKey
@@ -15,7 +15,9 @@ package struct MapChanges: Hashable, Sendable {
         }
     }
 
-    /// The changes in order, without splitting a transaction, or nil if some of them are no longer retained.
+    /// The changes in order, or nil if some of them are no longer retained.
+    ///
+    /// A transaction is never split across pages.
     package let changes: [Change]?
 
     /// The version after which to request the next changes.
@@ -68,7 +70,7 @@ struct MapHistory: Sendable {
 
     init(after version: UInt64 = 0) { self.completeAfter = version }
 
-    /// The version of the last change of any map.
+    /// The version of the most recent change to any map.
     var newest: UInt64 { self.changes.last?.version ?? self.completeAfter }
 
     mutating func add(_ change: MapChanges.Change) {

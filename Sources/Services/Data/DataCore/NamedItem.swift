@@ -1,6 +1,6 @@
-/// The format of a queue item that has a name, by which it can be removed before it is taken.
+/// The encoding of a named queue item, which can be removed by name before it is consumed.
 ///
-/// The name is a prefix of the content, so snapshots and backups keep it without a format of their own.
+/// The name is a prefix of the item's content, so snapshots and backups preserve it without a format change.
 package enum NamedItem {
     package static let nameBytesLimit = 255
 

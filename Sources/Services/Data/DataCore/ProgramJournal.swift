@@ -23,7 +23,7 @@ package struct ProgramJournal: Sendable {
     package enum Obstacle: Error, Hashable, Sendable {
         /// A later run has claimed the journal or has ended the job.
         case superseded
-        /// An earlier run did more than the journal recorded.
+        /// An earlier run had effects that the journal did not record.
         case incomplete
     }
 
@@ -51,9 +51,9 @@ package struct ProgramJournal: Sendable {
     /// A program that exceeds it continues without journalling.
     package static let bytesLimit: UInt64 = 64 << 20
 
-    /// The lifetime of the head row after the last transaction of a program that is not a job.
+    /// The time to live of the head row for a program that is not a job, measured from its last transaction.
     ///
-    /// One day exceeds any wait for a reply.
+    /// One day is longer than any wait for a reply.
     private static let clientMilliseconds: Int64 = 86_400_000
     private static let spacePrefix = KeySpace.journal.rawValue
 
@@ -80,12 +80,12 @@ package struct ProgramJournal: Sendable {
         space.hasPrefix(self.spacePrefix) ? UInt64(space.dropFirst(self.spacePrefix.count)) : nil
     }
 
-    /// Whether entries are still recorded, so that another run could resume from this one.
+    /// Whether journal entries are still being recorded, so that another run could resume where this one stops.
     package var keepsNotes: Bool { self.isOfJob && self.head.isComplete }
 
     /// Returns the transaction that fences off earlier runs.
     ///
-    /// `row` is the head row as they left it.
+    /// `row` is the journal's head row as the earlier runs left it.
     package mutating func claim(_ row: DataStore.Row?) throws(Obstacle) -> DataTransaction {
         if let row {
             guard let last = Self.head(in: row), last.epoch <= self.head.epoch else { throw .superseded }
@@ -97,9 +97,9 @@ package struct ProgramJournal: Sendable {
         return self.transaction(DataTransaction(operations: []), noting: [])
     }
 
-    /// Returns `work` with a check of the head row as its first read.
+    /// Returns `work` with a check of the head row inserted as its first read.
     ///
-    /// The operations keep their indices.
+    /// The indices of its operations do not change.
     package mutating func transaction(_ work: DataTransaction, noting notes: [[UInt8]]) -> DataTransaction {
         var (work, next) = (work, self.head)
         next.serial = self.proposed.serial + 1
@@ -129,8 +129,8 @@ package struct ProgramJournal: Sendable {
 
     /// Resolves a conflict on the head row, whose current value is `row`.
     ///
-    /// - Returns: True if an earlier copy of the transaction committed, or false if the transaction must be built
-    ///   again.
+    /// - Returns: True if an earlier submission of the transaction committed, or false if the transaction must be
+    ///   rebuilt.
     package mutating func resolve(_ row: DataStore.Row?) throws(Obstacle) -> Bool {
         let found = row.flatMap { Self.head(in: $0) }
         guard !self.isOfJob || found?.epoch == self.head.epoch else { throw .superseded }

@@ -7,7 +7,7 @@ package struct RecentChanges: Sendable {
     package enum Change: Hashable, Sendable {
         /// A row was written or removed, or has expired.
         case row(DataKey)
-        /// A queue gained a free item.
+        /// An item became available in a queue.
         case queue(DataKey)
     }
 

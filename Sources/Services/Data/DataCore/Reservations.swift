@@ -1,25 +1,26 @@
 internal import WireFormat
 
 extension DataTransaction {
-    /// A request for priority by a transaction that keeps losing conflicts.
+    /// A priority request from a transaction that keeps failing because of conflicts.
     ///
-    /// If it loses again, the store reserves what it has read.
+    /// If the transaction conflicts again, the store reserves the keys that it read.
     package struct Priority: Hashable, Sendable {
         /// A number that identifies the transaction across its attempts.
         package let owner: UInt64
 
-        /// The duration of the reservation if no further attempt arrives.
+        /// How long the reservation lasts if the transaction is not retried.
         package let milliseconds: Int64
 
-        /// The time for which a transaction must have been trying before it requests priority in its second or a later
-        /// attempt.
+        /// How long a transaction must have been retrying before it requests priority, on its second attempt and on
+        /// later attempts.
         private static let delayMilliseconds: (second: Int64, later: Int64) = (1_000, 100)
         private static let marginMilliseconds: Int64 = 250
         static let millisecondsLimit: Int64 = 30_000
 
-        /// Returns nil if the transaction has not lost often enough yet.
+        /// Creates a priority request, or returns nil if the transaction has not yet had enough conflicts.
         ///
-        /// `attempt` starts at 1. `elapsedMilliseconds` covers the earlier attempts, so the next one fits into the reservation.
+        /// `attempt` starts at 1. `elapsedMilliseconds` is the duration of the earlier attempts, and is used to make
+        /// the reservation last long enough for the next attempt.
         package init?(owner: UInt64, attempt: Int, elapsedMilliseconds: Int64) {
             let timeout = attempt == 2 ? Self.delayMilliseconds.second : Self.delayMilliseconds.later
             guard attempt >= 2, elapsedMilliseconds >= timeout else { return nil }
@@ -56,7 +57,8 @@ extension DataTransaction {
     }
 }
 
-/// The keys that transactions with priority have reserved (`docs/decisions/0103-starving-transactions-reserve-their-reads.md`).
+/// The keys that are reserved by transactions with priority
+/// (`docs/decisions/0103-starving-transactions-reserve-their-reads.md`).
 ///
 /// A transaction is deferred only by reservations that are older than its own, so the oldest one always proceeds.
 struct Reservations: Sendable {
@@ -67,7 +69,7 @@ struct Reservations: Sendable {
         /// The version of the last attempt.
         var version: UInt64
 
-        /// The time at which the reservation expires, or nil until a tick has seen its version.
+        /// The time when the reservation expires, or nil until a tick has started its deadline.
         var end: Int64?
     }
 
@@ -76,7 +78,7 @@ struct Reservations: Sendable {
 
     /// The maximum number of reservations.
     ///
-    /// Further transactions retry without one until one is released.
+    /// At this limit, other transactions retry without a reservation until a slot is free.
     private static let countLimit = 32
 
     var isEmpty: Bool { self.all.isEmpty }

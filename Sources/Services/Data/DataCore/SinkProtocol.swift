@@ -2,12 +2,12 @@ internal import WireFormat
 
 /// The row that records how much of a job's output has been committed to the store, and which run may add to it.
 package struct SinkMarker: Hashable, Sendable {
-    /// The random number of the run that opened the marker last.
+    /// The random identifier of the run that most recently opened the marker.
     var owner: UInt64
 
-    /// The epoch of that run.
+    /// The epoch of the owning run.
     ///
-    /// A run of an earlier epoch cannot take the marker.
+    /// A run with an earlier epoch cannot take over the marker.
     var epoch: UInt64
 
     /// The newest checkpoint whose last part has committed, or 0.
@@ -16,9 +16,9 @@ package struct SinkMarker: Hashable, Sendable {
     /// The checkpoint of which only some parts have committed, or 0.
     package internal(set) var partial: Int64 = 0
 
-    /// The number of committed parts of the partial checkpoint.
+    /// The number of parts of the partial checkpoint that have committed.
     ///
-    /// `recordCount` is the number of records in them.
+    /// `recordCount` is the number of records in those parts.
     var partCount: Int64 = 0
     package internal(set) var recordCount: Int64 = 0
 
@@ -38,7 +38,7 @@ package struct SinkMarker: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Returns nil if the bytes are not a marker.
+    /// Decodes a marker, or returns nil if the bytes are not a valid marker.
     package init?(_ bytes: [UInt8]) {
         var reader = MessageReader(bytes)
         do throws(MessageError) {
@@ -56,13 +56,15 @@ package struct SinkMarker: Hashable, Sendable {
     }
 }
 
-/// The operations of one transaction of a sink, one for each record.
+/// The operations in one sink transaction, one for each record.
 package struct SinkPortion: Sendable {
     package private(set) var operations: [DataTransaction.Operation] = []
     private var byteCount = 0
     private let recordLimit: Int
 
-    /// The size at which a portion ends, limited because a replica applies a transaction without pausing.
+    /// The size in bytes at which a portion is full.
+    ///
+    /// The limit is needed because a replica applies a transaction without pausing.
     private static let bytesLimit = 512 << 10
 
     package init(recordLimit: Int) { self.recordLimit = recordLimit }
@@ -80,16 +82,21 @@ package struct SinkPortion: Sendable {
     }
 }
 
-/// The state machine by which one run of a job writes its output to the store exactly once.
+/// The state machine that lets one run of a job write its output to the store exactly once.
 ///
-/// Every transaction is conditional on the version of the marker and advances it. A transaction therefore commits at
-/// most once, however often it is sent, and a run that has lost the marker to another one can commit nothing.
+/// Every transaction is conditional on the version of the sink's marker row and updates that row. A transaction
+/// therefore commits at most once, however often it is sent, and a run whose marker has been taken over by another run
+/// can commit nothing.
 package struct SinkProtocol: Sendable {
     package enum Input: Sendable {
-        /// Reads the marker. The first time, this also takes it over from earlier runs.
+        /// Reads the marker.
+        ///
+        /// The first time, this also takes over the marker from earlier runs.
         case open
 
-        /// Writes the next records of a checkpoint; `offset` is the number of its records that precede them.
+        /// Writes the next records of a checkpoint.
+        ///
+        /// `offset` is the number of records that precede them in the checkpoint.
         case write(SinkPortion, checkpoint: Int64, offset: Int64, isLast: Bool)
         case read(DataStore.Row?)
         case committed(DataOutcome)
@@ -102,13 +109,13 @@ package struct SinkProtocol: Sendable {
     }
 
     package enum Failure: Error, Hashable, Sendable {
-        /// Another run has taken the marker, or it was removed.
+        /// Another run has taken over the marker, or the marker was removed.
         case fenced
 
-        /// A delayed transaction of this run has moved the marker, so the caller must open it again.
+        /// A delayed transaction from this run has advanced the marker, so the caller must reopen it.
         case moved
 
-        /// Other runs changed the marker during every attempt to take it.
+        /// Other runs changed the marker during every attempt to take it over.
         case contended
         case unreadable
         case refused(DataOutcome)
@@ -165,7 +172,7 @@ package struct SinkProtocol: Sendable {
             let isExpected = self.proposed.take().map { $0 == found } ?? true
             return .finish(isExpected ? .success(found) : .failure(.moved))
         }
-        // A run takes the marker once. If it took it back, two runs could alternate.
+        // A run takes over the marker only once. If it could reclaim the marker, two runs could alternate.
         guard self.current == nil, found?.epoch ?? 0 <= self.epoch else { return .finish(.failure(.fenced)) }
         self.takeoverCount += 1
         guard self.takeoverCount <= Self.takeoverLimit else { return .finish(.failure(.contended)) }

@@ -1,28 +1,28 @@
 internal import WireFormat
 
-/// The replicated mapping between the time of a ``DataStore`` and its voters' wall clocks
+/// The replicated mapping between the clock of a ``DataStore`` and its voters' wall clocks
 /// (`docs/decisions/0102-deadlines-use-the-median-clock.md`).
 ///
-/// Each clock is compared only with its own earlier readings, so a constant error has no effect.
+/// Each wall clock is compared only with its own earlier readings, so a constant error has no effect.
 struct StoreClock: Sendable {
-    /// The difference between a node's clock and the time of the store, at the node's last reading.
+    /// The difference between a node's clock and the store clock, as of the node's last reading.
     private struct Offset: Sendable {
         var earliest: Int64
         var latest: Int64
 
         /// The amount by which the clock has been set back.
         ///
-        /// A later step forward by as much is a correction, not elapsed time.
+        /// A later forward step of the same size is treated as a correction rather than as elapsed time.
         var setback: Int64 = 0
     }
 
-    /// The clock of the node that proposed some versions, whose deadlines have not started yet.
+    /// A range of versions whose deadlines have not started yet, with the clock reading of the node that proposed them.
     private struct Proposal: Sendable {
         let versions: ClosedRange<UInt64>
         let reading: ClockReading
     }
 
-    /// The time at which the deadlines of some versions start.
+    /// The start time of the deadlines that were set by a range of versions.
     typealias Start = (versions: ClosedRange<UInt64>, time: Int64)
 
     private var offsets: [UInt32: Offset] = [:]
@@ -33,13 +33,13 @@ struct StoreClock: Sendable {
 
     /// The maximum number of recorded proposals.
     ///
-    /// The deadlines of further proposals start at the next tick.
+    /// For proposals beyond this limit, deadlines start at the next tick.
     private static let proposalsLimit = 256
 
-    /// Whether no command of ``DataCommand/clockForm`` has left any state here.
+    /// Whether the clock has no state from commands in the ``DataCommand/clockForm`` format.
     var isEmpty: Bool { self.offsets.isEmpty && self.proposals.isEmpty }
 
-    /// Returns whether a reading matches the offset of its clock at this time.
+    /// Returns whether a reading is consistent with its clock's recorded offset at the given store time.
     ///
     /// If not, the clock is new or has stepped.
     func fits(_ reading: ClockReading, at time: Int64) -> Bool {
@@ -48,8 +48,9 @@ struct StoreClock: Sendable {
             && reading.earliest - time <= offset.latest + Self.toleranceMilliseconds
     }
 
-    /// Returns the time after a tick, which is the latest that the leader's measurement or a majority of the clocks
-    /// confirms.
+    /// Returns the store time after the given tick.
+    ///
+    /// This is the latest time that is confirmed by either the leader's measurement or a majority of the clocks.
     func time(after tick: ClockTick, from time: Int64) -> Int64 {
         let measured = Self.measured(by: tick, from: time)
         let estimates = tick.readings.compactMap { reading in
@@ -71,9 +72,9 @@ struct StoreClock: Sendable {
             && estimate - measured >= max(offset.setback - self.toleranceMilliseconds, offset.setback / 2)
     }
 
-    /// Applies a tick that moves the store from `before` to `now`.
+    /// Applies a tick that advances the store clock from `before` to `now`.
     ///
-    /// - Returns: The starts of the deadlines that an earlier leader left unstarted.
+    /// - Returns: The start times of the deadlines that an earlier leader had not started.
     mutating func apply(_ tick: ClockTick, from before: Int64, to now: Int64) -> [Start] {
         let earlier = self.offsets
         // Absent clocks must stay a minority. Otherwise they could add time later, and end new deadlines early.
@@ -100,8 +101,10 @@ struct StoreClock: Sendable {
         }
     }
 
-    /// Prevents absent clocks from later confirming, together with one clock that jumps, the time that this tick has
-    /// left out.
+    /// Adjusts the offsets of the clocks that are missing from a tick.
+    ///
+    /// Otherwise those clocks, together with one clock that jumps, could later form a majority that confirms time that
+    /// this tick did not count.
     private mutating func discountAbsentClocks(_ tick: ClockTick, now: Int64) {
         let estimates = tick.readings.compactMap { reading in
             self.offsets[reading.node].map { reading.earliest - $0.latest }
@@ -115,7 +118,9 @@ struct StoreClock: Sendable {
         }
     }
 
-    /// Records when some versions that have set deadlines were proposed, in case the leader is lost before its next tick.
+    /// Records the time when the given versions, which set deadlines, were proposed.
+    ///
+    /// This is needed if the leader is lost before its next tick.
     mutating func record(_ reading: ClockReading, for versions: ClosedRange<UInt64>) {
         guard self.proposals.count < Self.proposalsLimit else { return }
         self.proposals.append(Proposal(versions: versions, reading: reading))

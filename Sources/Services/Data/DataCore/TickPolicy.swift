@@ -1,6 +1,6 @@
-/// The policy that decides when the leader of a log proposes a tick, and what the tick contains.
+/// The policy that decides when the leader of a log proposes a clock tick, and what the tick contains.
 ///
-/// Uncertain time is left out, so a deadline may be late but is never early.
+/// Time that cannot be confirmed is not counted, so a deadline may expire late but never early.
 package struct TickPolicy: Sendable {
     /// The voters of a replicated log, as seen from this node.
     package struct Voters: Sendable {
@@ -23,7 +23,7 @@ package struct TickPolicy: Sendable {
         let respondedAt: Int64
     }
 
-    /// The tick from which time is being measured and its local time, or nil if unknown.
+    /// The tick from which elapsed time is measured, with its local time, or nil if unknown.
     private var last: (tick: UInt64, at: Int64)?
 
     /// The time at which the pending tick was proposed.
@@ -32,21 +32,21 @@ package struct TickPolicy: Sendable {
     private var samples: [UInt32: Sample] = [:]
     private var askedAt: Int64?
 
-    /// The start of this node's uninterrupted leadership, and the last time that it checked the store as leader.
+    /// The time when this node's uninterrupted leadership began, and the time when it last checked the store as leader.
     private var leading: (since: Int64, checkedAt: Int64)?
     private var hasCaughtUp = false
 
-    /// The longest time between two ticks while there are deadlines, in milliseconds.
+    /// The maximum interval between ticks while any deadline is pending, in milliseconds.
     private static let silenceLimit: Int64 = 10_000
 
     private static let pollMilliseconds: Int64 = 1_000
     private static let firstPollMilliseconds: Int64 = 100
     private static let sampleAgeLimit: Int64 = 5_000
 
-    /// The time for which a new leader waits for the clocks of a majority before it ticks without them.
+    /// How long a new leader waits for clock readings from a majority before it proposes a tick without them.
     private static let clockTimeout: Int64 = 2_000
 
-    /// The maximum time for which requests wait until overdue deadlines have been applied.
+    /// The maximum time that requests are delayed while the leader processes overdue deadlines.
     private static let catchUpTimeout: Int64 = 3_000
 
     /// The gap between checks after which the process is assumed to have been suspended and must catch up again.
@@ -54,16 +54,18 @@ package struct TickPolicy: Sendable {
 
     package init() {}
 
-    /// Returns whether the leader has applied the deadlines that passed before it became the leader or while it was
+    /// Returns whether the leader has processed the deadlines that expired before it became the leader or while it was
     /// suspended.
     package func isCurrent(at now: Int64) -> Bool {
         guard let leading, now - leading.checkedAt <= Self.pauseLimit else { return false }
         return self.hasCaughtUp || now - leading.since >= Self.catchUpTimeout
     }
 
-    /// Returns a tick to propose, whose outcome must be passed to ``ended(_:)``.
+    /// Returns the next tick to propose, if any.
     ///
-    /// `now` is in milliseconds of a monotonic clock. `voters` is nil for a log that ends with its process.
+    /// Its outcome must be passed to ``ended(_:)``.
+    ///
+    /// `now` is the monotonic time in milliseconds. `voters` is nil for a log that does not outlive its process.
     package mutating func inspect(
         at store: DataStore,
         isLeader: Bool,
@@ -126,7 +128,9 @@ package struct TickPolicy: Sendable {
         return isDue ? .clockTick(tick) : nil
     }
 
-    /// Records the outcome of the proposed tick, which is nil if it is unknown.
+    /// Records the outcome of the proposed tick.
+    ///
+    /// Pass nil if the outcome is unknown.
     package mutating func ended(_ outcome: DataOutcome?) {
         if let proposedAt, case .ticked(let index) = outcome, self.leading != nil {
             self.last = (index, proposedAt)

@@ -1,9 +1,9 @@
 internal import HeapModule
 
-/// The deadlines of rows, items and sessions, in milliseconds of the ``DataStore`` clock.
+/// The deadlines of rows, queue items and sessions, in milliseconds of the ``DataStore`` clock.
 ///
-/// A deadline starts at the first tick whose leader knew of it, so it is never early. If the leader was lost before
-/// that tick, it starts at the time of its proposal.
+/// A deadline starts running at the first tick whose leader knew of it, so it never expires early. If the leader was
+/// lost before that tick, the deadline runs from the time it was proposed.
 struct Timetable: Sendable {
     enum Place: Hashable, Sendable {
         case row(DataKey)
@@ -12,7 +12,7 @@ struct Timetable: Sendable {
     }
 
     struct Deadline: Hashable, Comparable, Sendable {
-        /// The duration before the deadline has started, and the expiry time afterwards.
+        /// The deadline's duration until it starts running, and its expiry time after that.
         var milliseconds: Int64
 
         /// The log position that set the deadline, which distinguishes deadlines of the same target and orders
@@ -41,10 +41,12 @@ struct Timetable: Sendable {
     private var waiting: [Entry] = []
     private var running = Heap<Entry>()
 
-    /// The number by which obsolete entries may outnumber current ones before they are purged.
+    /// The purge threshold.
+    ///
+    /// Obsolete entries are purged once they outnumber the current ones by more than this.
     private static let surplusLimit = 64
 
-    /// The longest duration, which is a century.
+    /// The maximum duration of a deadline, which is a century.
     static let longest: Int64 = 100 * 366 * 86_400_000
 
     /// The upper bound of the store clock, low enough that adding any duration cannot overflow.
@@ -58,7 +60,7 @@ struct Timetable: Sendable {
 
     subscript(place: Place) -> Deadline? { self.deadlines[place] }
 
-    /// Sets a deadline `milliseconds` ahead, replacing any earlier deadline of the same target.
+    /// Sets a deadline that expires after `milliseconds`, replacing any existing deadline for the same target.
     mutating func set(_ place: Place, after milliseconds: Int64, stamp: Stamp) {
         self.insert(Deadline(milliseconds: min(max(milliseconds, 0), Self.longest), stamp: stamp), at: place)
     }
@@ -72,7 +74,7 @@ struct Timetable: Sendable {
 
     mutating func remove(_ place: Place) { self.deadlines[place] = nil }
 
-    /// Starts the deadlines that were set up to this index.
+    /// Starts the deadlines that were set at or before the given index.
     ///
     /// They start at `now` unless `earlier` gives their start time.
     mutating func start(through index: UInt64, now: Int64, earlier: [StoreClock.Start] = []) {
@@ -90,7 +92,7 @@ struct Timetable: Sendable {
         self.waiting.removeFirst(count)
     }
 
-    /// Removes and returns the next target that is due, if any.
+    /// Removes the next expired deadline, if any, and returns the row, item or session that it belongs to.
     mutating func takeDue(now: Int64) -> Place? {
         while let entry = self.running.min, entry.deadline.milliseconds <= now {
             self.running.removeMin()
@@ -115,7 +117,7 @@ struct Stamp: RawRepresentable, Hashable, Comparable, Sendable {
     /// The maximum number of changes in one entry, whether from a transaction or from the deadlines of a tick.
     static let changesLimit = 1 << 16
 
-    /// The maximum index, which is half of what the remaining bits can hold.
+    /// The maximum log index, which is half of what fits in a stamp's 48 index bits.
     static let indexLimit = 1 << 47
 
     init(rawValue: UInt64) { self.rawValue = rawValue }

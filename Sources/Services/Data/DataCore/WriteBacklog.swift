@@ -7,7 +7,7 @@ package struct WriteBacklog: Sendable {
         package private(set) var notes: [[UInt8]] = []
         private var byteCount = 0
 
-        /// Whether the portion is written on its own rather than with the next transaction.
+        /// Whether the portion must be written in its own transaction rather than wait to be included in the next one.
         fileprivate var isDue = false
 
         private static let bytesLimit = 256 << 10
@@ -38,7 +38,7 @@ package struct WriteBacklog: Sendable {
 
     /// Adds operations that must commit atomically.
     ///
-    /// Pass `isUrgent` if another party may be waiting for them.
+    /// Set `isUrgent` if another party may be waiting for them.
     package mutating func add(_ operations: [DataTransaction.Operation], noting notes: [[UInt8]], isUrgent: Bool) {
         if self.portions.last?.isFull != false { self.portions.append(Portion()) }
         self.portions[self.portions.count - 1].add(operations, notes, isUrgent: isUrgent)

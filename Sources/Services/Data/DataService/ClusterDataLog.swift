@@ -6,7 +6,7 @@ internal import Environment
 internal import Synchronization
 internal import WireFormat
 
-/// A node's access to the cluster's transactional store.
+/// A node's interface to the cluster's transactional store.
 ///
 /// Isolation: any thread. Followers are called on the node's event loop.
 package final class ClusterDataLog: DataLog, NodeService {
@@ -38,7 +38,9 @@ package final class ClusterDataLog: DataLog, NodeService {
         let command: [UInt8]
         let give: @Sendable (Result<DataOutcome, ClusterError>) -> Void
 
-        /// Returns the request in an older format, or refuses it and returns nil if that format cannot express it.
+        /// Converts the request to an older format.
+        ///
+        /// If that format cannot represent it, fails the request and returns nil.
         func downgraded(toForm form: UInt8) -> Proposed? {
             if let command = DataCommand.downgrade(self.command, toForm: form) {
                 return Proposed(command: command, give: self.give)
@@ -54,9 +56,9 @@ package final class ClusterDataLog: DataLog, NodeService {
     private let node: ClusterNode
     private let state = Mutex(State())
 
-    /// The requests that arrived since the event loop last collected them.
+    /// The requests that have arrived since the event loop last collected them.
     ///
-    /// Each caller bounds its own requests in flight.
+    /// Each caller limits the number of its own requests in flight.
     private let round = Mutex<[Proposed]>([])
 
     /// Creates the log.
@@ -169,7 +171,7 @@ package final class ClusterDataLog: DataLog, NodeService {
         for request in waiting { request.give(.failure(.unavailable(group: Self.group))) }
     }
 
-    /// Schedules one notification of the followers for all outcomes of a round.
+    /// Schedules a single notification of the followers that covers all outcomes of a batch of requests.
     private func showSoon() {
         let isFirst = self.state.withLock { state in
             defer { state.isShowing = true }
@@ -221,7 +223,9 @@ package final class ClusterDataLog: DataLog, NodeService {
 
     // MARK: Requests to all nodes
 
-    /// The timeout for a node's response, which may require scanning a million actors.
+    /// The timeout for a node's response.
+    ///
+    /// It allows time for the node to scan a million actors.
     private static let replyMilliseconds: Int64 = 5_000
 
     package func askNodes(_ request: [UInt8], _ give: @escaping @Sendable (Result<[[UInt8]], ClusterError>) -> Void) {
@@ -294,16 +298,17 @@ package final class ClusterDataLog: DataLog, NodeService {
         return writer.bytes
     }
 
-    /// Returns whether to serve a request.
+    /// Returns whether the given request may be served now.
     ///
-    /// A new leader serves none until it has applied the deadlines that passed in the meantime.
+    /// A new leader serves no requests other than ticks until it has processed the deadlines that expired before it
+    /// took over.
     package func admits(_ request: GroupRequest, at now: Int64) -> Bool {
         if self.state.withLock({ $0.time.isCurrent(at: now) }) { return true }
         guard case .command(let bytes) = request else { return false }
         return DataCommand.isTick(bytes)
     }
 
-    /// Advances the time of the store, if this node is the leader.
+    /// Advances the store clock if this node is the leader.
     package func ticked(_ node: isolated ClusterNode) {
         guard let view = node.view(of: Self.group), let store = view.state as? DataStore else {
             return self.retryDeferred(in: nil)

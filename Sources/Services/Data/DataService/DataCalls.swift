@@ -3,15 +3,16 @@ package import DataCore
 package import FluentSyntax
 internal import Platform
 
-/// Blocking reads and writes of the transactional store for a program's thread, with retries of transient errors until
-/// a timeout.
+/// Blocking reads and writes of the transactional store, for use on a program's thread.
+///
+/// Transient errors are retried until a timeout expires.
 package struct DataCalls {
     package let log: any DataLog
     package let timeoutMilliseconds: Int64
     package let isCancelled: @Sendable () -> Bool
     private let deadline: Duration
 
-    /// Whether errors that are not transient are retried too, for a caller that must not give up.
+    /// Whether non-transient errors are also retried, for callers that must keep trying.
     var retriesAllErrors = false
 
     private static let pauseMilliseconds: Int64 = 50
@@ -46,7 +47,7 @@ package struct DataCalls {
             + "nodes in --server"
     )
 
-    /// Returns the error for a rejected transaction that cannot conflict.
+    /// Returns the error to throw when the store rejects a transaction that cannot conflict.
     package static func refusal(_ outcome: DataOutcome) -> EvaluationError.Code {
         guard outcome == .full else { return self.unreadable }
         return .host(
@@ -59,9 +60,9 @@ package struct DataCalls {
         try self.read(.row(key)) { try DataStore.row(from: $0) }
     }
 
-    /// Returns the rows of a space whose keys have a prefix, in no particular order.
+    /// Returns the rows in a space whose keys start with the given prefix, in no particular order.
     ///
-    /// Each page is a consistent snapshot, but the whole is not.
+    /// Each page is a consistent snapshot, but the result as a whole is not.
     package func rows(
         in space: String,
         prefix: [UInt8] = []
@@ -69,7 +70,7 @@ package struct DataCalls {
         try self.pages({ .rows(space: space, prefix: prefix, after: $0?.key) }, { try DataStore.rows(from: $0) })
     }
 
-    /// Returns the queues of a space that have free items.
+    /// Returns the queues in a space that have available items.
     package func queues(in space: String) throws(EvaluationError.Code) -> [DataKey] {
         try self.pages({ .queues(space: space, after: $0) }, { try DataStore.queues(from: $0) })
     }
@@ -102,7 +103,7 @@ package struct DataCalls {
         try self.asking { () throws(ClusterError) in try self.log.commitAndWait(transaction) }
     }
 
-    /// Returns whether a request that failed with this error is retried.
+    /// Returns whether a request that failed with the given error should be retried.
     package func retries(_ error: ClusterError) -> Bool { (error.isTransient || self.retriesAllErrors) && !self.isOver }
 
     /// Calls `body`, which must be idempotent because it is retried after a transient error.

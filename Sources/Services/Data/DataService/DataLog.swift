@@ -3,7 +3,7 @@ package import DataCore
 package import Platform
 internal import Synchronization
 
-/// Access to the transactional store, which is either in this process or replicated in a cluster.
+/// An interface to the transactional store, which is either local to this process or replicated across a cluster.
 ///
 /// Isolation: any thread.
 package protocol DataLog: Sendable {
@@ -36,8 +36,9 @@ package protocol DataLog: Sendable {
     /// The caller then checks its condition and waits again if necessary.
     func wait(for wakeup: Wakeup, milliseconds: Int64)
 
-    /// Blocks for at most `milliseconds`, but may return earlier so that the caller polls, because this process may
-    /// have no replica.
+    /// Blocks for at most `milliseconds`.
+    ///
+    /// It may return early to make the caller poll, because a process without a replica is not notified of changes.
     func wait(for wakeup: Wakeup, atMost milliseconds: Int64)
 
     /// The current time of the clock that callers use for timeouts.
@@ -48,7 +49,9 @@ package protocol DataLog: Sendable {
 package struct DataRequest: Sendable {
     package let transaction: DataTransaction
 
-    /// The callback that receives the outcome, once, on any thread and possibly before ``DataLog/commit(_:)`` returns.
+    /// The callback that receives the outcome.
+    ///
+    /// It is called once, on any thread, possibly before ``DataLog/commit(_:)`` returns.
     ///
     /// It blocks the log, so it must return immediately and must not call the log.
     package let give: @Sendable (Result<DataOutcome, ClusterError>) -> Void
@@ -64,9 +67,9 @@ package struct DataRequest: Sendable {
 
 /// An observer of changes to the store.
 package protocol DataFollower: AnyObject, Sendable {
-    /// Called when the store has or may have changed.
+    /// Called when the store has changed or may have changed.
     ///
-    /// The store cannot change during the call, so it must return immediately and must not call the log.
+    /// The store cannot change during the call, so this method must return immediately and must not call the log.
     func changed(_ store: DataStore, _ places: DataPlaces)
 }
 
@@ -83,7 +86,7 @@ extension DataLog {
 
     package var now: Duration { SystemMonotonicClock().now }
 
-    /// Returns no responses, because most logs have no nodes.
+    /// Returns no responses by default, because most logs do not belong to a cluster.
     package func askNodes(_ request: [UInt8], _ give: @escaping @Sendable (Result<[[UInt8]], ClusterError>) -> Void) {
         give(.success([]))
     }
@@ -107,7 +110,7 @@ extension DataLog {
     }
 }
 
-/// A result that is handed to a thread that blocks until it arrives.
+/// A one-shot result that a thread can block on until it is available.
 final class Awaited<Value: Sendable>: Sendable {
     private let result = Mutex<Result<Value, ClusterError>?>(nil)
     private let wakeup = Wakeup()

@@ -24,7 +24,7 @@ package final class FollowedMap: Sendable {
         self.onChange = onChange
     }
 
-    /// Returns the encoded value of an encoded key.
+    /// Returns the encoded value for the given encoded key, or nil if the key is absent.
     ///
     /// Call ``refresh()`` first.
     package func value(of encodedKey: [UInt8]) throws(StoreFailure) -> [UInt8]? {

@@ -48,7 +48,7 @@ package final class JournalWriter: Sendable {
 
     /// Creates a writer.
     ///
-    /// `journal` is nil for a log that responds immediately and ends with the program.
+    /// `journal` is nil for a log that responds immediately and does not outlive the program.
     package init(
         _ log: any DataLog,
         journal: ProgramJournal?,
@@ -70,10 +70,10 @@ package final class JournalWriter: Sendable {
         self.thread?.close()
     }
 
-    /// The version from which a replica contains everything that has been written.
+    /// The minimum store version at which a replica contains all of this writer's commits.
     package var version: UInt64 { self.state.withLock { $0.journal?.version ?? 0 } }
 
-    /// The memory taken by writes that the store has not acknowledged.
+    /// The memory used by writes that the store has not acknowledged.
     package var pendingBytes: Int { self.bytes.load(ordering: .sequentiallyConsistent) }
 
     // MARK: Taking over

@@ -5,7 +5,9 @@ package import Environment
 internal import Platform
 internal import Synchronization
 
-/// An in-memory ``DataStore`` for programs that run on one machine, which is lost when the process ends.
+/// An in-memory ``DataStore`` for programs that run on one machine.
+///
+/// Its contents are lost when the process ends.
 ///
 /// Isolation: any thread. Followers are called on the thread that changes the data.
 package final class LocalDataLog: DataLog {
@@ -98,7 +100,9 @@ package final class LocalDataLog: DataLog {
         }
     }
 
-    /// Retries deferred transactions in a loop, because one may hold a reservation itself and unblock others when it
+    /// Retries deferred transactions until none is due.
+    ///
+    /// A loop is needed because a deferred transaction may itself hold a reservation and unblock others when it
     /// commits.
     private static func retryDeferred(_ state: inout State) {
         while !state.deferred.isEmpty {

@@ -2,11 +2,12 @@ package import ClusterService
 package import DataCore
 internal import WireFormat
 
-/// The store of another process, which a worker reaches through encoded requests.
+/// A proxy through which a worker accesses another process's store by sending encoded requests.
 ///
-/// Isolation: any thread. There is no local copy to follow.
+/// Isolation: any thread. There is no local replica to follow.
 package struct RelayedDataLog: DataLog {
-    /// Sends a request and passes on its response, or nil if the connection has ended.
+    /// A function that sends a request and passes the response to `receive`, or passes nil if the connection has
+    /// closed.
     package typealias Send = @Sendable (_ request: [UInt8], _ receive: @escaping @Sendable ([UInt8]?) -> Void) -> Void
 
     private enum RequestTag: UInt8 {
@@ -37,7 +38,7 @@ package struct RelayedDataLog: DataLog {
     package func remove(_ follower: any DataFollower) {}
     package func show(to follower: any DataFollower) {}
 
-    /// Performs a request in the process that has the store.
+    /// Serves a relayed request in the process that holds the store.
     package static func serve(_ request: [UInt8], from log: any DataLog, respond: @escaping @Sendable ([UInt8]) -> Void)
     {
         let (tag, body) = (request.first.flatMap(RequestTag.init), Array(request.dropFirst()))

@@ -13,7 +13,9 @@ package struct StoreFailure: Error, Hashable, Sendable {
         self.isTransient = isTransient
     }
 
-    /// Converts an error of ``DataCalls``, dropping its advice after a timeout, which is meant for programs.
+    /// Converts an error from ``DataCalls``.
+    ///
+    /// The advice in the timeout message is dropped, because it is meant for programs rather than jobs.
     package init(_ error: EvaluationError.Code) {
         self.message = error == DataCalls.doubt ? "the cluster did not respond in time" : error.message
         self.isTransient = error != DataCalls.unreadable && error != .cancelled
@@ -22,7 +24,9 @@ package struct StoreFailure: Error, Hashable, Sendable {
     static let unreadable = StoreFailure(DataCalls.unreadable)
 }
 
-/// A store client for a job's source, sink or cache, which retries each request until its own timeout.
+/// A store client for a job's source, sink or cache.
+///
+/// It retries each request until that request's timeout expires.
 package struct StoreClient: Sendable {
     private let log: any DataLog
     private let timeoutMilliseconds: Int64
@@ -72,11 +76,11 @@ package struct StoreClient: Sendable {
     }
 }
 
-/// A session that writes the output of one run of a job to the store, following ``SinkProtocol``.
+/// A session that writes the output of one job run to the store, following ``SinkProtocol``.
 ///
 /// Isolation: one thread at a time, which waits for the store.
 package struct SinkSession {
-    /// Returns the operation of the next record, or nil after the last.
+    /// A function that returns the store operation for the next record, or nil after the last record.
     package typealias Records = () throws(StoreFailure) -> DataTransaction.Operation?
 
     private let client: StoreClient
@@ -84,7 +88,7 @@ package struct SinkSession {
     private let recordLimit: Int
     private var core: SinkProtocol
 
-    /// The callback that runs after each transaction with records has committed.
+    /// The callback that runs each time a transaction containing records has committed.
     package var onCommit: () -> Void = {}
 
     /// Creates a session.
@@ -103,12 +107,13 @@ package struct SinkSession {
         self.core = SinkProtocol(marker, owner: owner, epoch: epoch)
     }
 
-    /// Fences earlier runs and returns the marker.
+    /// Fences off earlier runs and returns the sink's progress marker.
     package mutating func open() throws(StoreFailure) -> SinkMarker { try self.run(.open) }
 
-    /// Writes the records of a checkpoint that the marker does not cover yet.
+    /// Writes those records of a checkpoint that have not been committed yet, according to the marker.
     ///
-    /// Every attempt must supply the same records in the same order. `marker` is what ``open()`` has just returned.
+    /// Every attempt must supply the same records in the same order. `marker` must be the value that ``open()`` has
+    /// just returned.
     package mutating func deliver(
         checkpoint: Int64,
         after marker: SinkMarker,
@@ -168,9 +173,10 @@ extension SinkSession {
     private static let stagedCheckpoint: Int64 = 1
     private static let deliveredCheckpoint: Int64 = 2
 
-    /// Writes the output of a batch job that may run again and produce its records in another order.
+    /// Writes the output of a batch job that may be rerun and produce its records in a different order.
     ///
-    /// The output is first copied to rows next to the marker. Once that copy is complete, every run delivers from it.
+    /// The output is first staged in rows next to the marker. Once staging is complete, every run delivers from the
+    /// staged copy.
     ///
     /// - Parameters:
     ///   - chunks: Returns the next non-empty chunk of this run's output, or nil after the last.

@@ -1,7 +1,7 @@
 internal import DataCore
 internal import WireFormat
 
-/// The records of a queue or of a change feed that follow a position.
+/// A page of the records that follow a given position in a queue or change feed.
 package struct CursorPage: Sendable {
     package struct Record: Hashable, Sendable {
         package let position: UInt64
@@ -18,7 +18,7 @@ package struct CursorPage: Sendable {
     /// The position after which the next page starts.
     package internal(set) var through: UInt64
 
-    /// A lower bound on the number of records that follow the page, which is 0 at the end.
+    /// A lower bound on the number of records after this page, or 0 if this is the last page.
     package internal(set) var remainingCount: UInt64 = 0
 
     /// Whether the store has more records, but provides them only after an acknowledgement.
@@ -27,18 +27,18 @@ package struct CursorPage: Sendable {
 
 /// A stream's registration as the reader of a queue or of a map's changes.
 ///
-/// The store keeps every record until it is acknowledged. A position is never skipped silently: if the records after
-/// it are no longer there, reading fails.
+/// The store retains every record until it is acknowledged. Records are never skipped silently: if those after the
+/// requested position are no longer available, the read fails.
 package protocol StoreCursor: Sendable {
     /// The numbers that identify the registration in checkpoints.
     var identity: [UInt64] { get }
 
     func read(after position: UInt64) throws(StoreFailure) -> CursorPage
 
-    /// Lets the store discard the records up to and including a position that a checkpoint covers.
+    /// Allows the store to discard the records up to and including the given position, which a checkpoint must cover.
     func acknowledge(through position: UInt64) throws(StoreFailure)
 
-    /// Ends a registration that no later run can resume.
+    /// Removes the registration when no later run can resume from it.
     func release() throws(StoreFailure)
 }
 
@@ -106,16 +106,16 @@ package struct MapCursor: StoreCursor {
     package func release() throws(StoreFailure) { try self.client.perform([.feed(self.id, .close)]) }
 }
 
-/// A cursor that reads the items of a queue without taking them, and removes them when they are acknowledged.
+/// A cursor that reads the items in a queue without dequeuing them, and removes them when they are acknowledged.
 ///
-/// A row names the one stream that reads the queue, and the last item that it has removed.
+/// A registration row identifies the single stream that reads the queue, and the last item that the stream has removed.
 package struct QueueCursor: StoreCursor {
     private let client: StoreClient
     private let queue: DataKey
     private let registration: DataKey
     private let id: UInt64
 
-    /// The maximum number of consecutive conflicts of a removal with other consumers.
+    /// The maximum number of consecutive times that a removal may conflict with other consumers.
     private static let conflictLimit = 16
 
     package var identity: [UInt64] { [self.id] }
@@ -177,10 +177,12 @@ package struct QueueCursor: StoreCursor {
 
     package func release() throws(StoreFailure) {}
 
-    /// Removes items that were read, and returns false after a conflict.
+    /// Removes items that have been read.
     ///
-    /// An item whose lease has expired returns to its old position, which the stream may have passed. Such an item is
-    /// therefore never read in place, but moved to the end of the queue.
+    /// Returns false if the transaction conflicts.
+    ///
+    /// An item whose lease has expired returns to its old position, which the stream may already have passed. Such an
+    /// item is therefore moved to the end of the queue instead of being read in place.
     private func remove(_ items: [QueueItem], version: UInt64) throws(StoreFailure) -> Bool {
         var operations = items.map {
             DataTransaction.Operation.take(self.queue, number: $0.number, attempt: $0.attempt)

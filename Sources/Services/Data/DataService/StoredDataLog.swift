@@ -64,7 +64,7 @@ package final class StoredDataLog: DataLog {
     package func show(to follower: any DataFollower) { self.log.show(to: follower) }
 }
 
-/// A filter that forwards a node's log messages but suppresses those from its startup.
+/// A filter that forwards a node's log messages, except for those logged during startup.
 private final class StartupLogFilter: Sendable {
     private let isOpen = Atomic(false)
     private let note: @Sendable (String) -> Void

@@ -1,23 +1,24 @@
 internal import Engine
 
-/// One write that no later write has superseded.
+/// A write to a key that no later write has superseded.
 ///
-/// A cell never changes after it has left its node, so its dot identifies its content.
+/// A cell is immutable once it has been sent to another node, so its dot (its unique write identifier) identifies its
+/// content.
 struct Cell: Hashable, Sendable {
     enum Content: Hashable, Sendable {
-        /// A put.
+        /// A value written by a put.
         ///
-        /// The stamp is from the hybrid logical clock, and the expiry is on this node's clock.
+        /// `stamp` is a hybrid logical clock timestamp, and `expiry` is a time on this node's clock.
         case value([UInt8], stamp: UInt64, expiry: Int64)
 
-        /// The sum of the writer's increments since its write with the number `since`.
+        /// The sum of the writer's increments, starting with the write whose sequence number is `since`.
         case count(total: Int128, since: UInt64)
 
-        /// A removal that has observed a count cell with this dot and total.
+        /// A counter reset, which records the dot and total of the count cell that the removal observed.
         case reset(Dot, total: Int128)
     }
 
-    /// The expiry of a value without a time to live.
+    /// The expiry time of a value that has no time to live.
     static let never = Int64.max
 
     /// An estimate of the memory that a cell needs in addition to its value.
@@ -42,7 +43,7 @@ struct Cell: Hashable, Sendable {
         if case .count = self.content { true } else { false }
     }
 
-    /// The count cell that a reset has observed.
+    /// The dot of the count cell that this cell resets, or nil if this cell is not a reset.
     var target: Dot? {
         if case .reset(let dot, _) = self.content { dot } else { nil }
     }
@@ -50,9 +51,9 @@ struct Cell: Hashable, Sendable {
 
 /// The cells of one key, sorted by dot.
 extension [Cell] {
-    /// Returns the value that a read of the key sees.
+    /// Returns the value that a read of the key should return.
     ///
-    /// A counter takes precedence over a value that was put concurrently. The clock is read only if a cell can expire.
+    /// A counter takes precedence over a concurrently written value. The clock is read only if a cell can expire.
     func value(at now: () -> Int64) -> EventualValue? {
         var winner: (bytes: [UInt8], stamp: UInt64)?
         var (hasCounts, hasResets) = (false, false)
@@ -68,9 +69,9 @@ extension [Cell] {
         return winner.map { .bytes($0.bytes) }
     }
 
-    /// The value that watchers last received.
+    /// The key's value as last reported to watchers.
     ///
-    /// They see an expiry only when the cell is removed.
+    /// Watchers see an expiry only when the expired cell is removed.
     var watchedValue: EventualValue? { self.value { .min } }
 
     private func sum(hasResets: Bool) -> Int128? {

@@ -1,11 +1,11 @@
 package import Engine
 
-/// The error for bytes that are not a message or a record of this version.
+/// An error that indicates that bytes cannot be decoded as a message or record by this version of Weir.
 package struct UnreadableBytes: Error, Hashable {
     package init() {}
 }
 
-/// An encoder that writes numbers in seven-bit groups, because most of them are small.
+/// An encoder that writes integers as varints (seven bits per byte), because most of them are small.
 package struct CompactWriter {
     package private(set) var bytes: [UInt8] = []
 
@@ -101,7 +101,7 @@ package struct CompactWriter {
 
 /// A decoder for the output of ``CompactWriter``, which checks every length and range.
 package struct CompactReader {
-    /// The upper bound of sequence numbers, stamps and times, chosen so that sums of a few of them do not overflow.
+    /// The upper bound for sequence numbers, timestamps and times, chosen so that adding a few of them cannot overflow.
     package static let numberLimit: UInt64 = 1 << 61
 
     private let bytes: [UInt8]
@@ -125,7 +125,9 @@ package struct CompactReader {
         throw UnreadableBytes()
     }
 
-    /// Reads the number of elements that follow, each of which takes at least one byte.
+    /// Reads the number of elements that follow.
+    ///
+    /// Each element must occupy at least one byte.
     package mutating func readCount() throws(UnreadableBytes) -> Int {
         let count = try self.read()
         guard count <= UInt64(self.bytes.count - self.offset) else { throw UnreadableBytes() }

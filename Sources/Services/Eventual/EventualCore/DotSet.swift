@@ -1,4 +1,5 @@
-/// The unique identifier of one write: its writer, and its number among that writer's writes to the shard.
+/// The unique identifier of a write, which consists of the writer and the write's sequence number among that writer's
+/// writes to the shard.
 struct Dot: Hashable, Comparable, Sendable {
     /// The writer's identifier, whose upper half is the node number and whose lower half is random.
     let writer: UInt64
@@ -11,7 +12,7 @@ struct Dot: Hashable, Comparable, Sendable {
     static func < (left: Dot, right: Dot) -> Bool { (left.writer, left.sequence) < (right.writer, right.sequence) }
 }
 
-/// Mixes a number with the finaliser of SplitMix64, which gives the same digests on every node.
+/// Hashes a number with the SplitMix64 finaliser, so that every node computes the same digests.
 func mix(_ number: UInt64) -> UInt64 {
     var mixed = number &+ 0x9E37_79B9_7F4A_7C15
     mixed = (mixed ^ (mixed >> 30)) &* 0xBF58_476D_1CE4_E5B9
@@ -33,7 +34,7 @@ struct DotSet: Hashable, Sendable {
 
     /// The runs in sorted order.
     ///
-    /// No two of them overlap or touch.
+    /// No two runs overlap or are adjacent.
     private(set) var runs: [Run] = []
 
     init() {}
@@ -61,7 +62,7 @@ struct DotSet: Hashable, Sendable {
         return index >= 0 && self.runs[index].writer == dot.writer && dot.sequence <= self.runs[index].last
     }
 
-    /// Returns the highest number of a writer, or 0 if the set has none.
+    /// Returns the highest sequence number of the given writer, or 0 if the set has no dot from that writer.
     func highest(of writer: UInt64) -> UInt64 {
         let index = self.runCount(upTo: Dot(writer: writer, sequence: .max)) - 1
         return index >= 0 && self.runs[index].writer == writer ? self.runs[index].last : 0
@@ -81,7 +82,7 @@ struct DotSet: Hashable, Sendable {
         self.runs[index].last = self.runs.remove(at: index + 1).last
     }
 
-    /// Adds a run that does not start before the last one.
+    /// Appends a run, which must not start before the last run in the set.
     mutating func append(_ run: Run) {
         if let last = self.runs.last, last.writer == run.writer, run.first <= last.last + 1 {
             self.runs[self.runs.count - 1].last = max(last.last, run.last)

@@ -30,7 +30,7 @@ struct HashedKey: Hashable, Sendable {
     }
 }
 
-/// A hash table with linear probing, whose order depends only on its history.
+/// A hash table with linear probing whose iteration order is deterministic for a given sequence of operations.
 struct EntryTable: Sendable {
     struct Entry: Sendable {
         let key: HashedKey
@@ -42,7 +42,7 @@ struct EntryTable: Sendable {
 
     /// The entries.
     ///
-    /// Callers change their cells, but only this type adds or removes entries.
+    /// Callers may modify an entry's cells, but only this type adds or removes entries.
     var entries: [Entry] = []
 
     /// The hash slots, each of which holds an index into the entries or `vacant`.
@@ -61,7 +61,9 @@ struct EntryTable: Sendable {
         return nil
     }
 
-    /// Appends the value of a key that has a single cell and no expiry, without retaining any array.
+    /// Appends a key's value to the buffer if the key has a single cell that never expires, and returns whether it did.
+    ///
+    /// This fast path retains no arrays.
     @inline(__always)
     func copyValue(of key: Bytes, hash: UInt64, to buffer: inout ByteBuffer) -> Bool {
         let slots = self.slots.span
@@ -81,7 +83,7 @@ struct EntryTable: Sendable {
         return true
     }
 
-    /// Adds an entry without cells for a key that the table does not have.
+    /// Adds an empty entry for a key that is not in the table, and returns its index.
     mutating func insert(_ key: HashedKey) -> Int {
         self.entries.append(Entry(key: key))
         if 2 * self.entries.count > self.slots.count {

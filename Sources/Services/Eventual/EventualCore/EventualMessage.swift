@@ -1,22 +1,24 @@
 internal import Engine
 
-/// Everything that one step of a node sends to another node.
+/// A message that holds everything a node sends to one peer in a single replication step.
 package struct EventualMessage: Hashable, Sendable {
     enum Body: Hashable, Sendable {
-        /// The heartbeat, with the digest of all buckets that both nodes hold.
+        /// A heartbeat, which carries the digest of all buckets that both nodes hold.
         case summary(digest: UInt64, isWatching: Bool)
 
-        /// The reply to a summary that differs.
+        /// The digest of each bucket range, sent in reply to a summary whose digest does not match.
         case ranges([UInt64])
 
-        /// The reply for each bucket of a range that differs.
+        /// The digest of one bucket, sent for each bucket in a range whose digest does not match.
         case digest(bucket: Int, UInt64)
 
-        /// Asks an owner to pull a bucket that the sender must hand over.
+        /// A request for a bucket's owner to pull the bucket from the sender, which must hand it over.
         case offer(bucket: Int)
         case pull(bucket: Int, known: DotSet, ticket: UInt64)
 
-        /// The reply to a pull. If `handoff` is not 0, an owner acknowledges it after the last page.
+        /// One page of the reply to a pull.
+        ///
+        /// If `handoff` is not 0, an owner of the bucket acknowledges the handoff after the last page.
         case page(ShardDelta, ticket: UInt64, handoff: UInt64)
         case acknowledgement(bucket: Int, handoff: UInt64)
 
@@ -33,7 +35,7 @@ package struct EventualMessage: Hashable, Sendable {
 
     private static let version: UInt64 = 1
 
-    /// The sender's hybrid logical clock, which is at least the stamp of every cell that the sender has.
+    /// The sender's hybrid logical clock, which is not less than the timestamp of any cell that the sender holds.
     var stamp: UInt64
     var sections: [Section]
 

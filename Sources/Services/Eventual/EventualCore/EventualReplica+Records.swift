@@ -1,11 +1,11 @@
 internal import Engine
 
-/// The state of a replica on disk.
+/// The persistence of a replica's state.
 ///
 /// ## Order of calls
-/// A node calls ``restore(_:)`` for each stored record, then ``start(isComplete:now:)``, and only then steps.
+/// A node calls ``restore(_:)`` for each stored record, then ``start(isComplete:now:)``, and only then runs steps.
 extension EventualReplica {
-    /// The position of a snapshot, which is written in parts while the replica continues to change.
+    /// The progress of a snapshot that is being written in parts while the replica continues to change.
     package struct SnapshotCursor: Sendable {
         fileprivate var collection = 0
         fileprivate var position = 0
@@ -15,7 +15,7 @@ extension EventualReplica {
 
     private static var snapshotPartBytes: Int { 4 << 20 }
 
-    /// The clocks when the last restored record was written.
+    /// The clock values at the time when the last restored record was written.
     package var restoredMoment: Moment? { self.header.map { Moment(now: $0.now, wall: $0.wall) } }
 
     package mutating func restore(_ record: EventualRecord) {
@@ -34,9 +34,9 @@ extension EventualReplica {
         }
     }
 
-    /// Finishes the restore.
+    /// Finishes restoring the replica.
     ///
-    /// Unless the records are known to be complete, the node continues under a new identity.
+    /// Unless the records are known to be complete, the node continues with a new writer identifier.
     package mutating func start(isComplete: Bool, now: Int64) {
         self.moment.now = now
         self.output = Output()
@@ -70,9 +70,10 @@ extension EventualReplica {
         )
     }
 
-    /// Inserts a header before the records of a step.
+    /// Inserts a header before the records of the current step.
     ///
-    /// The members are recorded because a node that restarts without a leader does not know them otherwise.
+    /// The header includes the cluster members, because a node that restarts while there is no leader has no other way
+    /// to learn them.
     mutating func recordHeader(isForced: Bool) {
         let hasNewMembers = !self.collections.isEmpty && self.header?.members != self.placement.members
         guard isForced || hasNewMembers || !self.output.records.isEmpty else { return }
@@ -81,9 +82,9 @@ extension EventualReplica {
         self.output.records.insert(EventualRecord(.header(header)), at: 0)
     }
 
-    /// Returns the next part of a snapshot, or nil after the last one.
+    /// Returns the next part of a snapshot, or nil after the last part.
     ///
-    /// It must be called directly after a step, when no write is waiting to be put into a delta.
+    /// Call this immediately after a step, when no write is waiting to be added to a delta.
     package func snapshot(from cursor: inout SnapshotCursor) -> [EventualRecord]? {
         precondition(!self.isDirty, "a snapshot holds only cells that can no longer change")
         guard cursor.collection < self.collections.count else { return nil }

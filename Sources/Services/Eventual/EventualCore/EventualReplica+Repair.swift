@@ -1,16 +1,18 @@
 internal import CoreTypes
 internal import Engine
 
-/// This node's replication state for another node.
+/// The state that this node keeps for replicating with one peer.
 struct Peer: Sendable {
     var lastSeenAt: Int64
 
-    /// The identifier of the current pull, which keeps a late page of an earlier pull from acknowledging anything.
+    /// The identifier of the current pull.
+    ///
+    /// It prevents a late page from an earlier pull from triggering an acknowledgement.
     var ticket: UInt64
 
     /// The shards to pull next.
     ///
-    /// `pulling` has those of the current pull that have no reply yet.
+    /// `pulling` holds the shards of the current pull for which no reply has arrived yet.
     var wanted: [EventualReplica.ShardID] = []
     var isWanted: Set<EventualReplica.ShardID> = []
     var pulling: Set<EventualReplica.ShardID> = []
@@ -33,15 +35,15 @@ struct Peer: Sendable {
     }
 }
 
-/// The anti-entropy protocol, in which nodes compare digests of a collection, then of ranges, then of buckets, and pull
-/// what they lack.
+/// The anti-entropy protocol, in which nodes compare the digests of a collection, then of bucket ranges, then of single
+/// buckets, and pull the data that they are missing.
 extension EventualReplica {
     static var rangeCount: Int { 32 }
     private static var bucketsPerRange: Int { HashedKey.bucketCount / Self.rangeCount }
 
-    /// The maximum number of shards in a pull.
+    /// The maximum number of shards in one pull.
     ///
-    /// A node has one pull open per peer, which limits the traffic and the duration of a step.
+    /// A node has at most one outstanding pull per peer, which limits both traffic and the duration of a step.
     private static var pullShardsLimit: Int { 32 }
     private static var pageBytesLimit: Int { 1 << 20 }
     private static var pullTimeoutMilliseconds: Int64 { 1_000 }
@@ -196,7 +198,7 @@ extension EventualReplica {
         if isChanged { self.output.records.append(self.record(delta, in: collection)) }
     }
 
-    /// Continues under a new identity, because this node may have forgotten writes of the current one.
+    /// Switches to a new writer identifier, because this node may have lost writes that it made under the current one.
     mutating func replaceWriter() {
         self.writer = UInt64(self.node) << 32 | self.random.next() >> 32
     }

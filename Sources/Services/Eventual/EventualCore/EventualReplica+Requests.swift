@@ -21,9 +21,9 @@ extension EventualReplica {
         var timeoutAt: Int64
     }
 
-    /// The maximum number of open requests.
+    /// The maximum number of pending requests.
     ///
-    /// Beyond it, a new request ends as if no owner had replied.
+    /// Beyond this limit, a new request completes immediately as if no owner had replied.
     private static var requestsLimit: Int { 4_096 }
     private static var retryMilliseconds: Int64 { 200 }
 
@@ -71,9 +71,9 @@ extension EventualReplica {
         return owners.isEmpty ? nil : owners[(attempt - 1) % owners.count]
     }
 
-    /// The progress of a request that has no reachable owner.
+    /// The status to report for a request that has no reachable owner.
     ///
-    /// After its first start, a node waits until it knows the members.
+    /// A node that has started for the first time keeps waiting until it knows the cluster members.
     private var progressWithoutOwner: Progress { self.placement.members.replicas.isEmpty ? .waiting : .unreachable }
 
     private mutating func fetch(_ key: HashedKey, for request: Request) -> Progress {
@@ -119,7 +119,9 @@ extension EventualReplica {
         for request in exchange(&self.requests, with: []) { self.perform(request, isCurrent: false) }
     }
 
-    /// Ends a request, after the earlier requests for the same key, so that the writes of a program keep their order.
+    /// Completes a request.
+    ///
+    /// Earlier requests for the same key are completed first, so that a program's writes stay in order.
     private mutating func finish(_ number: UInt64, isCurrent: Bool) {
         guard let index = self.requests.firstIndex(where: { $0.number == number }) else { return }
         let request = self.requests.remove(at: index)

@@ -5,7 +5,9 @@ internal import Engine
 extension EventualReplica {
     static var heartbeatMilliseconds: Int64 { 200 }
 
-    /// The period of silence after which a node is no longer asked for keys or sent deltas.
+    /// The peer timeout.
+    ///
+    /// A node that has been silent for this long is no longer queried for keys or sent deltas.
     static var silenceMilliseconds: Int64 { 2_000 }
 
     /// The maximum size of the deltas that one step pushes to a node.
@@ -13,17 +15,18 @@ extension EventualReplica {
     /// Anti-entropy transfers the rest at the receiver's pace.
     private static var pushBytesLimit: Int { 4 << 20 }
 
-    /// The size limit of the cache of other nodes' keys that this node has used.
+    /// The size limit of the cache that holds the keys this node has used but does not own.
     ///
-    /// The cache lets a write supersede them during a partition.
+    /// The cache lets a write supersede the earlier values of those keys during a network partition.
     private static var cacheBytesLimit: Int { 16 << 20 }
     private static var cacheMilliseconds: Int64 { 600_000 }
 
     /// The time after which a feed that is not polled is dropped.
     private static var watchMilliseconds: Int64 { 60_000 }
 
-    /// The interval at which the clock is recorded while entries can expire, which bounds how much a crash can delay
-    /// their expiry.
+    /// The interval at which the clock is written to disk while any entry can expire.
+    ///
+    /// It limits how much a crash can delay expiry.
     private static var clockRecordMilliseconds: Int64 { 5_000 }
 
     /// The time by which the next step is due if there is no input and no write.
@@ -98,7 +101,7 @@ extension EventualReplica {
 
     // MARK: Members
 
-    /// Changes the members.
+    /// Updates the cluster membership.
     ///
     /// This may also be called before the first step.
     package mutating func use(_ members: EventualMembers) {
@@ -115,7 +118,7 @@ extension EventualReplica {
         }
     }
 
-    /// Offers every bucket that this node does not own to its owners.
+    /// Restarts the handoff of every bucket that this node holds but does not own.
     ///
     /// Earlier acknowledgements become invalid, because their sender may have handed the bucket back in the meantime.
     mutating func restartHandoffs(of collection: Int) {
@@ -134,7 +137,7 @@ extension EventualReplica {
 
     // MARK: Time
 
-    /// Performs the periodic work, and returns whether the clock must be recorded.
+    /// Performs periodic maintenance, and returns whether the clock must be written to disk.
     private mutating func heartbeat() -> Bool {
         let now = self.moment.now
         self.nextHeartbeat = now + Self.heartbeatMilliseconds
@@ -159,7 +162,7 @@ extension EventualReplica {
         return canExpire && now - (self.header?.now ?? now) >= Self.clockRecordMilliseconds
     }
 
-    /// Removes expired entries, and returns whether further entries can expire.
+    /// Removes expired entries, and returns whether any remaining entry may still expire.
     private mutating func expire(_ collection: Int) -> Bool {
         let (now, writer) = (self.moment.now, self.writer)
         var canExpire = false

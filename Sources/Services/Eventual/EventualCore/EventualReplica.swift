@@ -2,17 +2,17 @@ internal import CoreTypes
 package import Engine
 package import FluentSyntax
 
-/// The eventually consistent maps, counters and sets of one node, and every decision about their replication.
+/// One node's replica of the eventually consistent maps, counters and sets, including all replication logic.
 ///
 /// Reads and writes of local keys are direct calls. ``step(_:at:)`` turns the writes since the last step into records
 /// and messages (`docs/decisions/0091-eventual-collections-have-no-tombstones.md`).
 package struct EventualReplica: Sendable {
-    /// The clocks of the node, in milliseconds.
+    /// The node's current clock values, in milliseconds.
     package struct Moment: Sendable {
         /// A monotonic clock that continues after a restart, used for timeouts and expiry.
         package var now: Int64
 
-        /// The time of day, which only orders concurrent puts.
+        /// The wall-clock time, which is used only to order concurrent puts.
         package var wall: Int64
 
         package init(now: Int64, wall: Int64) { (self.now, self.wall) = (now, wall) }
@@ -27,7 +27,7 @@ package struct EventualReplica: Sendable {
         /// Its result appears in ``Output/replies`` under the same number.
         case request(UInt64, collection: Int, Operation)
 
-        /// The node is stopping, so open requests end now.
+        /// The node is stopping, so pending requests must complete now.
         case stop
     }
 
@@ -43,8 +43,8 @@ package struct EventualReplica: Sendable {
 
     /// The effects of a step.
     ///
-    /// The records must be written, and synced if `needsSync` is set, before any of the messages is sent. A node can
-    /// then never reuse the dot of a write that another node has seen.
+    /// The records must be written, and synced if `needsSync` is set, before any message is sent. This ensures that a
+    /// node never reuses the identifier of a write that another node has seen.
     package struct Output: Sendable {
         package var records: [EventualRecord] = []
         package var needsSync = false
@@ -58,12 +58,14 @@ package struct EventualReplica: Sendable {
         let bucket: Int
     }
 
-    /// The number of collections that programs may open.
+    /// The maximum number of collections that programs may open.
     ///
     /// A node accepts up to four times as many from other nodes.
     package static let collectionsLimit = 1_024
 
-    /// The limit on the estimated memory of a node's data, beyond which puts and new counters are refused.
+    /// The limit on the estimated memory use of a node's data.
+    ///
+    /// Once it is reached, puts and new counters are refused.
     package static let bytesLimit = 4 << 30
 
     package let node: UInt32
@@ -84,7 +86,7 @@ package struct EventualReplica: Sendable {
     var lastHandoff: UInt64
     var nextHeartbeat = Int64.min
 
-    /// The header that was recorded or restored last.
+    /// The most recently written or restored log header.
     var header: EventualRecord.Header?
 
     /// The effects of the current step.
@@ -107,7 +109,7 @@ package struct EventualReplica: Sendable {
 
     // MARK: Collections
 
-    /// Returns the number of a collection, and creates it if necessary.
+    /// Returns the index of the given collection, creating the collection if necessary.
     package mutating func open(_ declaration: EventualCollection) throws(EvaluationError.Code) -> Int {
         guard let index = self.index(of: declaration, limit: Self.collectionsLimit) else {
             throw .host(
@@ -151,7 +153,9 @@ package struct EventualReplica: Sendable {
 
     // MARK: Reads
 
-    /// Reads a key, or returns nil if the key is stored on other nodes and needs a request.
+    /// Reads a key.
+    ///
+    /// Returns nil if the key is stored on other nodes, in which case the caller must submit a request.
     package func read(_ key: [UInt8], in collection: Int, now: () -> Int64) -> EventualValue?? {
         let key = HashedKey(key)
         guard self.isOwner(self.node, of: key.bucket, in: collection) else { return .none }
@@ -173,7 +177,9 @@ package struct EventualReplica: Sendable {
         return self.collections[collection].shards[position].cells(of: key).value(at: now)
     }
 
-    /// Returns the entries in no particular order, or nil if some are stored on other nodes and need a request.
+    /// Returns the entries in no particular order.
+    ///
+    /// Returns nil if some are stored on other nodes, in which case the caller must submit a request.
     package func scan(_ collection: Int, prefix: [UInt8], now: Int64) -> [EventualRow]? {
         guard self.placement.isFull(self.collections[collection].declaration.replication),
             self.isOwner(self.node, of: 0, in: collection)
@@ -192,7 +198,9 @@ package struct EventualReplica: Sendable {
         return rows
     }
 
-    /// Returns the changes after a position, and records further ones for as long as it is called regularly.
+    /// Returns a collection's changes after the given position.
+    ///
+    /// The replica keeps recording changes as long as this method is called regularly.
     package mutating func changes(of collection: Int, after position: UInt64?, now: Int64) -> EventualChanges {
         var feed = self.collections[collection].feed.take() ?? ChangeFeed(start: self.random.next() >> 3, now: now)
         feed.polledAt = now
@@ -202,9 +210,11 @@ package struct EventualReplica: Sendable {
 
     // MARK: Writes
 
-    /// Writes a key, or returns false if the key is stored on other nodes and needs a request.
+    /// Writes a key.
     ///
-    /// The clocks are not read for an increment that continues the previous one.
+    /// Returns false if the key is stored on other nodes, in which case the caller must submit a request.
+    ///
+    /// The clocks are not read for an increment that can be added to the previous one in place.
     package mutating func write(
         _ change: EventualChange,
         to key: [UInt8],
@@ -223,7 +233,9 @@ package struct EventualReplica: Sendable {
         return true
     }
 
-    /// Adds to this node's count of a key, or returns false if that count does not exist or has been published.
+    /// Adds to this node's count for a key in place.
+    ///
+    /// Returns false if there is no such count or it has already been published in a delta.
     mutating func incrementInPlace(_ key: HashedKey, by amount: Int128, in collection: Int) -> Bool {
         guard let position = self.collections[collection].position(of: key.bucket),
             self.collections[collection].shards[position].incrementInPlace(key, by: amount, writer: self.writer)
@@ -280,7 +292,7 @@ package struct EventualReplica: Sendable {
         self.collections[collection].feed?.append(EventualRow(key: key.bytes, value: value))
     }
 
-    /// Changes a shard, and keeps the size and the list of dirty shards up to date.
+    /// Modifies a shard, and updates the replica's size and its list of dirty shards.
     @discardableResult
     mutating func update<Result>(
         _ collection: Int,

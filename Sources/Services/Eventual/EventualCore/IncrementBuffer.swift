@@ -1,9 +1,9 @@
 package import Engine
 
-/// A flat table that sums the increments of each key until the replica is next used.
+/// A flat hash table that accumulates the increments of each key until the replica is next accessed.
 ///
-/// A key is added after an increment that the replica has validated and applied. Further increments of it only add to
-/// the same unpublished count, so they cannot fail, and applying their sum later has the same result.
+/// A key is added after an increment that the replica has validated and applied. Further increments of that key only
+/// add to the same unpublished count, so they cannot fail, and applying their sum later has the same result.
 ///
 /// SAFETY: It owns its buffer and lets no pointer escape.
 package struct IncrementBuffer: ~Copyable, @unchecked Sendable {
@@ -15,7 +15,9 @@ package struct IncrementBuffer: ~Copyable, @unchecked Sendable {
         var sum: Int64 = 0
     }
 
-    /// A full buffer takes no further keys until it is drained.
+    /// The maximum number of keys.
+    ///
+    /// A full buffer accepts no new keys until it is drained.
     static let entryLimit: Int = 4_096
     private static let slotCount: Int = 2 * entryLimit
     private static let vacant: UInt16 = .max
@@ -27,7 +29,9 @@ package struct IncrementBuffer: ~Copyable, @unchecked Sendable {
 
     package init() {}
 
-    /// Adds to the sum of a key, or returns false if the increment must be applied to the replica.
+    /// Adds an increment to a key's buffered sum.
+    ///
+    /// Returns false if the increment must be applied to the replica instead.
     @inline(__always)
     package mutating func add(_ amount: Int64, to key: Bytes, in collection: Int) -> Bool {
         guard !self.entries.isEmpty else { return false }
@@ -39,7 +43,7 @@ package struct IncrementBuffer: ~Copyable, @unchecked Sendable {
         return true
     }
 
-    /// Starts summing the increments of a key that was just incremented, unless a watcher must see each of them.
+    /// Starts buffering the increments of a key that was just incremented, unless a watcher must see each increment.
     package mutating func insert(_ bytes: [UInt8], in collection: Int, of replica: borrowing EventualReplica) {
         guard self.entries.count < Self.entryLimit, replica.collections[collection].feed == nil else { return }
         if self.slots.isEmpty { self.slots = Array(repeating: Self.vacant, count: Self.slotCount) }
@@ -53,7 +57,9 @@ package struct IncrementBuffer: ~Copyable, @unchecked Sendable {
         self.entries.append(Entry(collection: collection, hash: hash, slot: slot, keyRange: start..<self.keys.count))
     }
 
-    /// Applies the sums and removes all keys; the caller must do this before any use of the replica but an increment.
+    /// Applies the buffered sums to the replica and empties the buffer.
+    ///
+    /// Call this before any replica operation other than an increment.
     package mutating func drain(into replica: inout EventualReplica) {
         guard !self.entries.isEmpty else { return }
         for entry in self.entries {
@@ -67,7 +73,7 @@ package struct IncrementBuffer: ~Copyable, @unchecked Sendable {
         self.keys.removeAll()
     }
 
-    /// Returns the slot that has the key, or the vacant one in which it belongs.
+    /// Returns the slot that holds the key, or the vacant slot where the key should be inserted.
     @inline(__always)
     private func slot(of key: Bytes, hash: UInt64, in collection: Int) -> Int {
         var slot = (Int(truncatingIfNeeded: hash) &+ collection) & (Self.slotCount - 1)

@@ -3,8 +3,9 @@ package struct EventualMembers: Hashable, Sendable {
     /// The nodes that store buckets.
     package var replicas: [UInt32]
 
-    /// The nodes that read and write but store no buckets, which are programs that have joined and nodes that are
-    /// leaving.
+    /// The nodes that read and write but store no buckets.
+    ///
+    /// These are programs that have joined the cluster and nodes that are leaving it.
     package var clients: [UInt32]
 
     package init(replicas: [UInt32], clients: [UInt32] = []) {
@@ -17,7 +18,7 @@ package struct EventualMembers: Hashable, Sendable {
 struct Placement: Sendable {
     let members: EventualMembers
 
-    /// The replicas in their order of preference, for each bucket.
+    /// For each bucket, the replicas in order of preference.
     private let rankings: [[UInt32]]
 
     init(_ members: EventualMembers) {

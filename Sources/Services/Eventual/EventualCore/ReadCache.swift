@@ -1,9 +1,9 @@
 package import Engine
 
-/// The values that were read since the replica last changed, in one flat table.
+/// A flat hash table that caches the values read since the replica last changed.
 ///
-/// A lookup in the replica follows eight pointers, from the collection through the shard to the cell. A lookup here
-/// follows two.
+/// A lookup in the replica follows eight pointers, from the collection through the shard to the cell. A lookup in this
+/// cache follows two.
 ///
 /// SAFETY: It owns its buffer and lets no pointer escape.
 package struct ReadCache: ~Copyable, @unchecked Sendable {
@@ -20,7 +20,7 @@ package struct ReadCache: ~Copyable, @unchecked Sendable {
         var valueCount: Int16 = 0
     }
 
-    /// The maximum number of entries until the cache is cleared.
+    /// The maximum number of entries that the cache holds.
     ///
     /// Entries larger than `entryBytesLimit` are never cached.
     static let entryLimit: Int = 4_096
@@ -41,9 +41,9 @@ package struct ReadCache: ~Copyable, @unchecked Sendable {
         self.bytes.removeAll()
     }
 
-    /// Appends the value of a key as the replica would.
+    /// Appends a key's value to the buffer, reading it from the replica on a cache miss.
     ///
-    /// The caller must call ``removeAll()`` after each change.
+    /// The caller must call ``removeAll()`` after each change to the replica.
     package mutating func copyValue(
         of key: Bytes,
         in collection: Int,

@@ -1,9 +1,10 @@
 internal import Engine
 
-/// The keys of one bucket of one collection, stored as an observed-remove map without tombstones.
+/// The keys in one bucket of a collection, stored as an observed-remove map without tombstones.
 ///
-/// The context holds the dot of every write that the shard has seen. A dot that is in the context and in no cell was
-/// superseded or removed, so a removal needs no record of its own and an old copy of the cell is never accepted again.
+/// The causal context holds the dot (the unique identifier) of every write that the shard has seen. A dot that is in
+/// the context but not in any cell was superseded or removed, so a removal needs no record of its own and an old copy
+/// of the cell is never accepted again.
 ///
 /// Source: Almeida, Shoker, Baquero, "Delta State Replicated Data Types", 2018.
 struct Shard: Sendable {
@@ -16,15 +17,15 @@ struct Shard: Sendable {
     private(set) var byteCount = 0
     private var cellDigest: UInt64 = 0
 
-    /// The number of this node's latest write.
+    /// The sequence number of this node's latest write.
     ///
-    /// `published` is the number of its latest write that is in a delta.
+    /// `published` is the sequence number of its latest write that has been included in a delta.
     private(set) var issued: UInt64 = 0
     private var published: UInt64 = 0
 
     /// Whether this node has incremented a key in this shard.
     ///
-    /// Its next increment continues its own total, so the shard is never evicted.
+    /// If so, the shard is never evicted, because the node's next increment must build on its previous total.
     private(set) var hasCounted = false
 
     /// The local writes that are not in a delta yet.
@@ -38,7 +39,7 @@ struct Shard: Sendable {
     var pulledAt = Int64.min / 2
     var usedAt = Int64.min / 2
 
-    /// The identifier of the state that a replica must still acknowledge, or 0 if there is none.
+    /// The identifier of the pending handoff that a replica must acknowledge, or 0 if there is none.
     var handoff: UInt64 = 0
 
     init(bucket: Int) { self.bucket = bucket }
@@ -59,7 +60,7 @@ struct Shard: Sendable {
 
     // MARK: Local writes
 
-    /// Adds to this node's count in place, which is possible until the cell is put into a delta.
+    /// Adds to this node's count in place, which is possible only until the cell is published in a delta.
     @inline(__always)
     mutating func incrementInPlace(_ key: HashedKey, by amount: Int128, writer: UInt64) -> Bool {
         guard let index = self.table.index(of: key), let own = self.table.entries[index].cells.latestCount(of: writer),
@@ -103,9 +104,9 @@ struct Shard: Sendable {
         }
     }
 
-    /// Deletes this node's count and its resets after a removal has observed all of it.
+    /// Deletes this node's count and the resets that refer to it, once a removal has observed the whole count.
     ///
-    /// Only the writer can know that no later increment continues the total.
+    /// Only the writer can know that no later increment builds on the total.
     private mutating func pruneCount(at index: Int, writer: UInt64) {
         let cells = self.table.entries[index].cells
         guard cells.contains(where: { $0.target?.writer == writer }),
@@ -176,7 +177,7 @@ struct Shard: Sendable {
 
     // MARK: Deltas
 
-    /// Returns the local writes since the last call.
+    /// Returns a delta with the local writes made since the previous call.
     mutating func takeDelta() -> ShardDelta {
         var delta = ShardDelta(bucket: self.bucket, removed: exchange(&self.superseded, with: DotSet()))
         for key in exchange(&self.dirtyKeys, with: []) {
@@ -189,9 +190,12 @@ struct Shard: Sendable {
         return delta
     }
 
-    /// Returns what a shard with the context `known` lacks, in pages of about `bytesLimit`.
+    /// Returns the next page of the data that a shard with the causal context `known` is missing.
     ///
-    /// Only the last page covers all keys. Removals wait for it, so that none arrives before the write that replaces it.
+    /// A page holds about `bytesLimit` bytes.
+    ///
+    /// Only the last page covers all keys. Removals are sent with the last page, so that no removal arrives before the
+    /// write that replaces the removed cell.
     func delta(since known: DotSet, bytesLimit: Int = .max) -> ShardDelta {
         var delta = ShardDelta(bucket: self.bucket)
         var live: [Dot] = []
@@ -208,7 +212,7 @@ struct Shard: Sendable {
         return delta
     }
 
-    /// Returns the state of one key for a node that has the cells `known`.
+    /// Returns a delta that updates one key on a node that already has the cells `known`.
     func delta(of key: HashedKey, known: [Dot]) -> ShardDelta {
         let cells = self.cells(of: key)
         let removed = known.filter { dot in self.context.contains(dot) && !cells.contains { $0.dot == dot } }
@@ -219,9 +223,9 @@ struct Shard: Sendable {
         )
     }
 
-    /// Merges a delta, and returns whether that changed the shard.
+    /// Merges a delta, and returns whether the shard changed.
     ///
-    /// If `writer` is given, its counts that the delta has reset completely are deleted by a local write.
+    /// If `writer` is given, a local write deletes any of that writer's counts that the delta has completely reset.
     @discardableResult
     mutating func merge(_ delta: ShardDelta, writer: UInt64? = nil, observer: Observer? = nil) -> Bool {
         let digest = self.digest
@@ -260,7 +264,7 @@ struct Shard: Sendable {
         self.hasCounted = self.hasCounted || hasCounted
     }
 
-    /// Discards the cells together with the context, so that nothing is removed from other nodes.
+    /// Discards the cells together with the causal context, so that other nodes do not treat the cells as removed.
     mutating func evict() {
         let issued = self.issued
         self = Shard(bucket: self.bucket)

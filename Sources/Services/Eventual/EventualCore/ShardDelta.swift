@@ -1,6 +1,6 @@
-/// A part of the state of a shard.
+/// A fragment of a shard's state that is sent to other replicas.
 ///
-/// Merging deltas is commutative, associative and idempotent, so they may be lost, repeated and reordered.
+/// Merging deltas is commutative, associative and idempotent, so they may be lost, duplicated and reordered.
 struct ShardDelta: Hashable, Sendable {
     struct Entry: Hashable, Sendable {
         let key: HashedKey
@@ -24,7 +24,7 @@ struct ShardDelta: Hashable, Sendable {
 
     var byteCount: Int { self.entries.reduce(0) { $0 + $1.byteCount } }
 
-    /// Returns only the resets of one writer's counts.
+    /// Returns a delta that contains only the resets of the given writer's counts.
     func resets(of writer: UInt64) -> ShardDelta {
         let entries = self.entries.map { Entry(key: $0.key, cells: $0.cells.filter { $0.target?.writer == writer }) }
         return ShardDelta(bucket: self.bucket, entries: entries.filter { !$0.cells.isEmpty })

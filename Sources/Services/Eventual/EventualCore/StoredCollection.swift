@@ -28,7 +28,7 @@ struct StoredCollection: Sendable {
 
     func shard(_ bucket: Int) -> Shard { self.position(of: bucket).map { self.shards[$0] } ?? Shard(bucket: bucket) }
 
-    /// Changes a shard, and adds the changes of its values to the feed.
+    /// Modifies a shard, and appends the resulting value changes to the change feed.
     mutating func update<Result>(_ position: Int, _ body: (inout Shard, Shard.Observer?) -> Result) -> Result {
         guard var feed = self.feed.take() else { return body(&self.shards[position], nil) }
         defer { self.feed = feed }
@@ -38,9 +38,11 @@ struct StoredCollection: Sendable {
 
 /// The recent changes of a collection on this node, in the order in which they became visible.
 struct ChangeFeed: Sendable {
-    /// The size beyond which the older half of the changes is dropped.
+    /// The feed's size limit.
     ///
-    /// A watcher that needs them is notified of the gap.
+    /// When it is exceeded, the older half of the changes is dropped.
+    ///
+    /// A watcher that needs the dropped changes is notified of the gap.
     private static let bytesLimit = 8 << 20
     private static let pageLimit = 1_000
     private static let pageBytesLimit = 1 << 20

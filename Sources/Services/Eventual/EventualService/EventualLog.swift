@@ -2,10 +2,10 @@ internal import Compression
 internal import Environment
 internal import EventualCore
 
-/// The records of a replica, in numbered segment files.
+/// A replica's on-disk log, stored in numbered segment files.
 ///
-/// A frame is four bytes of length, four bytes of CRC-32 and a record. Each start appends to a new segment, and
-/// compaction writes a snapshot to a new segment before it deletes the older ones.
+/// Each frame consists of a four-byte length, a four-byte CRC-32 and a record. Each process start opens a new segment,
+/// and compaction writes a snapshot to a new segment before it deletes the older ones.
 ///
 /// Isolation: one thread at a time.
 struct EventualLog: Sendable {
@@ -13,9 +13,9 @@ struct EventualLog: Sendable {
     private static let suffix = ".log"
     private static let headerBytes = 8
 
-    /// The amount by which the log may exceed twice the size of the data.
+    /// The number of bytes by which the log may exceed twice the size of the live data.
     ///
-    /// It is compacted beyond that, or beyond `segmentsLimit` segments.
+    /// The log is compacted when it grows beyond that, or has more than `segmentsLimit` segments.
     private static let slackBytes = 4 << 20
     private static let segmentsLimit = 16
 
@@ -27,9 +27,9 @@ struct EventualLog: Sendable {
     private var isSynced = true
     private var isNameSynced = true
 
-    /// The size of all segments.
+    /// The total size of all segments.
     ///
-    /// `obsolete` describes those that the current compaction replaces.
+    /// `obsolete` describes the segments that the current compaction replaces.
     private var byteCount = 0
     private var obsolete: (segmentCount: Int, byteCount: Int)?
     private var compactedBytes = 0
@@ -37,9 +37,10 @@ struct EventualLog: Sendable {
     /// The files in which a frame is incomplete or has a wrong checksum.
     private(set) var damaged: [String] = []
 
-    /// Whether the directory is the one that was written, and not a copy such as a restored backup.
+    /// Whether the directory is the original rather than a copy, such as a restored backup.
     ///
-    /// The name of an empty file records the change time of the file `origin`, and copying alters that time.
+    /// The change time (ctime) of the file `origin` is recorded in the name of an empty file, and copying alters that
+    /// time.
     private(set) var isOriginal = false
     private let changeTime: @Sendable (String) -> Int64?
     private static let origin = "origin"
@@ -125,9 +126,9 @@ struct EventualLog: Sendable {
         unsafe bytes.withUnsafeBytes { unsafe CRC32.checksum($0) }
     }
 
-    /// Appends records.
+    /// Appends records to the log.
     ///
-    /// After an error, the caller must first retry with the same records.
+    /// After an error, the next call must pass the same records.
     mutating func append(_ records: [EventualRecord], syncs: Bool) throws(EnvironmentError) {
         var bytes: [UInt8] = []
         if !records.isEmpty {

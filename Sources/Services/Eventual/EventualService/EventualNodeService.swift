@@ -11,7 +11,8 @@ internal import Synchronization
 extension ServiceKind {
     /// The service for eventually consistent data.
     ///
-    /// It has no Raft group, so the kind only labels its messages and identifies the nodes that can store its data.
+    /// It has no Raft group, so this service kind only tags its messages and identifies the nodes that can store its
+    /// data.
     package static let eventual = ServiceKind(name: "eventual", machine: NoGroup.self)
 }
 
@@ -67,7 +68,7 @@ package final class EventualNodeService: NodeService {
         node.post { $0.attach(self, observing: nil, receiving: .eventual) }
     }
 
-    /// Waits briefly until the replicas have the writes that this node holds on their behalf.
+    /// Waits briefly for the replicas to receive the writes that this node holds on their behalf.
     ///
     /// A node calls this before it leaves the cluster permanently.
     package func handOver() {
@@ -125,9 +126,9 @@ package final class EventualNodeService: NodeService {
         metrics.add("eventual_sent_bytes_total", "Bytes of replication sent to other nodes.", .counter, [("", sent)])
     }
 
-    /// Performs a call of a ``RemoteEventualStore``, and passes the encoded reply to `reply` on another thread.
+    /// Serves a call from a ``RemoteEventualStore``, and passes the encoded reply to `reply` on another thread.
     ///
-    /// - Returns: False, without calling `reply`, if the bytes are not a call.
+    /// - Returns: False, without calling `reply`, if the bytes are not a valid call.
     package func serve(_ bytes: [UInt8], reply: @escaping @Sendable ([UInt8]) -> Void) -> Bool {
         guard let call = try? RemoteCall(bytes) else { return false }
         let worker = self.state.withLock { state -> (store: LocalEventualStore, thread: WorkThread)? in

@@ -5,9 +5,9 @@ internal import FluentSyntax
 internal import Platform
 internal import Synchronization
 
-/// The thread that steps the replica and performs its effects.
+/// The background thread that runs the replica's steps and performs their effects.
 extension LocalEventualStore {
-    /// The time for which local writes are collected, so that many of them share one sync and one message.
+    /// The batching interval for local writes, which lets many writes share one disk sync and one message.
     private static var batchMilliseconds: Int64 { 20 }
     private static var retryMilliseconds: Int64 { 200 }
 

@@ -19,9 +19,8 @@ package final class LocalEventualStore: EventualStore {
         package var disk: any Disk = PrivateDisk()
         package var changeTime: @Sendable (_ path: String) -> Int64? = { FileChangeTime.of($0) }
 
-        /// This node's number and a function that sends a message, which may be lost.
-        ///
-        /// It is nil for a single-node cluster.
+        /// This node's number and a function that sends a message on a best-effort basis, or nil for a single-node
+        /// cluster.
         package var link: (node: UInt32, send: @Sendable (_ message: [UInt8], _ node: UInt32) -> Void)?
         package var warn: @Sendable (String) -> Void
 
@@ -32,7 +31,7 @@ package final class LocalEventualStore: EventualStore {
 
     typealias Reply = Result<[EventualRow], EvaluationError.Code>
 
-    /// A thread that waits for a step.
+    /// A handle on which a thread blocks until a replica step produces its reply.
     final class Waiter: Sendable {
         private let reply = Mutex<Reply?>(nil)
         private let wakeup = Wakeup()
@@ -61,10 +60,12 @@ package final class LocalEventualStore: EventualStore {
         var waiters: [UInt64: Waiter] = [:]
         var flushes: [Waiter] = []
 
-        /// The number of requests without a reply, including those of committed writes, for which no thread waits.
+        /// The number of pending requests.
+        ///
+        /// It includes requests for committed writes, although no thread waits for those.
         var openRequestCount = 0
 
-        /// The error that every write throws while the disk refuses records.
+        /// The error that every write throws while records cannot be written to disk.
         var failure: EvaluationError.Code?
         var isClosed = false
 
@@ -91,7 +92,9 @@ package final class LocalEventualStore: EventualStore {
             return self.cache.copyValue(of: key, in: collection, from: self.stored, to: &buffer)
         }
 
-        /// Applies a write if this node stores its key, and reports whether the replica had unpublished writes before.
+        /// Applies a write if this node stores the key.
+        ///
+        /// Also returns whether the replica already had unpublished writes.
         mutating func write(
             _ change: EventualChange,
             to key: [UInt8],
@@ -117,9 +120,9 @@ package final class LocalEventualStore: EventualStore {
         }
     }
 
-    /// The maximum size of the messages that wait for a step.
+    /// The maximum total size of the incoming messages that are queued for the next step.
     ///
-    /// Further ones are dropped, and anti-entropy repairs the loss.
+    /// Messages beyond this limit are dropped, and anti-entropy repairs the loss.
     private static let inputBytesLimit = 64 << 20
 
     let configuration: Configuration

@@ -12,7 +12,7 @@ package struct RemoteCall: Hashable, Sendable {
         case flush
     }
 
-    /// The size of the largest call, which has a key, a value and some numbers.
+    /// The maximum size of an encoded call, which holds a key, a value and a few numbers.
     package static let bytesLimit = DataLimits.keyBytes + DataLimits.valueBytes + 1_024
 
     let collection: EventualCollection

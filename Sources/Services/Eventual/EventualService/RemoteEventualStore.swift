@@ -4,14 +4,14 @@ internal import EventualCore
 package import FluentSyntax
 internal import Synchronization
 
-/// The eventually consistent data of a cluster, for a program that reaches a node over HTTP.
+/// A client for a cluster's eventually consistent data, used by a program that connects to a node over HTTP.
 ///
-/// A call is never retried, because an increment is not idempotent.
+/// Calls are never retried, because increments are not idempotent.
 package final class RemoteEventualStore: EventualStore {
     private let send: @Sendable ([UInt8]) -> Result<[UInt8], ClusterError>
     private let collections = Mutex<[EventualCollection]>([])
 
-    /// The collection of the last write since the last flush.
+    /// The collection that was written most recently, or nil if nothing has been written since the last flush.
     private let unflushed = Mutex<Int?>(nil)
 
     /// Creates the store.

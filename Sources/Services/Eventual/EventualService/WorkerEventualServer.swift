@@ -5,9 +5,10 @@ internal import FluentSyntax
 internal import Platform
 internal import Synchronization
 
-/// A server that gives worker processes access to the eventually consistent data of the process that started them.
+/// A server that gives worker processes access to their parent process's eventually consistent data.
 ///
-/// Each connection has a thread and one call at a time. A frame is four bytes of length and a call or a reply.
+/// Each connection has its own thread and handles one call at a time. A frame consists of a four-byte length followed
+/// by a call or a reply.
 package final class WorkerEventualServer: Sendable {
     private final class Connection: Sendable {
         let socket: StreamSocket
@@ -26,7 +27,7 @@ package final class WorkerEventualServer: Sendable {
 
     /// The maximum number of connections.
     ///
-    /// A further connection is closed immediately, and its call fails.
+    /// A connection beyond this limit is closed immediately, and its call fails.
     private static let connectionsLimit = 1_024
 
     private let listener: ParentSocket

@@ -8,7 +8,7 @@ package struct FailureText {
     private let source: SourceFile
     private let sight: RecordExcerpt
 
-    /// The known records whose values the aggregates of their keys rejected.
+    /// The records known to have emitted a value that their key's aggregate rejected.
     var misfits: [MisfitRecord] = []
 
     /// Creates a formatter.
@@ -67,7 +67,7 @@ package struct FailureText {
         return DiagnosticRenderer(source: self.source).text(diagnostic)
     }
 
-    /// Describes the first record, by file and offset, that gave the key a value of the wrong type.
+    /// Describes the first record, in file and offset order, that emitted a value of the wrong type for the given key.
     private func misfit(among group: RecordPlace, _ error: EvaluationError) -> String {
         guard case .typeMismatch = error.code else { return "" }
         let first = self.misfits.filter { $0.group == group }.min { left, right in
@@ -80,7 +80,7 @@ package struct FailureText {
         return "; \(first.value) was emitted for it by the record at \(place)" + (record.isEmpty ? "" : ": \(record)")
     }
 
-    /// Describes the position of a skipped record and the reason.
+    /// Describes the position of a skipped record and why it was skipped.
     static func text(of record: RejectedRecord, _ sight: RecordExcerpt = RecordExcerpt([])) -> String {
         let line = sight.line(of: record.place)
         return "\(self.text(of: record.place, line)): \(record.reason)" + (line.map { " (\($0.text))" } ?? "")

@@ -5,15 +5,15 @@ internal import Engine
 internal import JobPlan
 internal import WorkerService
 
-/// The source and sinks of a batch job, as the coordinating process uses them to list splits and to prepare, commit or
-/// abort output.
+/// A batch job's source and sinks, which the coordinating process uses to list splits and to prepare, commit or abort
+/// output.
 ///
-/// Each call returns the input that reports its result to ``BatchCoordinator``.
+/// Each operation returns its result as an input for ``BatchCoordinator``.
 struct JobEnds: Sendable {
     let job: CompiledJob
     let endpoints: WorkerEndpoints
 
-    /// The receiver of warnings that do not stop the job.
+    /// The callback that receives non-fatal warnings.
     let note: @Sendable (String) -> Void
 
     var sight: RecordExcerpt { RecordExcerpt([self.endpoints.source]) }
@@ -59,7 +59,7 @@ struct JobEnds: Sendable {
         }
     }
 
-    /// Commits the output of these attempts of the last stage, and the dead letters of all `outputs`.
+    /// Commits the output of the given last-stage attempts, and the dead letters of all `outputs`.
     func commitSinks(
         _ outputs: [SubtaskAttempt: SubtaskOutput],
         of attempts: [SubtaskAttempt]

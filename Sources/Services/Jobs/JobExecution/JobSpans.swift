@@ -2,7 +2,7 @@ internal import JobsCore
 internal import CoreTypes
 internal import Telemetry
 
-/// The trace spans of a batch job, which the coordinator's inputs and effects start and end.
+/// The trace spans of a batch job, which are started and ended in response to the coordinator's inputs and effects.
 struct JobSpans {
     private var job: OpenSpan?
 
@@ -19,7 +19,7 @@ struct JobSpans {
         self.effect = self.job?.begin("list input")
     }
 
-    /// Updates the spans for an input.
+    /// Updates the spans in response to a coordinator input.
     ///
     /// `worker` is the index of the process that runs the attempt, if there are several.
     mutating func note(_ input: BatchCoordinator.Input, worker: Int? = nil) {
@@ -73,7 +73,7 @@ struct JobSpans {
         self.workers.removeValue(forKey: worker)?.end(failure: how.map { "the process \($0)" })
     }
 
-    /// Ends the job's span and all that are still open.
+    /// Ends the job's span and all other spans that are still open.
     mutating func end(_ summary: JobSummary) {
         for span in self.subtasks.values { span.end(failure: "the job ended before the subtask") }
         self.subtasks = [:]

@@ -13,7 +13,7 @@ package struct JobSummary: Sendable {
     /// It includes the source line if one of the program's functions caused the failure.
     package let failure: String
 
-    /// Whether the job failed because the reader of its output exited, as `head` does.
+    /// Whether the job failed because the process reading its output exited early, as `head` does.
     package let isReaderGone: Bool
 
     /// A description of the input, such as file patterns.
@@ -26,7 +26,7 @@ package struct JobSummary: Sendable {
     package let inputBytes: Int64
     package let inputRecords: Int64
 
-    /// The number of pairs that the map emitted.
+    /// The number of key-value pairs that the map function emitted.
     package let mappedPairs: Int64
 
     /// The number of rows that went through the shuffle, which is lower than the number of pairs if they were combined
@@ -37,20 +37,20 @@ package struct JobSummary: Sendable {
     package let outputRecords: Int64
     package let outputBytes: Int64
 
-    /// The size of the sorted runs that did not fit in memory.
+    /// The total size of the sorted runs that were spilled to disk.
     ///
-    /// `spilledRuns` is their number.
+    /// `spilledRuns` is the number of those runs.
     package let spilledBytes: Int64
     package let spilledRuns: Int64
 
-    /// The number of records skipped under the policies `skip` and `dead-message`.
+    /// The number of records skipped under the error policies `skip` and `dead-letter`.
     ///
-    /// `rejectedExamples` has the position and reason of the first five.
+    /// `rejectedExamples` holds the position and reason of the first five.
     package let rejectedRecords: Int64
     package let rejectedExamples: [String]
     package let elapsed: Duration
 
-    /// The additional metrics of a stream.
+    /// The stream-specific metrics, or nil for a batch job.
     package var stream: StreamMetrics?
 
     package init(
@@ -122,12 +122,12 @@ package struct JobSnapshot: Sendable {
     /// The status of a batch job that runs on worker processes, or nil for other jobs.
     package var batch: BatchStatus?
 
-    /// The additional metrics of a stream.
+    /// The stream-specific metrics, or nil for a batch job.
     package var stream: StreamMetrics?
 }
 
 extension JobSnapshot {
-    /// Creates a snapshot of a job that runs elsewhere, whose metrics arrive only when it ends.
+    /// Creates a snapshot of a job that runs in another process and reports its metrics only when it ends.
     package init(id: JobID, name: String, state: JobState, elapsed: Duration) {
         self.init(
             id: id,

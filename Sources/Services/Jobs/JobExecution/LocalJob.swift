@@ -9,7 +9,7 @@ internal import Synchronization
 package import Telemetry
 package import WorkerService
 
-/// One job that runs in this process, driven by the decisions of ``BatchCoordinator``.
+/// A batch job that runs in this process, driven by the decisions of ``BatchCoordinator``.
 ///
 /// Isolation: ``run()`` blocks the calling thread and is called once. Everything else may be called from any thread.
 package final class LocalJob: Sendable {
@@ -116,9 +116,11 @@ package final class LocalJob: Sendable {
         }
     }
 
-    /// Starts the worker for the first attempt, which creates all subtasks together.
+    /// Starts the worker when the first attempt starts.
     ///
-    /// A worker that was cancelled before it starts ends them immediately.
+    /// The worker creates all subtasks together.
+    ///
+    /// If it was cancelled before it started, it ends them immediately.
     private func startWorker() {
         let worker = self.state.withLock { state -> Worker? in
             defer { state.hasStarted = true }
@@ -131,7 +133,9 @@ package final class LocalJob: Sendable {
         }
     }
 
-    /// Fails every subtask for the same reason, after no thread could be started.
+    /// Fails every subtask with the given message.
+    ///
+    /// This is used when no thread could be started.
     private func failSubtasks(_ message: String) {
         for stage in self.job.graph.stages {
             for index in 0..<stage.parallelism {
@@ -171,9 +175,9 @@ package final class LocalJob: Sendable {
 }
 
 extension LocalJob: WorkerReport {
-    /// Steps the coordinator.
+    /// Applies an input to the coordinator.
     ///
-    /// Effects on subtasks are dispatched immediately, and the rest are left to the job's thread.
+    /// Effects on subtasks are dispatched immediately, and the rest are deferred to the job's thread.
     package func report(_ input: BatchCoordinator.Input) {
         var starts = false
         var cancels = false

@@ -2,7 +2,9 @@ package import ConnectorKit
 internal import CoreTypes
 internal import Engine
 
-/// A lookup of a record's line number and text, which rereads the file only when a message needs them.
+/// A lookup that finds a record's line number and text for an error message.
+///
+/// It rereads the input file only on demand.
 package struct RecordExcerpt: Sendable {
     /// The sources that the records were read from, or none if they cannot be reread.
     private let sources: [any Source]
@@ -10,12 +12,12 @@ package struct RecordExcerpt: Sendable {
     /// The maximum number of bytes to read in order to count lines.
     private static let byteLimit: Int64 = 64 << 30
 
-    /// The maximum number of characters shown of a record.
+    /// The maximum number of characters to show from a record.
     private static let textLimit = 120
 
-    /// Creates a lookup.
+    /// Creates a lookup for records from the given sources.
     ///
-    /// If any source is a topic, none is reread, because the records of topics have no lines.
+    /// The records of a topic have no line numbers, so the lookup is disabled if any source is a topic.
     package init(_ sources: [any Source]) {
         self.sources = sources.contains { $0 is any StreamSource } ? [] : sources
     }

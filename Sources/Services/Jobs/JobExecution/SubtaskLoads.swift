@@ -20,7 +20,7 @@ struct SubtaskLoads {
         self.newest = Moment(milliseconds: milliseconds, busyNanoseconds: busyNanoseconds())
     }
 
-    /// Returns the percentage of the last period for which a subtask was busy.
+    /// Returns the percentage of the last sampling period during which the given subtask was busy.
     func percent(of subtask: Int) -> Int64 {
         let time = (self.newest.milliseconds - self.before.milliseconds) * 1_000_000
         guard time > 0, self.newest.busyNanoseconds.indices.contains(subtask) else { return 0 }

@@ -5,16 +5,16 @@ internal import WireFormat
 /// The links that carry message batches from one node to the others in order, at most once, and with backpressure.
 ///
 /// Connections between nodes drop data when their buffers are full or when they break, so frames are numbered and
-/// resent until they are acknowledged. Each end of a link has a *token*, and creates a new one whenever it has no state
-/// for the other end. A frame is valid only for the token that it names, so a restarted node accepts nothing that its
-/// previous incarnation may have accepted.
+/// resent until they are acknowledged. Each end of a link is identified by a *token*, and creates a new token whenever
+/// it has no state for the other end. A frame is valid only for the token that it names, so a restarted node accepts
+/// nothing that its previous incarnation may have accepted.
 package struct ActorLinks: Sendable {
     package enum Input: Sendable {
         case send([UInt8], to: UInt32)
 
         /// A frame has arrived.
         ///
-        /// `hasCapacity` is false if this node cannot accept messages now, in which case they are resent.
+        /// `hasCapacity` is false if this node cannot accept messages now, in which case the sender retransmits them.
         case received(ActorFrame, from: UInt32, hasCapacity: Bool)
 
         /// The other nodes that are up.
@@ -28,7 +28,7 @@ package struct ActorLinks: Sendable {
         case transmit(ActorFrame, to: UInt32)
         case deliver([UInt8])
 
-        /// A node has restarted or had declared this node lost.
+        /// The given node has restarted, or had declared this node lost.
         ///
         /// Its actors are lost, and messages sent to it may be lost too.
         case lost(UInt32)
@@ -50,13 +50,13 @@ package struct ActorLinks: Sendable {
         var sentCount = 0
         var sentBytes = 0
 
-        /// The number of the last frame that the other end has acknowledged.
+        /// The sequence number of the last frame that the other end has acknowledged.
         ///
-        /// `taken` is the last that this end has accepted.
+        /// `taken` is the sequence number of the last frame that this end has accepted.
         var confirmed: UInt64 = 0
         var taken: UInt64 = 0
 
-        /// The bytes received since this end last sent an acknowledgement.
+        /// The number of bytes received since this end last sent an acknowledgement.
         var unconfirmedBytes = 0
 
         /// The number of ticks since the last acknowledgement.
@@ -65,9 +65,9 @@ package struct ActorLinks: Sendable {
 
     package static let tickMilliseconds: Int64 = 50
 
-    /// The maximum bytes in flight on a link.
+    /// The maximum number of bytes in flight on a link.
     ///
-    /// Raft heartbeats have to queue after them.
+    /// The limit bounds the delay of Raft heartbeats, which queue behind this data.
     private static let windowBytes = 2 << 20
 
     /// The number of ticks without progress after which all unacknowledged batches are resent.
@@ -198,7 +198,7 @@ package struct ActorLinks: Sendable {
 
     /// Sends a frame.
     ///
-    /// Every frame acknowledges what this end has accepted.
+    /// Every frame also acknowledges the frames that this end has accepted.
     private mutating func confirm(_ link: inout Link, to node: UInt32, number: UInt64 = 0, _ batch: [UInt8] = []) {
         link.unconfirmedBytes = 0
         let frame = ActorFrame(
@@ -233,7 +233,8 @@ package struct ActorFrame: Hashable, Sendable {
 
     /// Encodes the frame.
     ///
-    /// `typeCount` is the number of types that the sender knows, and a node that knows fewer accepts no messages yet.
+    /// `typeCount` is the number of actor types that the sender knows. A node that knows fewer does not accept messages
+    /// yet.
     package func encoded(for program: String, typeCount: Int) -> [UInt8] {
         var writer = MessageWriter(capacity: 64 + program.utf8.count + self.batch.count)
         writer.write(Self.form)

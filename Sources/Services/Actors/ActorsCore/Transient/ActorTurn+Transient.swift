@@ -4,11 +4,14 @@ package import Engine
 
 /// The handling of a transient actor's mailbox in the log, which holds messages from clients and durable actors.
 extension ActorTurn {
-    /// Whether the turn only removes messages from the log and forwards them after it commits, which gives at-most-once
-    /// delivery.
+    /// Whether the turn only dequeues messages from the log and forwards them to a transient actor after it commits.
+    ///
+    /// This gives at-most-once delivery.
     package var isPassing: Bool { !self.types[self.type].isDurable }
 
-    /// Adds a message to the forwarded batch, or returns false if ``take(_:by:at:)`` must handle it.
+    /// Adds a message to the batch to be forwarded.
+    ///
+    /// Returns false if ``take(_:by:at:)`` must handle the message instead.
     package mutating func pass(_ item: QueueItem, by maker: FailureNotice.Maker) -> Bool {
         guard self.isPassing, let message = try? MailboxMessage(item.content) else { return false }
         var failureNotice: UInt64?
@@ -49,21 +52,21 @@ extension ActorTurn {
 
 /// A command, stored as a row, to restart all transient actors of a type.
 ///
-/// The log does not know these actors, so their nodes watch the log for such rows.
+/// The log has no record of these actors, so the nodes that host them watch the log for such rows.
 package struct RestartCommand: Hashable, Sendable {
     package let type: String
 
     /// The actor that failed, which has already been restarted.
     package let exception: ActorAddress?
 
-    /// The lifetime of the row.
+    /// The time to live of the command's row.
     ///
-    /// Nodes that lag further behind have lost their actors anyway.
+    /// A node that lags by more than this has lost its actors anyway.
     private static let milliseconds: Int64 = 60_000
 
-    /// Returns the operation that stores a command.
+    /// Returns the operation that stores a restart command.
     ///
-    /// It shares the key space of supervisors, whose names contain no zero byte.
+    /// Commands share the supervisors' key space, and cannot collide because supervisor names contain no zero byte.
     static func operation(for type: String, after failed: ActorAddress) -> DataTransaction.Operation? {
         RestartHistory.key(of: "\0" + type, in: failed.program).map {
             .set($0, failed.encoding, milliseconds: self.milliseconds)

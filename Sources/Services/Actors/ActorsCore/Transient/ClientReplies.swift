@@ -2,7 +2,9 @@ package import Engine
 
 /// The pending requests of the in-process client, and the replies that it has not collected.
 package struct ClientReplies: Sendable {
-    /// The newest request, kept apart to avoid hashing, because most clients wait for a reply before they send the next
+    /// The most recent request.
+    ///
+    /// It is stored separately to avoid hashing, because most clients wait for a reply before they send the next
     /// request.
     private var newest: (request: ActorRequest, reply: ActorReply?)?
     private var older: [ActorRequest: ActorReply?] = [:]

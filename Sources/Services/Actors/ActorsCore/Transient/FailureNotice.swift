@@ -2,13 +2,12 @@ package import DataCore
 package import Engine
 internal import WireFormat
 
-/// A failure notice, delivered to a client or durable actor if the node of the transient actor that it calls or watches
-/// is lost.
+/// A notice that informs a client or durable actor that a transient actor it called or watches was lost with its node.
 ///
-/// The notice is a row. It is written by the transaction that removes the message from the log, and deleted together
-/// with the reply or the notification.
+/// The notice is stored as a row. The transaction that dequeues the message from the log writes the row, and the one
+/// that delivers the reply or notification deletes it.
 package struct FailureNotice: Hashable, Sendable {
-    /// The node, incarnation and turn that removed the message from the log.
+    /// The identity of the node, incarnation and turn that dequeued the message from the log.
     package struct Maker: Hashable, Sendable {
         package let node: UInt32
 
@@ -57,9 +56,9 @@ package struct FailureNotice: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Returns transactions that deliver a batch of due notices, usually those whose node is gone.
+    /// Returns transactions that deliver a batch of due notices, usually those whose node has been lost.
     ///
-    /// Each notice is delivered once, however many nodes try.
+    /// Each notice is delivered only once, even if several nodes try to deliver it.
     package static func executions(
         of program: String,
         in store: DataStore,

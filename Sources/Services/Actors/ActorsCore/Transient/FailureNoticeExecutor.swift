@@ -8,10 +8,12 @@ package struct FailureNoticeExecutor: Sendable {
     private var homes: TransientPlacement?
     private var turnCount: UInt64 = 0
 
-    /// This node's turns whose outcome is unknown, and whose messages therefore reached no actor.
+    /// This node's turns whose commit outcome is unknown.
+    ///
+    /// Their messages were not delivered to any actor.
     private var doubts: [UInt64] = []
 
-    /// The keys of this node's notices whose actors are gone.
+    /// The keys of this node's failure notices for actors that no longer exist.
     ///
     /// There is at most one for each watcher of those actors.
     private var due: Set<DataKey> = []
@@ -22,7 +24,8 @@ package struct FailureNoticeExecutor: Sendable {
 
     /// The number of scans after each event.
     ///
-    /// A lost node's transactions may commit late, and those that deliver notices may be lost.
+    /// Several are needed because a lost node's transactions may commit late, and the transactions that deliver notices
+    /// may be lost.
     private static let scanCount = 10
     private static let scanIntervalMilliseconds: Int64 = 1_000
     private static let doubtsLimit = 8_192
@@ -32,7 +35,7 @@ package struct FailureNoticeExecutor: Sendable {
     /// `incarnation` is a random incarnation number.
     package init(program: String, incarnation: UInt64) { (self.program, self.incarnation) = (program, incarnation) }
 
-    /// Returns the identity of the next turn that removes messages from the log.
+    /// Returns the identity of the next turn that dequeues messages from the log.
     package mutating func makeMaker() -> FailureNotice.Maker {
         self.turnCount += 1
         return FailureNotice.Maker(node: self.homes?.itself ?? 0, incarnation: self.incarnation, turn: self.turnCount)

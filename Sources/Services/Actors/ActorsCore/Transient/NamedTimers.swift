@@ -3,16 +3,19 @@ internal import HeapModule
 
 /// The named timers of a shard's transient actors.
 ///
-/// A timer stays here after it has fired, until its actor receives it, so that it can still be replaced or cancelled.
+/// A timer that has fired is retained until its actor receives the message, so that it can still be replaced or
+/// cancelled.
 struct NamedTimers {
-    /// A timer that moves to another node with its actor.
+    /// A timer in the form in which it migrates to another node with its actor.
     struct Portable: Hashable, Sendable {
         let name: [UInt8]
         let content: [UInt8]
         let remainingMilliseconds: Int64
     }
 
-    /// A queue entry, which is obsolete if the timer with that name has a different number.
+    /// An entry in the timer queue.
+    ///
+    /// It is obsolete if the timer with the same name now has a different number.
     struct Alarm: Comparable {
         let time: Int64
         let number: Int64
@@ -33,13 +36,15 @@ struct NamedTimers {
     private var count = 0
     private(set) var byteCount = 0
 
-    /// The memory that a timer uses in addition to its name and its message.
+    /// The memory overhead of a timer in bytes, excluding its name and message.
     private static let overheadBytes = 384
 
-    /// Obsolete alarms are removed when they outnumber the timers by this many.
+    /// The slack in the number of obsolete alarms.
+    ///
+    /// They are purged once they outnumber the timers by more than this.
     private static let obsoleteLimit = 64
 
-    /// The time of the next timer that has not fired.
+    /// The due time of the next timer that has not fired.
     var next: Int64? { self.alarms.min?.time }
 
     /// Sets or replaces a timer; `number` must be unique.
@@ -77,14 +82,15 @@ struct NamedTimers {
         return self.alarms.popMin()
     }
 
-    /// Returns the message of a timer that has fired, or nil if the timer has been replaced or cancelled since.
+    /// Returns the message of a timer that has fired, or nil if the timer has since been replaced or cancelled.
     func content(of name: [UInt8], number: Int64, of actor: TransientID) -> [UInt8]? {
         self.timers[actor]?[name].flatMap { $0.number == number ? $0.content : nil }
     }
 
     private func isCurrent(_ alarm: Alarm) -> Bool { self.timers[alarm.actor]?[alarm.name]?.number == alarm.number }
 
-    /// Removes obsolete alarms from the front of the queue, because a program does not end while a shard has an alarm.
+    /// Removes obsolete alarms from the front of the queue, because any remaining alarm would prevent the program from
+    /// ending.
     private mutating func dropObsoleteAlarms() {
         if self.alarms.count > 2 * self.count + Self.obsoleteLimit {
             self.alarms = Heap(self.alarms.unordered.filter(self.isCurrent))

@@ -9,12 +9,13 @@ internal import Engine
 final class Resident {
     /// The reason why an actor's messages are blocked.
     enum Hold {
-        /// The actor is not here but may arrive soon, because messages can overtake its spawn, its state or its
-        /// assignment to this node.
+        /// The actor is not on this node but may arrive soon.
+        ///
+        /// Messages can overtake its spawn request, its migrated state or its assignment to this node.
         case expected(until: Int64)
         indirect case waiting(Waiting)
 
-        /// The actor's clause has failed, and its supervisor is deciding.
+        /// The actor's clause has failed, and the actor is waiting for its supervisor's decision.
         indirect case judged(Judgement)
     }
 
@@ -40,7 +41,8 @@ final class Resident {
         /// The receiver of the request, if it is a transient actor.
         var receiver: TransientID?
 
-        /// The time at which the wait for a reply started, or nil when waiting for the log, which always responds.
+        /// The time when the clause started to wait for a reply, or nil if it is waiting for the log, which always
+        /// responds.
         var since: Int64?
 
         /// The time of the next deadlock check or of the timeout.
@@ -75,15 +77,15 @@ final class Resident {
     /// The number of messages at the front of the backlog that were forwarded by the actor's previous node.
     var passedOnCount = 0
 
-    /// The replies in the backlog that the clause may still wait for, by request number.
+    /// The replies in the backlog that the clause may still await, by request number.
     ///
-    /// `taken` has those that it has consumed.
+    /// `taken` holds the request numbers of the replies that the clause has consumed.
     var early: [Int64: [UInt8]] = [:]
     var taken: Set<Int64> = []
 
-    /// The requests in the backlog.
+    /// The numbers of the requests in the backlog.
     ///
-    /// `withdrawn` has those whose callers no longer wait.
+    /// `withdrawn` holds those whose callers are no longer waiting.
     var asked: Set<Int64> = []
     var withdrawn: Set<Int64> = []
 

@@ -1,10 +1,10 @@
 internal import DequeModule
 package import Engine
 
-/// A scheduler that decides which shard of a program runs the next round, and queues the input of shards until then.
+/// A scheduler that decides which of a program's shards runs next, and queues each shard's input until it runs.
 ///
-/// Shards are not bound to threads. A thread that has written to an idle shard runs it next, which avoids waking
-/// another thread.
+/// Shards are not bound to threads. A thread that has written to an idle shard runs that shard next, which avoids
+/// waking another thread.
 package struct ShardSchedule: Sendable {
     /// A shard and its input, held exclusively by one thread until ``end(_:_:)``.
     package struct Round: Sendable {
@@ -32,9 +32,9 @@ package struct ShardSchedule: Sendable {
         var status = Status()
         var isTaken = false
 
-        /// The number of rounds so far.
+        /// The number of rounds that the shard has started.
         ///
-        /// `takenBatches` has the batches of the round in progress.
+        /// `takenBatches` holds the batches of the round in progress.
         var roundCount = 0
         var takenBatches: [[UInt8]] = []
 
@@ -48,7 +48,7 @@ package struct ShardSchedule: Sendable {
 
     /// The tasks that have not started.
     ///
-    /// The next round of any shard takes them, so a long clause delays none of them.
+    /// Whichever shard runs next picks them up, so a long clause on one shard does not delay them.
     private var newTasks = Deque<TaskRequest>()
 
     /// Whether the shards know which nodes host the actors.
@@ -57,13 +57,15 @@ package struct ShardSchedule: Sendable {
     private var knowsHomes = false
     private static let tasksPerRound = 32
 
-    /// The index at which the search for a free shard starts, which rotates for fairness.
+    /// The index at which the search for a runnable shard starts.
+    ///
+    /// It rotates for fairness.
     private var next = 0
     package private(set) var takenCount = 0
 
-    /// The size of the messages that wait for a round.
+    /// The total size of the messages that are waiting for their shard to run.
     ///
-    /// `heldBytes` is the size of those that are blocked by a waiting clause.
+    /// `heldBytes` is the total size of those that are blocked by a waiting clause.
     private var queuedBytes = 0
     private var heldBytes = 0
     package private(set) var roundCount: UInt64 = 0
@@ -89,12 +91,13 @@ package struct ShardSchedule: Sendable {
 
     package var waitingBytes: Int { self.queuedBytes + self.heldBytes }
 
-    /// Whether the top level must wait, to leave capacity for the messages that actors send.
+    /// Whether the program's top level must wait before sending more, to leave capacity for the messages that actors
+    /// send.
     package var isCrowded: Bool { self.waitingBytes > Self.crowdBytes }
 
-    /// Whether messages from the log and from other nodes are accepted.
+    /// Whether there is capacity for messages from the log and from other nodes.
     ///
-    /// These include replies, which shorten backlogs.
+    /// These messages include replies, which help to drain backlogs.
     package var hasCapacity: Bool {
         self.queuedBytes <= Self.crowdBytes && self.waitingBytes <= ActorLimits.waitingBytes
     }
@@ -110,7 +113,9 @@ package struct ShardSchedule: Sendable {
         }
     }
 
-    /// Adds a message from the top level, or returns false if the top level must wait.
+    /// Enqueues a message from the program's top level.
+    ///
+    /// Returns false if the sender must wait.
     package mutating func offer(_ row: Bytes, to shard: Int) -> Bool {
         guard !self.isCrowded else { return false }
         self.queuedBytes += row.count
@@ -123,8 +128,8 @@ package struct ShardSchedule: Sendable {
         return true
     }
 
-    /// Returns the batches that a shard has not seen after `roundCount` rounds, including those of a round that was
-    /// taken but has not started.
+    /// Returns the batches that a shard has not processed in its first `roundCount` rounds, including those of a round
+    /// that a thread has claimed but not started.
     package func batches(of shard: Int, after roundCount: Int) -> [[UInt8]] {
         (self.shards[shard].roundCount > roundCount ? self.shards[shard].takenBatches : []) + self.shards[shard].batches
     }
@@ -146,16 +151,16 @@ package struct ShardSchedule: Sendable {
     /// Removes the tasks that have not started.
     package mutating func takeNewTasks() -> [TaskRequest] { Array(exchange(&self.newTasks, with: [])) }
 
-    /// Makes the shards whose deadline has passed runnable.
+    /// Marks each shard whose deadline has passed as runnable.
     package mutating func pass(to now: Int64) {
         for shard in self.shards.indices where self.shards[shard].status.deadline.map({ $0 <= now }) == true {
             (self.shards[shard].status.hasWork, self.shards[shard].status.deadline) = (true, nil)
         }
     }
 
-    /// Takes the next runnable shard.
+    /// Claims the next runnable shard.
     ///
-    /// If `isBrief` is true, the calling thread has other work and takes only a shard that has nothing but new
+    /// If `isBrief` is true, the calling thread has other work to do, and claims only a shard whose sole work is new
     /// messages.
     package mutating func take(isBrief: Bool) -> Round? {
         for offset in self.shards.indices {

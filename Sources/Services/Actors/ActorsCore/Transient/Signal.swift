@@ -13,16 +13,17 @@ package enum Signal: Hashable, Sendable {
 
     /// A deadlock probe.
     ///
-    /// Each actor in `path` waits for the next and the last waits for the receiver. The first sent the given request.
+    /// Each actor in `path` waits for the next one, and the last waits for the probe's receiver. The first actor sent
+    /// the given request.
     case probe(request: Int64, path: [TransientID])
 
-    /// The caller of this request no longer waits for a reply.
+    /// The sender of the given request is no longer waiting for a reply.
     case withdrawal(request: Int64)
 
-    /// A message forwarded by the node that the receiver is leaving.
+    /// A message forwarded by the node from which the receiver is migrating.
     case passedOn([UInt8], isSignal: Bool)
 
-    /// The migrating receiver itself, which follows its forwarded messages.
+    /// The state of the migrating receiver, which is sent after its forwarded messages.
     case arrival(MigrationState)
 
     /// A named timer of the receiver has fired.
@@ -45,9 +46,9 @@ package enum Signal: Hashable, Sendable {
         static let timer: UInt8 = 6
     }
 
-    /// Encodes the signal for a receiver.
+    /// Encodes the signal as a message to the given receiver.
     ///
-    /// Messages without an envelope stay plain and take the fast path.
+    /// A message without an envelope is left unwrapped and takes the fast path.
     package func message(to receiver: TransientID) -> TransientMessage {
         var writer = MessageWriter()
         switch self {
@@ -92,7 +93,7 @@ package enum Signal: Hashable, Sendable {
         return TransientMessage(to: receiver, writer.bytes, isSignal: true)
     }
 
-    /// Decodes a signal, or returns nil if it is malformed or names a type beyond `typeCount`.
+    /// Decodes a signal, or returns nil if it is malformed or refers to an actor type index of `typeCount` or more.
     package init?(_ message: TransientMessage, typeCount: Int) {
         guard message.isSignal else {
             self = .message(.message(message.content))

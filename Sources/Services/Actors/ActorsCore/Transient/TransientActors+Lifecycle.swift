@@ -5,7 +5,7 @@ internal import FluentSyntax
 
 /// The lifecycle of transient actors, which covers starting, watching, failing and ending.
 extension TransientActors {
-    /// The time for which messages wait for an actor that should be on this node.
+    /// The grace period during which messages are held for an actor that is expected on this node.
     ///
     /// Nodes normally learn of changes much sooner.
     private static var graceMilliseconds: Int64 { 1_000 }
@@ -16,8 +16,9 @@ extension TransientActors {
 
     // MARK: Starting
 
-    /// Handles a message for an absent actor by starting the actor, holding the message until it arrives, or rejecting
-    /// the message.
+    /// Handles a message for an actor that is not on this node.
+    ///
+    /// It starts the actor, holds the message until the actor arrives, or rejects the message.
     ///
     /// - Returns: Whether the actor now exists.
     mutating func admit(_ actor: TransientID, for signal: Signal) -> Bool {
@@ -147,9 +148,9 @@ extension TransientActors {
 
     // MARK: Ending
 
-    /// Ends an actor.
+    /// Terminates an actor.
     ///
-    /// Its remaining messages are rejected, or start a new actor with the same key.
+    /// Its remaining messages are either rejected or start a new actor with the same key.
     mutating func end(_ actor: TransientID, _ reason: String) {
         self.shard.remove(actor)
         self.remember(ended: actor)
@@ -197,7 +198,9 @@ extension TransientActors {
         self.settle(actor)
     }
 
-    /// Runs the supervisors in the same way as for durable actors, so that the log counts restarts across all nodes.
+    /// Runs the supervisors of a failed actor.
+    ///
+    /// They run as they do for durable actors, so that the log counts restarts across all nodes.
     mutating func judge(_ actor: TransientID, _ resident: Resident, _ judgement: Resident.Judgement) {
         guard judgement.verdict == nil, let state = self.shard.state(of: actor) else { return }
         var record = ActorRecord(version: self.types[actor.type].version, state: state)
@@ -215,7 +218,7 @@ extension TransientActors {
         self.effects.append(.commit(ticket: ticket, turn.transaction()))
     }
 
-    /// Applies the supervisor's verdict, or asks for a new one if the data on which it was based has changed.
+    /// Applies the supervisor's verdict, or requests a new verdict if the data it was based on has changed.
     mutating func enforce(
         _ judgement: Resident.Judgement,
         on actor: TransientID,

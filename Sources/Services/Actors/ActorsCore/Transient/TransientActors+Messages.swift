@@ -5,7 +5,7 @@ package import Engine
 internal import FluentSyntax
 internal import HeapModule
 
-/// The delivery of messages that the shard does not deliver itself, and the effects of clauses.
+/// The delivery of messages that bypass the shard's fast path, and the handling of clause effects.
 extension TransientActors {
     package mutating func deliver(_ message: TransientMessage) {
         let actor = message.receiver
@@ -178,8 +178,8 @@ extension TransientActors {
         self.address(of: actor).dataKey.flatMap { DataKey(ActorAddress.copySpace(of: self.program), $0.key) }
     }
 
-    /// Reports a consumed message's failure to the caller, or keeps the message as a dead letter if no caller waits for
-    /// a reply.
+    /// Reports a consumed message's failure to the caller, or stores the message as a dead letter if no caller is
+    /// waiting for a reply.
     mutating func refuse(_ delivery: Resident.Delivery, to actor: TransientID, _ reason: String) {
         let address = self.address(of: actor)
         let content = NumberedReply(delivery.content)?.message ?? delivery.content
@@ -230,7 +230,7 @@ extension TransientActors {
         }
     }
 
-    /// The memory that a timer uses in addition to its message.
+    /// The memory overhead of a timer in bytes, excluding its message.
     private static var timerOverheadBytes: Int { 256 }
 
     /// The maximum number of timers fired in one round.

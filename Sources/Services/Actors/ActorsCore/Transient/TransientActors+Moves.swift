@@ -3,7 +3,7 @@ internal import DequeModule
 internal import Engine
 internal import FluentSyntax
 
-/// The data that a migrating actor takes to another node, apart from its messages.
+/// The data that is transferred when an actor migrates to another node, apart from its messages.
 package struct MigrationState: Hashable, Sendable {
     let state: [UInt8]
     var first: [UInt8]?
@@ -20,12 +20,12 @@ struct Removals {
     /// The time until which actors may still arrive from their former nodes.
     var end = Int64.min
 
-    /// The time until which messages for keys that have left this node are treated as late rather than early.
+    /// The time until which messages for keys that have moved off this node are treated as late rather than early.
     var lateEnd = Int64.min
 
-    /// The actors that have stopped on this node.
+    /// The migrating actors that have stopped on this node and have not been sent yet.
     ///
-    /// `departure` is the time at which they are sent.
+    /// `departure` is the time when they will be sent to their new nodes.
     var leaving: [(actor: TransientID, migration: MigrationState)] = []
     var departure: Int64?
 }
@@ -37,10 +37,11 @@ struct Removals {
 /// It sends the state last. The new node holds all messages until the state arrives, and delivers the forwarded ones
 /// first.
 extension TransientActors {
-    /// The time for which the old node waits for messages from senders that have not seen the change.
+    /// How long the old node waits for messages from senders that have not yet learned of an ownership change.
     package static var lingerMilliseconds: Int64 { 300 }
 
-    /// The time for which the new node waits for a state, measured from the change or from the last state that arrived.
+    /// How long the new node waits for a migrating actor's state, measured from the ownership change or from the most
+    /// recent arrival of a state.
     package static var arrivalMilliseconds: Int64 { 1_500 }
     private static var formerHomesLimit: Int { 8 }
     private static var movedReason: String { "the actor has moved to another node" }
@@ -65,7 +66,8 @@ extension TransientActors {
                 types[actor.type].placement != .anywhere
             else { continue }
             if !self.isOwn(actor) {
-                // If the key returned, these messages would be older than some that were already handled.
+                // If the key moved back to this node, these messages would be older than some that were already
+                // handled.
                 if before.node(of: actor, types) == homes.itself { self.giveUp(on: actor, resident) }
             } else if self.shard.state(of: actor) != nil || !self.mayArrive(actor) {
                 self.release(actor, resident)
@@ -89,9 +91,9 @@ extension TransientActors {
         }
     }
 
-    /// Returns whether the actor's key has just left this node after a stable period here.
+    /// Returns whether the actor's key has just moved off this node after a period of stable ownership.
     ///
-    /// After two changes in quick succession, the order of the messages can no longer be determined.
+    /// After two ownership changes in quick succession, the order of the messages can no longer be determined.
     func isLeaving(_ actor: TransientID) -> Bool {
         guard self.moment.now < self.removals.lateEnd || self.removals.departure != nil else { return false }
         let nodes = self.formerNodes(of: actor)
@@ -145,11 +147,11 @@ extension TransientActors {
         self.effects.append(.write([.remove(failureNotice), .append(mailbox, message.encoded, milliseconds: 0)]))
     }
 
-    /// Sends the leaving actors to their new nodes when they are due.
+    /// Sends the migrating actors to their new nodes if their departure time has been reached.
     ///
-    /// If `isBusy` is true, they stay a little longer, because queued messages may be for them.
+    /// If `isBusy` is true, departure is postponed briefly, because queued messages may be addressed to them.
     ///
-    /// - Returns: Whether they were due.
+    /// - Returns: Whether the actors were sent.
     @discardableResult
     mutating func sendLeavingActors(isBusy: Bool = false) -> Bool {
         guard let time = self.removals.departure, time + (isBusy ? Self.lingerMilliseconds : 0) <= self.moment.now
@@ -183,7 +185,8 @@ extension TransientActors {
 
     /// Installs a migrated actor.
     ///
-    /// If the actor has already restarted here because its state was late, it keeps its current state.
+    /// If the migrated state arrived so late that the actor has already restarted on this node, the actor keeps its
+    /// current state.
     mutating func welcome(_ actor: TransientID, with migration: MigrationState) {
         self.removals.end = max(self.removals.end, self.moment.now + Self.arrivalMilliseconds)
         guard self.shard.state(of: actor) == nil, self.shard.hasCapacity, self.types[actor.type].placement != .anywhere,

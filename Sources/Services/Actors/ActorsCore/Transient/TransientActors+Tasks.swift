@@ -4,7 +4,9 @@ internal import DequeModule
 package import Engine
 internal import FluentSyntax
 
-/// An event for a shard's tasks, which a brief round may process.
+/// An event for a shard's tasks.
+///
+/// It may also be processed in a brief round, which runs on the caller's thread.
 package enum TaskEvent: Sendable {
     case start(TaskRequest)
     case completed(ticket: Int64, CallOutcome)
@@ -12,7 +14,7 @@ package enum TaskEvent: Sendable {
 
 /// The tasks of a shard that have started and not ended.
 struct TaskTable {
-    /// A task that has waited or was preempted.
+    /// A task that has been suspended, either to wait or because it was preempted.
     ///
     /// Isolation: its shard.
     final class Suspended {
@@ -49,7 +51,7 @@ struct TaskTable {
 ///
 /// New and woken tasks run first, and preempted tasks take turns at the end of each round.
 extension TransientActors {
-    /// The shortest time between two scans for expired deadlines.
+    /// The minimum interval between scans for expired deadlines.
     private static var scanMilliseconds: Int64 { 10 }
 
     mutating func take(_ event: TaskEvent) {
@@ -77,7 +79,9 @@ extension TransientActors {
         self.conclude(self.shard.resume(task: task.clause, with: nil), of: task.request, task)
     }
 
-    /// Wakes the task that waits for a ticket, or returns false if there is none.
+    /// Wakes the task that is waiting on the given ticket.
+    ///
+    /// Returns false if there is no such task.
     mutating func wakeTask(ticket: Int64, with event: ClauseEvent) -> Bool {
         guard let task = self.tasks.byTicket.removeValue(forKey: ticket) else { return false }
         task.ticket = nil
@@ -128,7 +132,7 @@ extension TransientActors {
         self.tasks.nextDeadline = next == .max ? nil : max(next, now + Self.scanMilliseconds)
     }
 
-    /// Ends all tasks, because the program stops.
+    /// Interrupts all tasks when the program stops.
     package mutating func interruptTasks() -> [Effect] {
         let all = exchange(&self.tasks, with: TaskTable()).all.values.sorted { $0.number < $1.number }
         return all.map { .finish($0.request.origin, self.shard.abandon(task: $0.clause, as: .interrupted)) }

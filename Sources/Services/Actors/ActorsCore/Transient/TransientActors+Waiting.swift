@@ -8,9 +8,9 @@ extension TransientActors {
     /// The timeout of `await`, which is needed because a reply may never arrive.
     package static var awaitMilliseconds: Int64 { 60_000 }
 
-    /// The wait after which an actor first checks for a deadlock.
+    /// How long an actor waits before it first checks for a deadlock.
     ///
-    /// It checks again each time that its wait has doubled.
+    /// It checks again each time its waiting time has doubled.
     private static var probeMilliseconds: Int64 { 100 }
 
     /// The minimum interval between scans of the waiting actors.
@@ -18,10 +18,12 @@ extension TransientActors {
 
     /// The maximum number of waiting actors on a node.
     ///
-    /// Each holds a virtual machine of tens of KiB.
+    /// Each holds a virtual machine that uses tens of KiB.
     private static var waitingLimit: Int { 20_000 }
 
-    /// The number by which consumed replies may outnumber the other messages in a backlog before they are purged.
+    /// The purge threshold for a backlog.
+    ///
+    /// Consumed replies are purged once they outnumber the other messages by more than this.
     private static var takenLimit: Int { 64 }
 
     mutating func suspend(
@@ -140,7 +142,7 @@ extension TransientActors {
         self.nextScan = min(self.nextScan ?? time, time)
     }
 
-    /// Handles the timeouts and deadlock checks of the waiting actors that are due.
+    /// Handles the timeouts and deadlock checks that are due for waiting actors.
     package mutating func checkWaitingActors() {
         let now = self.moment.now
         guard let time = self.nextScan, time <= now else { return }
@@ -196,12 +198,12 @@ extension TransientActors {
 
     // MARK: Deadlocks
 
-    /// Forwards a probe along the chain of waiting actors.
+    /// Forwards a deadlock probe along the chain of waiting actors.
     ///
     /// A probe that returns to its origin has found a deadlock.
     ///
     /// The cycle is broken at a request that has not been handled yet, so that the failure propagates back through the
-    /// others.
+    /// other actors.
     mutating func probe(_ actor: TransientID, _ request: Int64, _ path: [TransientID]) {
         guard let resident = self.residents[actor], case .waiting(let waiting) = resident.hold, waiting.event == nil,
             let receiver = waiting.receiver, path.count > 1 || resident.asked.contains(request)

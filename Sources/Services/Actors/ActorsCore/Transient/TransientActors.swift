@@ -18,15 +18,15 @@ package struct TransientActors: ~Copyable {
         /// A node's actors are lost or unreachable.
         case lost(node: UInt32)
 
-        /// The outcome of a transaction.
-        ///
-        /// If it is nil, `reason` explains why it is unknown.
+        /// The outcome of a transaction, or nil if the outcome is unknown, in which case `reason` explains why.
         case committed(ticket: Int64, DataOutcome?, reason: String)
         case restart(RestartCommand)
     }
 
     package enum Effect: Sendable {
-        /// A batch of messages for another shard or, in the next case, for another node.
+        /// A batch of messages for another shard.
+        ///
+        /// The `node` case is the same for another node.
         case shard(Int, [UInt8])
         case node(UInt32, [UInt8])
 
@@ -53,7 +53,9 @@ package struct TransientActors: ~Copyable {
         /// The monotonic time in milliseconds.
         let now: Int64
 
-        /// The newest log entry that this process has seen, by which dead letters are sorted.
+        /// The version of the last log entry that this process has received.
+        ///
+        /// It determines the order of dead letters.
         let version: UInt64
         let world: ClauseContext
 
@@ -74,7 +76,7 @@ package struct TransientActors: ~Copyable {
 
     var shard: ActorShard
 
-    /// The machine that computes initial states and runs supervisors.
+    /// The virtual machine that computes initial states and runs supervisors.
     var machine: ActorMachine
     var source: (any ActorSource)?
     var random: SplitMix64
@@ -86,9 +88,9 @@ package struct TransientActors: ~Copyable {
     /// The actors that can resume because their wait has ended or they have a backlog.
     var ready = Deque<TransientID>()
 
-    /// The actors that are expected to arrive or that wait for a reply.
+    /// The actors that are expected to arrive on this node or are waiting for a reply.
     ///
-    /// None is due before ``nextScan``.
+    /// None of them needs to be checked before ``nextScan``.
     var waitingActors: Set<TransientID> = []
     package internal(set) var nextScan: Int64?
     var waitingCount = 0
@@ -164,7 +166,7 @@ package struct TransientActors: ~Copyable {
         return min(named, self.timers.min?.time ?? named)
     }
 
-    /// The time at which the shard needs a round even if no input arrives.
+    /// The time when the shard must run again even if no input arrives.
     package var deadline: Int64? {
         let time = min(
             self.nextTimer ?? .max,
@@ -223,7 +225,7 @@ package struct TransientActors: ~Copyable {
             self.takeReplies()
             switch halt {
             case .empty:
-                // Leaving actors are sent after all messages that have arrived.
+                // Migrating actors are sent after all messages that have arrived.
                 guard !moment.world.isBrief, self.sendLeavingActors() else { return }
             case .busy:
                 if !moment.world.isBrief { self.sendLeavingActors(isBusy: true) }
@@ -287,7 +289,7 @@ package struct TransientActors: ~Copyable {
     /// ``deliver(_:)`` accepts them in any order.
     package mutating func takeMessages() -> [TransientMessage] { self.shard.takeMessages() }
 
-    /// Adds a batch for ``takeMessages()`` to return next.
+    /// Enqueues a batch of messages, which ``takeMessages()`` returns next.
     package mutating func add(_ batch: [UInt8]) { self.shard.add(batch) }
 
     /// Resumes all actors that are ready.

@@ -2,7 +2,9 @@ internal import DequeModule
 internal import Engine
 internal import WireFormat
 
-/// A report on transient actors, collected from their nodes because the log does not know them.
+/// A report on transient actors.
+///
+/// It is collected from the nodes that host them, because the log has no record of them.
 package struct TransientSurvey: Hashable, Sendable {
     /// The request that is sent to the nodes.
     package struct Request: Hashable, Sendable {
@@ -17,7 +19,9 @@ package struct TransientSurvey: Hashable, Sendable {
         /// The key of the only actor to list, if set.
         package var key: [UInt8]?
 
-        /// Whether to include states, which limits the number of actors listed.
+        /// Whether to include the actors' states.
+        ///
+        /// If so, fewer actors can be listed.
         package var showsStates: Bool
 
         package init(program: String?, type: String? = nil, key: [UInt8]? = nil, showsStates: Bool = false) {
@@ -42,7 +46,7 @@ package struct TransientSurvey: Hashable, Sendable {
     /// Whether all matching actors are listed.
     package private(set) var isComplete = true
 
-    /// The maximum total size of the keys and states that the shards of one node list.
+    /// The maximum total size of the keys and states that one node reports, across all of its shards.
     private static let bytesLimit = 16 << 20
     private static let shownLimit = 500
 
@@ -95,9 +99,9 @@ package struct TransientSurvey: Hashable, Sendable {
 }
 
 extension TransientActors {
-    /// Scans every actor and message of the shard.
+    /// Reports on the shard's actors by scanning every actor and message.
     ///
-    /// `coming` has the batches that the shard is about to receive.
+    /// `coming` holds the batches that the shard is about to receive.
     package func survey(_ request: TransientSurvey.Request, coming: [[UInt8]]) -> TransientSurvey {
         TransientSurvey(request, of: self, coming: coming)
     }

@@ -7,9 +7,9 @@ internal import Platform
 internal import WorkerService
 
 extension DistributedJobState {
-    /// Returns the metrics of each subtask's valid work, by stage.
+    /// Returns each subtask's metrics, by stage, excluding work that was lost or superseded.
     ///
-    /// Output reused from an earlier run is attributed to no subtask.
+    /// Output reused from an earlier run is not attributed to any subtask.
     func subtaskMetrics(_ parallelisms: [Int]) -> [[WorkMetrics]] {
         var found: [SubtaskID: [WorkMetrics]] = [:]
         for id in self.coordinator.outputIDs {
@@ -26,7 +26,7 @@ extension DistributedJobState {
 
     /// Samples the job's metrics.
     ///
-    /// It is called on every tick.
+    /// This method is called on every tick.
     mutating func sample(_ parallelisms: [Int], at milliseconds: Int64) {
         self.meter.take(self.totals, at: milliseconds)
         let busy = self.subtaskMetrics(parallelisms).flatMap { $0 }.map { $0.mapNanoseconds + $0.reduceNanoseconds }

@@ -64,7 +64,7 @@ extension DistributedJob {
 
     /// Stops a worker that is no longer usable.
     ///
-    /// Its work is treated as lost once it has exited.
+    /// Its work is treated as lost once the process has exited.
     private func drop(_ worker: WorkerID, because reason: String, cause: JobFailure.Cause = .transient) {
         let process = self.state.withLock { state in
             // If the worker has died, its exit status is more informative than this reason.
@@ -181,7 +181,9 @@ extension DistributedJobState {
 }
 
 extension DistributedJobState {
-    /// Registers output that a worker found from an earlier worker, possibly from another run of the job.
+    /// Registers stored output that a worker has found on disk.
+    ///
+    /// An earlier worker left that output, possibly in another run of the job.
     private mutating func find(_ found: [StoredOutput], on worker: WorkerID) {
         for stored in found { self.keep(stored, of: nil) }
         let before = self.coordinator.progress

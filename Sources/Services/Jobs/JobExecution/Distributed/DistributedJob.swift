@@ -10,7 +10,7 @@ internal import Synchronization
 package import Telemetry
 package import WorkerService
 
-/// One batch job that runs on worker processes, driven by the decisions of ``BatchCoordinator`` and ``WorkerFleet``.
+/// A batch job that runs on worker processes, driven by the decisions of ``BatchCoordinator`` and ``WorkerFleet``.
 ///
 /// This process lists the splits, assigns them, and commits what the workers wrote. It runs none of the job's
 /// functions. A lost worker is replaced, and its work restarts as a new attempt.
@@ -46,7 +46,7 @@ package final class DistributedJob: Sendable {
         /// It is called before output is made visible.
         package var mayCommit: @Sendable () -> Bool = { true }
 
-        /// The settings for how often the job restarts after a lost worker, and when it fails.
+        /// The restart policy, which determines how often the job restarts after losing a worker before it fails.
         package var coordination = CoordinationConfiguration()
 
         package init() {
@@ -164,9 +164,9 @@ package final class DistributedJob: Sendable {
 
     package func cancel() { self.step(.cancelRequested) }
 
-    /// Applies an input.
+    /// Applies an input to the coordinator.
     ///
-    /// Effects that may block are left to the job's own thread.
+    /// Effects that may block are deferred to the job's own thread.
     func step(_ input: BatchCoordinator.Input) {
         self.state.withLock { $0.step(input) }
         self.wakeup.signal()
@@ -212,8 +212,9 @@ package final class DistributedJob: Sendable {
         }
     }
 
-    /// Creates a shuffle directory that lasts only as long as this process, or returns an empty string if workers use
-    /// their own.
+    /// Creates a temporary directory for shuffle output, which lasts only as long as this process.
+    ///
+    /// Returns an empty string if the workers use their own directories.
     private func makeOutputDirectory() throws(EnvironmentError) -> String {
         guard let directory = self.settings.outputDirectory, self.job.graph.stages.count > 1 else { return "" }
         let space = LocalScratchSpace()

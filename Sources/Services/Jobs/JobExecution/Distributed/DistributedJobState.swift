@@ -5,7 +5,7 @@ internal import Engine
 internal import Environment
 internal import WorkerService
 
-/// The manager's side of the connections to its workers.
+/// The job manager's connections to its workers.
 protocol WorkerLinks: Sendable {
     func send(_ message: ManagerMessage, to worker: WorkerID)
 
@@ -39,16 +39,18 @@ struct DistributedJobState {
     /// The outputs of the attempts that are still valid.
     var outputs: [SubtaskAttempt: SubtaskOutput] = [:]
 
-    /// The metrics of work that is not part of stored output.
+    /// The metrics of work that has not produced stored output.
     ///
-    /// `outputMetrics` has the metrics of each stored output.
+    /// `outputMetrics` holds the metrics of each stored output.
     var metrics: [SubtaskAttempt: WorkMetrics] = [:]
     private(set) var outputMetrics: [ShuffleOutput.ID: WorkMetrics] = [:]
 
     /// The subtask that produced each stored output, as far as this run knows.
     private(set) var outputProducers: [ShuffleOutput.ID: SubtaskID] = [:]
 
-    /// The byte offset at which each split was last read, reported only by retried attempts.
+    /// The byte offset of the most recent read in each split.
+    ///
+    /// Only retried attempts report it.
     var offsets: [SplitID: Int64] = [:]
 
     /// The sinks that some workers should write to but cannot access.
@@ -68,7 +70,7 @@ struct DistributedJobState {
     /// The failure of each worker that has ended or was stopped for a permanent error.
     var verdicts: [WorkerID: JobFailure] = [:]
 
-    /// The reasons why workers were stopped to be restarted.
+    /// The reason why each worker was stopped, for workers that are to be restarted.
     var dropReasons: [WorkerID: String] = [:]
     private(set) var endedWorkers: Set<WorkerID> = []
     var spans = JobSpans()
@@ -134,9 +136,9 @@ struct DistributedJobState {
         self.metrics = self.metrics.filter { self.coordinator.mayContributeToResult($0.key) }
     }
 
-    /// Records output on a worker's disk.
+    /// Records that a worker has stored shuffle output on its disk.
     ///
-    /// `attempt` is the reader that just produced it, or nil if an earlier worker did.
+    /// `attempt` is the map attempt that just produced the output, or nil if an earlier worker produced it.
     mutating func keep(_ stored: StoredOutput, of attempt: SubtaskAttempt?) {
         self.outputMetrics[stored.output.id] = stored.metrics
         guard let attempt else { return }
@@ -144,7 +146,7 @@ struct DistributedJobState {
         self.metrics[attempt] = nil
     }
 
-    /// The total metrics of all valid work.
+    /// The total metrics of all work that has not been lost or superseded.
     var totals: WorkMetrics {
         WorkMetrics.sum(of: self.coordinator.outputIDs.compactMap { self.outputMetrics[$0] } + self.metrics.values)
     }
@@ -170,7 +172,9 @@ struct DistributedJobState {
         }
     }
 
-    /// Records that a worker has ended, with `failure` as the reason unless another one is already known.
+    /// Records that a worker has ended.
+    ///
+    /// `failure` becomes the reason unless one has already been recorded.
     mutating func lose(_ worker: WorkerID, _ failure: JobFailure) {
         guard self.endedWorkers.insert(worker).inserted else { return }
         if self.verdicts[worker] == nil { self.verdicts[worker] = failure }

@@ -3,12 +3,12 @@ internal import Engine
 internal import Synchronization
 internal import WorkerService
 
-/// A sink that writes the parts of workers that cannot reach the target, in addition to the parts that other workers
-/// write directly.
+/// A sink that writes output on behalf of workers that cannot reach the target, and commits it together with the parts
+/// that other workers write directly.
 ///
-/// If workers can write to the target in principle, relayed records are written immediately. If only this process can,
-/// they are kept on disk until the job commits. An irreversible target such as standard output thus receives only the
-/// records of successful attempts, exactly once.
+/// If the target supports writes from workers, relayed records are written immediately. If only this process can write
+/// to it, they are buffered on disk until the job commits. An irreversible target such as standard output thus receives
+/// only the records of successful attempts, exactly once.
 ///
 /// Isolation: any thread.
 final class GatheredSink: Sink {
@@ -41,9 +41,9 @@ final class GatheredSink: Sink {
         try self.target.makeWriter(partition: partition, attempt: attempt, contentType: contentType)
     }
 
-    /// Buffers or writes a chunk of a part's records.
+    /// Buffers or writes a chunk of records that a worker has relayed.
     ///
-    /// - Returns: Whether the worker would have written them itself if it could access the target.
+    /// - Returns: Whether the worker would have written the records itself if it could access the target.
     func take(_ piece: RelayedPiece) throws -> Bool {
         try self.parts.withLock { parts in
             let part = try parts[piece.token] ?? self.makePart(piece)
@@ -100,7 +100,8 @@ final class GatheredSink: Sink {
         try self.target.commit(committed)
     }
 
-    /// Finishes writing a part that a worker has sent, under the partition number with which it is committed.
+    /// Finishes writing a part that a worker has relayed, and returns it with the partition number under which it will
+    /// be committed.
     private func finish(_ part: SinkPart) throws(ConnectorError) -> SinkPart {
         let writer: any SinkWriter
         let known = self.parts.withLock { $0.removeValue(forKey: part.token).map { Taken(part: $0) } }

@@ -6,10 +6,10 @@ struct StageMeter {
     private var newest = (metrics: WorkMetrics.sum(of: []), milliseconds: Int64(0))
     private var before = (metrics: WorkMetrics.sum(of: []), milliseconds: Int64(0))
 
-    /// The samples over which rates are computed.
+    /// The samples from which rates are computed.
     ///
-    /// They span several periods, because blocks are counted whole and a slow map can spend longer than a period on
-    /// one.
+    /// They span several sampling periods, because input is counted in whole blocks and a slow map function can take
+    /// longer than one period to process a block.
     private var earlier = [(metrics: WorkMetrics.sum(of: []), milliseconds: Int64(0))]
 
     /// The minimum interval between samples.
@@ -36,7 +36,7 @@ struct StageMeter {
 
     /// Returns the status of each stage.
     ///
-    /// `parallelisms` has their subtask counts.
+    /// `parallelisms` holds the number of subtasks in each stage.
     func operators(_ metrics: WorkMetrics, of parallelisms: [Int]) -> [OperatorStatus] {
         let busy = [\WorkMetrics.mapNanoseconds, \.reduceNanoseconds].map { path in
             self.newest.metrics[keyPath: path] - self.before.metrics[keyPath: path]

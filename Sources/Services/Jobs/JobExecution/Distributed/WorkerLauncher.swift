@@ -6,7 +6,7 @@ package import WorkerService
 
 /// A launcher of worker processes for jobs, on this machine or on other nodes.
 package protocol WorkerLauncher: Sendable {
-    /// Starts a process that connects to the manager of its job and works for it.
+    /// Starts a worker process, which connects to its job's manager.
     ///
     /// - Parameters:
     ///   - worker: The identifier that the process uses.
@@ -25,7 +25,7 @@ package protocol WorkerLauncher: Sendable {
     /// The launching thread calls this periodically.
     func retryPlacement()
 
-    /// A variant of this launcher that also calls `onEnd` for workers that were stopped from here.
+    /// A variant of this launcher that also calls `onEnd` for workers that this process has stopped.
     var reportingAllExits: any WorkerLauncher { get }
 }
 
@@ -36,7 +36,7 @@ extension WorkerLauncher {
 
 /// A handle to a launched worker process.
 package protocol LaunchedWorker: Sendable {
-    /// A human-readable description that locates the process, such as a process ID or a node.
+    /// A human-readable description of where the process runs, such as a process ID or a node.
     var summary: String { get }
 
     /// Kills the process and returns immediately.
@@ -55,7 +55,9 @@ package struct ManagerAddress: Hashable, Sendable {
         self.token = token
     }
 
-    /// The environment variable that passes the token to a worker, because any user of the machine can read arguments.
+    /// The environment variable that passes the token to a worker.
+    ///
+    /// Command-line arguments are not used, because any user on the machine can read them.
     package static let tokenVariable = "WEIR_WORKER_TOKEN"
 }
 
@@ -70,7 +72,7 @@ package struct ChildWorkerLauncher: WorkerLauncher {
     /// The directory in which workers that run subtasks store shuffle output, or nil if the job specifies it.
     private let outputDirectory: String?
 
-    /// The data directory of the node whose credentials the workers use for connections, or nil if connections are not
+    /// The data directory of the node whose credentials the workers use to connect, or nil if connections are not
     /// secured.
     private let credentials: String?
 
@@ -79,7 +81,8 @@ package struct ChildWorkerLauncher: WorkerLauncher {
     /// Leftovers are removed when a worker exits.
     private let scratchDirectory: String
 
-    /// The receiver of the workers' standard error, or nil to let them inherit that of this process.
+    /// The callback that receives the workers' standard error output, or nil if they inherit this process's standard
+    /// error.
     private let log: (@Sendable ([UInt8]) -> Void)?
 
     package init(

@@ -12,10 +12,10 @@ package struct ClusterRunOptions: Sendable {
     /// The human-readable name of this process's location.
     package var place = "this machine"
 
-    /// Locates a batch source that not all nodes may be able to read, for the given number of readers.
+    /// A function that finds the nodes that can read a batch source, for the given number of readers.
     ///
-    /// It is nil, or returns nil, if all nodes see the same input. `outputs` are the directories that earlier jobs of
-    /// the program write.
+    /// It is nil, or returns nil, if all nodes see the same input. `outputs` are the directories that the program's
+    /// earlier jobs write to.
     package var files:
         (@Sendable (ConnectorSettings, any Source, _ outputs: [String], _ readerCount: Int) -> LocatedInput?)?
 
@@ -27,7 +27,8 @@ package struct ClusterRunOptions: Sendable {
     /// The TLS configuration for connections to workers, if the cluster uses TLS.
     package var security: NodeTLS?
 
-    /// Receives the sink tickets before output is committed, and returns false if another run has replaced this one.
+    /// A callback that receives the sink tickets before output is committed, and returns false if another run has
+    /// superseded this one.
     package var mayCommit: @Sendable (_ tickets: [String]) -> Bool
 
     /// Returns whether another run will resume from the output that the workers of this run have stored.

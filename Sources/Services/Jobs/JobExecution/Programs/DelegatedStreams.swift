@@ -2,13 +2,13 @@ internal import Platform
 internal import Synchronization
 package import WorkerService
 
-/// The streams that a top level on a job's manager has submitted, and that a worker process runs.
+/// The streams that a program's top level has submitted on the job's manager, for a worker process to run.
 ///
-/// The top level adds them and waits for them. The run that supervises the worker sends them to each new worker.
+/// The top level adds streams and waits for them. The run that supervises the worker sends them to each new worker.
 ///
 /// Isolation: any thread.
 package final class DelegatedStreams: Sendable {
-    /// The top level's reference to a stream.
+    /// A handle with which the program's top level waits for or cancels a stream.
     package final class Ticket: Sendable {
         package let number: UInt64
         private let outcome = Mutex<ProgramResult??>(nil)
@@ -45,7 +45,8 @@ package final class DelegatedStreams: Sendable {
 
     // MARK: The top level
 
-    /// Adds a stream, or attaches to an open stream of that name from an earlier evaluation of the top level.
+    /// Adds a stream, or attaches to a running stream of the same name from an earlier evaluation of the program's top
+    /// level.
     ///
     /// - Returns: A ticket, or nil if this evaluation has already submitted the stream and it is still running.
     package func submit(_ name: String, optionValues: [UInt8]) -> Ticket? {
@@ -74,12 +75,12 @@ package final class DelegatedStreams: Sendable {
         }
     }
 
-    /// Records that every form of the top level has been evaluated.
+    /// Records that all of the program's top-level forms have been evaluated.
     package func noteEvaluated() { self.state.withLock { $0.isEvaluated = true } }
 
-    /// Releases a top level that has failed.
+    /// Detaches the program's top level from its streams after it has failed.
     ///
-    /// The streams continue, because it may be evaluated again.
+    /// The streams keep running, because the top level may be evaluated again.
     package func detach() {
         let tickets = self.state.withLock { state in
             state.isEvaluated = false
@@ -92,7 +93,7 @@ package final class DelegatedStreams: Sendable {
 
     package var open: [StreamRequest] { self.state.withLock { $0.open } }
 
-    /// The names of the open streams, or nil while the top level may still add some.
+    /// The names of the streams that have not ended, or nil while the program's top level may still add streams.
     package var expectedNames: Set<String>? {
         self.state.withLock { $0.isEvaluated ? Set($0.open.map(\.name)) : nil }
     }
@@ -105,7 +106,7 @@ package final class DelegatedStreams: Sendable {
         ticket?.complete(result)
     }
 
-    /// Ends the open streams and all later ones, because there will be no more workers.
+    /// Ends all current streams, and any that are submitted later, because no more workers will be started.
     package func endAll(with result: ProgramResult?) {
         let tickets = self.state.withLock { state in
             (state.open, state.isClosed) = ([], true)

@@ -38,7 +38,7 @@ package struct FilePatterns: Hashable, Sendable {
         )
     }
 
-    /// Returns the patterns outside these directories, or nil if there are none.
+    /// Returns the patterns that are outside the given directories, or nil if there are none.
     package func without(directories: [String]) -> FilePatterns? {
         self.keeping { pattern in !directories.contains { Self.isInside(pattern, in: $0) } }
     }
@@ -60,7 +60,7 @@ package struct FilePatterns: Hashable, Sendable {
     /// Splits a path into components, so that different spellings of it compare equal.
     private static func names(of path: String) -> [Substring] { path.split(separator: "/").filter { $0 != "." } }
 
-    /// The patterns, each as a separate value.
+    /// The patterns, each wrapped in its own `FilePatterns` value.
     package var parts: [FilePatterns] {
         self.patterns.map { pattern in
             var part = self

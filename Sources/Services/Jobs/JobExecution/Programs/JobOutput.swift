@@ -26,7 +26,7 @@ package struct JobOutput: Sendable {
 
         package init() {}
 
-        /// Parses the format of ``text``, or returns nil for anything else.
+        /// Parses a position in the format of ``text``, or returns nil if the string is malformed.
         package init?(_ text: String) {
             let words = text.split(separator: ":", omittingEmptySubsequences: false)
             guard words.count == 2, let offset = Int64(words[1]), offset >= 0, !words[0].contains("/") else {
@@ -41,13 +41,13 @@ package struct JobOutput: Sendable {
 
     private static let partPrefix = "part-"
 
-    /// The number of bytes read at a time.
+    /// The number of bytes to read at a time.
     ///
-    /// A longer line may take up to `lineBytesLimit`.
+    /// The read is extended for a longer line, up to `lineBytesLimit`.
     private static let pageBytes = 256 << 10
     private static let lineBytesLimit = 16 << 20
 
-    /// The number of bytes that covers the fields of `_SUCCESS` before its list of files.
+    /// The number of bytes to read from `_SUCCESS`, which is enough for the fields that precede its list of files.
     private static let summaryBytes = 256
 
     private let directory: String
@@ -60,10 +60,10 @@ package struct JobOutput: Sendable {
 
     /// Returns whether the directory holds the output of a batch job that wrote `bytes` bytes.
     ///
-    /// Another node may have different files there.
+    /// The same path may hold different files on another node.
     package func holds(bytes: Int64) -> Bool { self.summary.contains("\"bytes\":\(bytes),\"files\"") }
 
-    /// Returns whether one of these runs, identified by their sink tickets, wrote the directory's contents.
+    /// Returns whether one of the given runs, identified by their sink tickets, wrote the directory's contents.
     package func isOf(_ runs: Set<String>) -> Bool {
         guard !runs.isEmpty else { return false }
         let summary = self.summary

@@ -22,13 +22,15 @@ package final class ProgramReport: RunObserver {
 
     package init(echo: @escaping @Sendable (String) -> Void = { _ in }) { self.echo = echo }
 
-    /// The number of printed and logged lines that are kept.
+    /// The maximum number of printed and logged lines to retain.
     ///
-    /// Later ones are dropped.
+    /// Later lines are dropped.
     private static let linesLimit = 200
     private static let lineBytesLimit = 200
 
-    /// The length limit for echoed log messages, which is higher because a warning ends with its advice.
+    /// The maximum length of an echoed log message.
+    ///
+    /// It is higher than the limit for retained lines so that the advice at the end of a warning is not cut off.
     private static let echoedLengthLimit = 2_000
 
     package func jobStarted(_ name: String, snapshot: @escaping @Sendable () -> JobSnapshot) {
@@ -45,7 +47,7 @@ package final class ProgramReport: RunObserver {
     /// Whether a job or a stream has failed.
     package var hasFailure: Bool { self.state.withLock { $0.jobs.contains { $0.state == .failed } } }
 
-    /// The running streams, each as the text of its ``StreamStatus``.
+    /// The ``StreamStatus`` of each running stream, as text.
     package var streams: [String] {
         self.state.withLock { $0.running }.compactMap { $0.snapshot().stream?.status.text }
     }
@@ -55,7 +57,7 @@ package final class ProgramReport: RunObserver {
         self.state.withLock { $0.jobs.first { $0.state == .failed } }.map { "job \($0.name) failed: \($0.failure)" }
     }
 
-    /// The jobs that have failed, and the top level if it has, each as the text of a ``StreamStatus``.
+    /// A ``StreamStatus``, as text, for each failed job and for the program's top level if it failed.
     package var failures: [String] {
         let (jobs, topLevel) = self.state.withLock { ($0.jobs, $0.topLevelFailure) }
         let failed = jobs.filter { $0.state == .failed }.map { ($0.name, $0.failure) }
@@ -113,7 +115,8 @@ package final class ProgramReport: RunObserver {
 
     /// Returns the result as JSON of at most `limit` bytes.
     ///
-    /// If it is too long, the lines are dropped and the failure is truncated, and then the jobs are dropped too.
+    /// If the result is too long, the output lines are dropped and the failure message is truncated. If it is still too
+    /// long, the jobs are dropped too.
     package func text(failure: String?, limit: Int) -> String {
         let (jobs, lines) = self.state.withLock { ($0.jobs.map(Self.document), $0.lines) }
         let short = failure.map { String($0.prefix(4_000)) }

@@ -11,9 +11,9 @@ package protocol RunObserver: AnyObject, Sendable {
     func jobStarted(_ name: String, snapshot: @escaping @Sendable () -> JobSnapshot)
     func jobEnded(_ summary: JobSummary)
 
-    /// Reports the actor types that the cluster's nodes run for the program.
+    /// Reports the actor types that the cluster's nodes are running for the program.
     ///
-    /// An empty list means that they have stopped.
+    /// An empty list means that the actors have stopped.
     func actorsRun(_ types: [String])
 
     /// Reports that all top-level forms have been evaluated.

@@ -44,7 +44,7 @@ package final class KeptSink: Sink {
 
     package func abort() { self.state.withLock { $0 = State() } }
 
-    /// The committed lines, sorted so that it does not matter which part a record is in.
+    /// The committed lines, sorted so that the result does not depend on how records are distributed among parts.
     package var lines: [String] {
         let parts = self.state.withLock { state in state.committed.compactMap { state.parts[$0.token] } }
         return parts.flatMap { part in

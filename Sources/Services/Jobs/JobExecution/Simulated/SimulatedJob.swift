@@ -21,7 +21,7 @@ package final class SimulatedJob {
         package var seed: UInt64 = 0
         package var workerCount = 3
 
-        /// The maximum number of workers to lose.
+        /// The maximum number of worker failures to inject.
         package var lossLimit = 8
 
         package init() {}
@@ -54,7 +54,7 @@ package final class SimulatedJob {
     private var random: SplitMix64
     private var workers: [Int: SteppedWorker] = [:]
 
-    /// The milliseconds since the job started.
+    /// The simulated time in milliseconds since the job started.
     private var now: Int64 = 0
     private var checkedAt: Int64 = 0
     private var outcome: (lostWorkers: Int, lostDisks: Int, stepCount: Int) = (0, 0, 0)
@@ -72,7 +72,7 @@ package final class SimulatedJob {
     ///   - endpoints: The source to list and the sinks to commit.
     ///   - settings: The seed and the limits of the simulation.
     ///   - prepare: Creates the job that a worker runs. Workers with the same index share a disk.
-    ///   - wipe: Removes what the workers with one index have stored.
+    ///   - wipe: Erases the disk of the workers with a given index.
     package init(
         _ job: CompiledJob,
         endpoints: WorkerEndpoints,
@@ -201,14 +201,14 @@ package final class SimulatedJob {
     }
 }
 
-/// A placeholder for a worker process, which only the simulation ends.
+/// A placeholder for a worker process, which only the simulation itself can terminate.
 private struct SimulatedProcess: LaunchedWorker {
     let summary = "a simulated process"
 
     func end() {}
 }
 
-/// The queues of messages from a simulated job's manager that its workers have not received yet.
+/// The queues of messages that a simulated job's manager has sent and its workers have not yet received.
 private final class SimulatedLinks: WorkerLinks {
     private let commands = Mutex<[WorkerID: [ManagerMessage]]>([:])
 

@@ -7,7 +7,7 @@ internal import Synchronization
 
 /// The data from which a checkpoint is written.
 struct CheckpointDraft: Sendable {
-    /// The manifest without its blobs and pieces.
+    /// The checkpoint's manifest, without its state blobs and state pieces.
     let manifest: CheckpointManifest
     let states: [(owner: StateOwner, snapshot: StageSnapshot)]
 
@@ -46,9 +46,9 @@ final class CheckpointWriter: Sendable {
         self.thread.post { store.removeLeftovers() }
     }
 
-    /// Queues a checkpoint.
+    /// Queues a checkpoint for writing.
     ///
-    /// The coordinator bounds the queue to one checkpoint and some removals.
+    /// The coordinator limits the queue to one checkpoint and a few removals.
     func add(_ draft: CheckpointDraft) {
         self.thread.post {
             self.report(draft.manifest.number, Result { () throws(CheckpointError) in try self.write(draft) })

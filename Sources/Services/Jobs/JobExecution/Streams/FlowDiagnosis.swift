@@ -9,14 +9,14 @@ struct FlowDiagnosis {
     let plan: StreamPlan
     let source: SourceFile
 
-    /// The findings of the source, followed by those of each stage.
+    /// The counters and samples collected for the source, followed by those for each stage.
     let findings: [OperatorFindings]
     let rejectedCount: Int64
 
     /// The maximum number of fields that a message names.
     private static let fieldLimit = 5
 
-    /// A description of the first operator that has received records and emitted none since the stream started.
+    /// A description of the first operator that has received records but emitted none since the stream started.
     var droppingOperator: String? {
         if self.rejectedCount > 0, let first = self.findings.first?.steps, first.passed == 0,
             self.rejectedCount >= first.received
@@ -47,7 +47,7 @@ struct FlowDiagnosis {
         return "none of \(Self.records(flow.received)) has passed: \(last) dropped each sampled record that reached it"
     }
 
-    /// A description of the fields that the program reads and that no sampled record has.
+    /// A description of the fields that the program reads but that are missing from every sampled record.
     var missingFields: String? {
         let texts = zip(self.plan.probes, self.findings).compactMap { probe, found -> String? in
             let flow = found.steps

@@ -3,21 +3,21 @@ internal import Storage
 internal import Synchronization
 internal import WorkerService
 
-/// The origin of a stream's split, given as the number of its source and the source's own name for it.
+/// The origin of a stream's split, which consists of the source number and the name that the source uses for the split.
 struct SourceSplit: Hashable, Sendable {
     let part: Int
     let localName: String
 }
 
-/// A check, before each checkpoint completes, that its source positions continue the logs that were read before.
+/// A check, run before each checkpoint completes, that the sources are still reading the same logs as before.
 ///
-/// The records up to which the previous checkpoint had read must still exist, which shows that everything since then
+/// The records at the previous checkpoint's positions must still exist, which shows that everything read since then
 /// came from the same logs. Every completed checkpoint therefore refers to the logs that the job started with.
 ///
 /// Isolation: called from one thread. The lock only satisfies the compiler.
 final class InputWitness: Sendable {
     private struct State {
-        /// The witness of each source by number, or nil for a source that needs none.
+        /// The log identity checker for each source, by source number, or nil for a source that needs none.
         var witnesses: [Int: (any StreamWitness)?] = [:]
 
         /// The read positions of the sources at their last successful check.
@@ -41,9 +41,9 @@ final class InputWitness: Sendable {
         self.state = Mutex(State(seen: beginning))
     }
 
-    /// Verifies the sources and records their new positions, given by source number.
+    /// Verifies the sources and records their new positions, which are keyed by source number.
     ///
-    /// If a log is not the one that was read before, this fails the job and throws an error.
+    /// If a source is now reading a different log, this fails the job and throws an error.
     func check(_ positions: [Int: [StreamSplit]]) throws(CheckpointError) {
         let foreign = self.state.withLock { state -> ConnectorError? in
             for (part, splits) in positions.sorted(by: { $0.key < $1.key }) {

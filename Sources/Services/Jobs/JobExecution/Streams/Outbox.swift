@@ -35,7 +35,7 @@ final class OutboxSink: StreamSink {
         try self.clean(keeping: Set(tokens))
     }
 
-    /// Removes the files of earlier runs that no checkpoint refers to.
+    /// Removes the files left by earlier runs, except those that a checkpoint refers to.
     private func clean(keeping tokens: Set<String>) throws(ConnectorError) {
         do {
             try self.disk.createDirectory(self.directory)
@@ -125,8 +125,9 @@ final class OutboxWriter: StreamWriter {
     func close() { self.file = nil }
 }
 
-/// The delivery of checkpointed records, which runs sequentially on its own thread because it waits for the external
-/// system.
+/// The delivery of checkpointed records to an exactly-once sink.
+///
+/// It runs sequentially on its own thread, because it blocks on the external system.
 ///
 /// Isolation: one thread queries and starts deliveries, which run on another.
 final class OutboxDelivery: Sendable {
@@ -159,7 +160,7 @@ final class OutboxDelivery: Sendable {
     /// Returns whether the stream has been asked to stop.
     private let isStopping: @Sendable () -> Bool
 
-    /// The interval at which the wait between attempts checks whether the stream is stopping.
+    /// The polling interval for checking whether the stream is stopping while waiting to retry.
     private static let pollMilliseconds: Int64 = 500
 
     init(
@@ -182,7 +183,7 @@ final class OutboxDelivery: Sendable {
 
     var partialCheckpoint: Int64? { (self.route.delivery as? any PartialDelivery)?.partialCheckpoint }
 
-    /// Fences earlier deliverers and returns the last checkpoint that was delivered.
+    /// Fences off earlier runs and returns the number of the last checkpoint that was delivered.
     func open() throws(ConnectorError) -> Int64? {
         Failpoint.fenceBegun.reach()
         let marker = try self.route.delivery.open()
@@ -212,7 +213,7 @@ final class OutboxDelivery: Sendable {
 
     private var isAbandoned: Bool { self.state.withLock { $0.isAbandoned } }
 
-    /// Waits, but returns early if the stream starts to stop or the delivery is abandoned.
+    /// Sleeps for the given time, but returns early if the stream starts to stop or the delivery is abandoned.
     private func wait(milliseconds: Int64) {
         let (end, wasStopping) = (self.now + milliseconds, self.isStopping())
         while !self.isAbandoned, self.isStopping() == wasStopping {
@@ -279,9 +280,9 @@ final class OutboxDelivery: Sendable {
         }
     }
 
-    /// Starts renewing the marker.
+    /// Starts renewing the sink's record of the last delivered checkpoint, so that it does not expire.
     ///
-    /// ``isBusy`` is true until that is done.
+    /// ``isBusy`` is true until the renewal has finished.
     func startRenewal(then wake: @escaping @Sendable () -> Void) {
         self.start(then: wake) { () throws(ConnectorError) in try self.route.delivery.renew() }
     }
@@ -320,7 +321,7 @@ final class OutboxDelivery: Sendable {
         self.wakeup.signal()
     }
 
-    /// Waits for the delivery in progress.
+    /// Waits for the delivery in progress to finish.
     func wait() { self.threads.withLock { $0.take()?.join() } }
 
     func close() {

@@ -3,8 +3,9 @@ internal import Environment
 internal import Platform
 internal import Synchronization
 
-/// A disk whose writes wait for free space while it is full, which stalls the stream because its sink output cannot be
-/// dropped.
+/// A disk that retries writes while it is full.
+///
+/// This stalls the stream, whose sink output must not be dropped.
 ///
 /// Threading: the writing thread blocks.
 final class RetryingDisk: Disk {

@@ -8,7 +8,7 @@ internal import Synchronization
 internal import Telemetry
 internal import WorkerService
 
-/// The exactly-once sinks of a stream, with the progress of the delivery to each.
+/// A stream's exactly-once sinks, with the delivery progress of each.
 struct StreamDeliveries {
     /// The job's endpoints, with an outbox in front of each exactly-once sink.
     private(set) var endpoints: StreamEndpoints
@@ -24,15 +24,15 @@ struct StreamDeliveries {
     /// The checkpoint that is being delivered to each sink.
     private var inProgress: [WrittenOutput.Sink: Int64] = [:]
 
-    /// The sinks whose markers are being renewed.
+    /// The sinks whose delivery markers are being renewed.
     ///
     /// `renewal` tracks when renewals are due.
     private var renewing: Set<WrittenOutput.Sink> = []
     private var renewal = MarkerRenewal<WrittenOutput.Sink>()
 
-    /// The time for which a failed stream waits for its deliveries to stop.
+    /// How long a failed stream waits for its deliveries to stop.
     ///
-    /// The next run may fence them before they resume.
+    /// The next run may fence off any delivery that is still blocked after that.
     private static let abandonTimeout: Int64 = 15_000
     private static let pollMilliseconds: Int64 = 100
     private var spans: [WrittenOutput.Sink: OpenSpan] = [:]
@@ -102,9 +102,9 @@ struct StreamDeliveries {
         return OutboxSink(base, disk: self.disk, directory: outbox)
     }
 
-    /// Fences earlier runs, and delivers the output of the checkpoint from which the job resumes.
+    /// Fences off earlier runs, and delivers the output of the checkpoint from which the job resumes.
     ///
-    /// - Returns: The newest checkpoint that was ever delivered.
+    /// - Returns: The number of the newest checkpoint that has ever been delivered.
     mutating func open(from manifest: CheckpointManifest?) throws(ConnectorError) -> Int64 {
         var newest: Int64 = 0
         for delivery in self.deliveries {
@@ -157,7 +157,9 @@ struct StreamDeliveries {
         }
     }
 
-    /// Records a delivery, or returns false if the disk is full so that the caller can retry later.
+    /// Records that a checkpoint was delivered to a sink.
+    ///
+    /// Returns false if the disk is full, so that the caller can retry later.
     private func record(_ number: Int64, _ sink: WrittenOutput.Sink) throws(ConnectorError) -> Bool {
         do throws(CheckpointError) {
             try self.job.options.store?.recordDelivery(of: number, to: sink.rawValue)
@@ -200,7 +202,7 @@ struct StreamDeliveries {
         }
     }
 
-    /// Records the deliveries that have finished, and throws the error of one that has failed.
+    /// Records the deliveries that have finished, and throws an error if any delivery has failed.
     mutating func check() throws(ConnectorError) {
         for delivery in self.deliveries where !delivery.isBusy {
             if self.renewing.remove(delivery.sink) != nil { try self.noteRenewal(by: delivery) }

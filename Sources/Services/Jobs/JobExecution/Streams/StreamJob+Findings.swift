@@ -31,9 +31,10 @@ extension StreamJob {
         )
     }
 
-    /// Warns once about nil keys.
+    /// Logs a one-time warning about nil keys.
     ///
-    /// A bounded stream warns at the end, when the count is final, and any other at the first such record.
+    /// A bounded stream warns when it ends and the count is final. An unbounded stream warns at the first record with a
+    /// nil key.
     private func reportNilKeys() {
         let isDue = self.state.withLock {
             !$0.hasReportedNilKeys && ($0.worker == nil || !self.endpoints.sources.areBounded)

@@ -9,7 +9,7 @@ package struct StreamDistribution: Sendable {
     package var settings: DistributedStream.Settings
     package var launcher: any WorkerLauncher
 
-    /// The receiver of warnings for the user.
+    /// The callback that receives warnings for the user.
     package var note: @Sendable (String) -> Void
 
     package init(
@@ -57,7 +57,7 @@ extension StreamJob {
         )
     }
 
-    /// Stops the worker processes, and waits for them to exit if that can be observed from here.
+    /// Stops the worker processes, and waits for them to exit if this process can observe their exit.
     func endProcesses() {
         let processes = self.state.withLock { state in
             defer { state.processes = [] }

@@ -8,12 +8,12 @@ internal import Synchronization
 internal import WorkerService
 
 extension StreamJob {
-    /// The record that showed that the input is not in time order, if that order was assumed.
+    /// The record that revealed that the input is not in time order, if the stream assumed that it was.
     package var disorder: TimedPlace? { self.state.withLock { $0.disorder } }
 
     /// Samples the stream's metrics.
     ///
-    /// It is called on every tick.
+    /// This method is called on every tick.
     func sample() {
         self.reportFindings()
         let now = self.now

@@ -19,14 +19,14 @@ package final class StreamJob: Sendable {
         var ended = 0
         var failure: JobFailure?
 
-        /// The record that showed that the input is not in time order, if that order was assumed.
+        /// The record that revealed that the input is not in time order, if the stream assumed that it was.
         var disorder: TimedPlace?
 
         /// Whether the warning about suspicious event times has been logged.
         var hasReportedFindings = false
         var hasReportedNilKeys = false
 
-        /// The warning that the restored state was computed with other parameters or definitions.
+        /// A warning that the restored state was computed with different parameters or definitions.
         var changedDefinitions: String?
 
         /// Whether a worker process of the stream was lost.
@@ -40,7 +40,7 @@ package final class StreamJob: Sendable {
         /// Whether the status file was written while the stream was starting.
         var isStartShown = false
 
-        /// Whether the stream's open windows are lost when it stops, because no checkpoint keeps them.
+        /// Whether stopping the stream discards its open windows, because no checkpoint preserves them.
         var isCancelled = false
         var events: [StreamEvent] = []
         var splits: [SplitProgress] = []
@@ -70,7 +70,7 @@ package final class StreamJob: Sendable {
     let source: SourceFile
     let options: StreamOptions
 
-    /// The distribution over worker processes, or nil if the whole stream runs in this process.
+    /// The settings for distributing the stream over worker processes, or nil if it runs entirely in this process.
     let distribution: StreamDistribution?
     private let trace: SpanParent?
     let counters: StreamCounters
@@ -101,7 +101,7 @@ package final class StreamJob: Sendable {
         self.counters = StreamCounters(parallelism: stream.parallelism, stageCount: stream.stageCount)
     }
 
-    /// The milliseconds since the stream started.
+    /// The time in milliseconds since the stream started.
     var now: Int64 { (SystemMonotonicClock().now - self.started).milliseconds }
 
     /// Runs the stream until its input ends, it fails, or it is stopped.
@@ -118,7 +118,9 @@ package final class StreamJob: Sendable {
         return summary
     }
 
-    /// Requests a stop, after a final checkpoint if the stream has a checkpoint store.
+    /// Asks the stream to stop.
+    ///
+    /// If it has a checkpoint store, it takes a final checkpoint first.
     package func cancel() {
         self.state.withLock { $0.isStopping = true }
         self.wakeup.signal()
@@ -186,7 +188,8 @@ enum StreamEvent {
 
     /// A subtask has finished.
     ///
-    /// The snapshot is its part of the next checkpoint and, without the outputs, of all later ones.
+    /// The snapshot is the subtask's contribution to the next checkpoint and, without its outputs, to all later
+    /// checkpoints.
     case finished(SubtaskSnapshot, StreamSubtaskID)
 }
 

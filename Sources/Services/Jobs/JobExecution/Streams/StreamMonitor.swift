@@ -1,6 +1,6 @@
 /// The rates and load of a stream over the last few seconds, computed from samples of its counters.
 ///
-/// It is a pure value, and its times are milliseconds of a monotonic clock.
+/// It performs no I/O, and all of its times are in milliseconds on a monotonic clock.
 struct StreamMonitor {
     struct Sample {
         var now: Int64
@@ -41,7 +41,7 @@ struct StreamMonitor {
         while self.samples.count > 2, self.isOld(self.samples[1]) { self.samples.removeFirst() }
     }
 
-    /// Returns whether the samples before this one are no longer needed.
+    /// Returns whether the samples that precede the given sample are no longer needed.
     private func isOld(_ sample: Sample) -> Bool {
         guard let last = self.samples.last else { return false }
         return last.now - sample.now >= Self.span || self.samples.count > Self.sampleLimit
@@ -50,7 +50,7 @@ struct StreamMonitor {
     var inputPerSecond: Int64 { self.perSecond(\.inputRecords) }
     var outputPerSecond: Int64 { self.perSecond(\.outputRecords) }
 
-    /// The milliseconds without input at the last sample.
+    /// The time in milliseconds since input last arrived, as of the latest sample.
     ///
     /// `watermarkStill` is the time since event time last advanced.
     var silence: Int64 { self.since(self.inputAt) }
@@ -60,8 +60,8 @@ struct StreamMonitor {
     var sourcePressure: Int { self.percent(\.blockedSources) }
     var windowPressure: Int { self.percent(\.blockedWriters) }
 
-    /// Returns the percentages of time for which an operator's subtasks were busy, and were blocked by the next
-    /// operator or a sink.
+    /// Returns the percentage of time that an operator's subtasks were busy, and the percentage that they were blocked
+    /// by the next operator or a sink.
     func load(ofOperator place: Int, subtaskCount: Int) -> (busy: Int, pressure: Int) {
         let known = self.samples.filter { $0.operators.indices.contains(place) }
         guard let first = known.first, let last = known.last else { return (0, 0) }

@@ -13,31 +13,33 @@ package struct StreamOptions: Sendable {
     /// Whether the stream resumes from the newest readable checkpoint.
     package var resumes = false
 
-    /// A checkpoint in another store to start from, in which case ``store`` is empty.
+    /// A checkpoint in another store from which the stream starts.
+    ///
+    /// If it is set, ``store`` is empty.
     package var beginning: (store: any CheckpointStore, number: Int64)?
 
-    /// The milliseconds without input after which the stream stops, or nil to never stop for that reason.
+    /// The idle timeout in milliseconds, after which a stream without input stops, or nil for no timeout.
     package var untilIdle: Int64?
 
     /// Whether all windows fire when the stream is stopped, as if event time had reached its end.
     package var drains = false
 
-    /// Returns whether a job of the same program that feeds this stream is running.
+    /// Returns whether any job in the same program that feeds this stream is still running.
     package var hasUpstream: @Sendable () -> Bool = { false }
 
     /// Returns whether all jobs of the program were asked to stop.
     package var isProgramStopping: @Sendable () -> Bool = { false }
 
-    /// Whether state that no operator of the job claims may be dropped.
+    /// Whether checkpointed state that no longer maps to an operator of the job may be dropped.
     package var allowsDrop = false
 
-    /// Whether output that may have been delivered may be delivered again.
+    /// Whether the stream may deliver output that might already have been delivered.
     package var allowsDuplicates = false
 
-    /// The receiver of warnings while the stream runs.
+    /// The callback that receives warnings while the stream runs.
     package var warn: @Sendable (String) -> Void = { _ in }
 
-    /// A warning about this run that is known before it starts.
+    /// A warning about this run that is already known before the run starts.
     package var note: String?
 
     package init() {}
@@ -47,7 +49,7 @@ package struct StreamOptions: Sendable {
 package struct StreamMetrics: Hashable, Sendable {
     package var status = StreamStatus()
 
-    /// The number of window results emitted, one for each key of a window.
+    /// The number of window results emitted, counting one for each key in each window.
     package var firings: Int64 = 0
 
     /// The size of the state in memory.

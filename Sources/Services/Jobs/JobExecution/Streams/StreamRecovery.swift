@@ -7,13 +7,13 @@ internal import Platform
 internal import Storage
 internal import WorkerService
 
-/// The starting point of a stream, which is the newest readable checkpoint if there is one.
+/// The point from which a stream starts, which is its newest readable checkpoint if it has one.
 struct StreamRecovery {
     private(set) var manifest: CheckpointManifest?
     private(set) var start = StreamStart()
     private(set) var splits: [String: SplitProgress] = [:]
 
-    /// The lock that keeps other runs out of the state directory.
+    /// The lock that prevents other runs from using the state directory.
     private var lock: DirectoryLock?
 
     /// The existing checkpoints, oldest first.
@@ -25,10 +25,10 @@ struct StreamRecovery {
     /// The error that prevents the stream from running, if any.
     private(set) var problem: ConnectorError?
 
-    /// The warning that a newer checkpoint was damaged.
+    /// A warning that a newer checkpoint was skipped because it is damaged.
     private(set) var note: String?
 
-    /// The warning that the restored state was computed with other parameters or definitions.
+    /// A warning that the restored state was computed with different parameters or definitions.
     private(set) var changedDefinitions: String?
 
     func isFinished(_ split: String) -> Bool { self.splits[split]?.isFinished ?? false }
@@ -79,13 +79,13 @@ struct StreamRecovery {
     private mutating func begin(_ job: StreamJob) {
         guard self.problem == nil, let (store, number) = job.options.beginning else { return }
         self.restore([number], from: store, for: job, isOwn: false)
-        // The output of the other run is not this run's to deliver.
+        // The other run's output must not be delivered by this run.
         self.manifest = nil
     }
 
-    /// Restores the first readable checkpoint.
+    /// Restores the first readable checkpoint among the given numbers.
     ///
-    /// `isOwn` is whether this run writes its own checkpoints to the same store.
+    /// `isOwn` is true if this run writes its own checkpoints to the same store.
     private mutating func restore(
         _ numbers: [Int64],
         from store: any CheckpointStore,

@@ -8,7 +8,7 @@ internal import Storage
 internal import Synchronization
 internal import WorkerService
 
-/// The execution of the decisions of ``CheckpointCoordinator``.
+/// The methods that carry out the decisions of ``CheckpointCoordinator``.
 extension StreamRunner {
     mutating func take(_ snapshot: SubtaskSnapshot, of subtask: StreamSubtaskID, checkpoint number: Int64) {
         self.ledger.add(snapshot.outputs, of: number)
@@ -61,8 +61,9 @@ extension StreamRunner {
         }
     }
 
-    /// Fails a stream whose final checkpoint keeps failing, because the store may be gone permanently and the stop must
-    /// not hang.
+    /// Fails a stopping stream whose final checkpoint keeps failing.
+    ///
+    /// The checkpoint store may be permanently unavailable, and the stop must not hang.
     private func failStop() {
         let problem = self.job.state.withLock { $0.checkpointProblem } ?? "it cannot be written"
         let seconds = CheckpointCoordinator.stopTimeout / 1_000
@@ -103,10 +104,10 @@ extension StreamRunner {
         }
     }
 
-    /// Writes the checkpoint at the end of the input, which has no state and commits the last output.
+    /// Writes the end-of-input checkpoint, which has no state and commits the remaining output.
     ///
-    /// Does nothing after a requested final checkpoint, because nothing has been read or written since and that one
-    /// must stay the newest.
+    /// Does nothing if the stream was stopped with a final checkpoint, because nothing has been read or written since
+    /// and that checkpoint must remain the newest.
     mutating func writeEnd(_ outputs: [WrittenOutput]) throws(ConnectorError) {
         guard let store = self.job.options.store else { return }
         if self.isSuspended { return }
@@ -136,10 +137,10 @@ extension StreamRunner {
         self.endNumber = number
     }
 
-    /// Removes the checkpoints that the end-of-input checkpoint supersedes, and incomplete ones from runs that were
-    /// killed earlier.
+    /// Removes the checkpoints that the end-of-input checkpoint supersedes, and any incomplete checkpoints left by runs
+    /// that were killed.
     ///
-    /// The thread that writes checkpoints must have ended.
+    /// The thread that writes checkpoints must have exited.
     mutating func removeSurplus() {
         guard let number = self.endNumber, let store = self.job.options.store else { return }
         for surplus in self.coordinator.ended(number) { store.remove(surplus) }
@@ -195,7 +196,8 @@ extension StreamRunner {
         return CheckpointDraft(manifest: manifest, states: states, positions: self.positions(of: manifest.splits))
     }
 
-    /// Returns the positions at which the sources resume, by source number and with each source's own split names.
+    /// Returns the positions at which the sources resume, keyed by source number and using each source's own split
+    /// names.
     private func positions(of splits: [SplitProgress]) -> [Int: [StreamSplit]] {
         var positions: [Int: [StreamSplit]] = [:]
         for split in splits {
@@ -220,7 +222,8 @@ extension StreamRunner {
         manifest.stageWatermarks[id] = max(manifest.stageWatermarks[id] ?? WatermarkTracker.none, watermark)
     }
 
-    /// Wraps the in-flight records that a checkpoint overtook on their way to a subtask as a separate state.
+    /// Wraps the in-flight records that an unaligned checkpoint overtook, so that they are stored as a separate state
+    /// of the receiving subtask.
     private static func channels(
         _ inFlight: InFlightElements,
         before stage: Int,

@@ -36,9 +36,10 @@ extension StreamRunner {
         }
     }
 
-    /// Runs `body`, which may block on an external system, and reports in the meantime what the stream is waiting for.
+    /// Runs `body`, which may block on an external system, and meanwhile reports what the stream is waiting for.
     ///
-    /// Rethrows the error of `body`. If the stream is stopped first, it throws an error without waiting for `body`.
+    /// Rethrows any error from `body`. If the stream is stopped first, this method throws an error without waiting for
+    /// `body`.
     func waiting<Value: Sendable>(
         for place: String,
         _ body: @escaping @Sendable () throws(ConnectorError) -> Value

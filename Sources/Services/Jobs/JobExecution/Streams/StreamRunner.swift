@@ -22,7 +22,7 @@ struct StreamRunner {
     /// The snapshots of finished subtasks, which are included in every later checkpoint.
     var finished: [StreamSubtaskID: SubtaskSnapshot] = [:]
     private var splitCount = 0
-    /// The source of each split, and the source's own name for it.
+    /// The source of each split, and the name that the source uses for the split.
     private(set) var knownSplits: [String: SourceSplit] = [:]
     private var hasAssigned = false
     private var silence: SilenceWatch?
@@ -34,7 +34,7 @@ struct StreamRunner {
     let recovery: StreamRecovery
     private(set) var witness: InputWitness?
 
-    /// The checkpoints to remove at the end.
+    /// The obsolete checkpoints to remove when the stream ends.
     ///
     /// Until then, windows may still be read from them.
     var surplus: [Int64] = []
@@ -128,7 +128,9 @@ struct StreamRunner {
         }
     }
 
-    /// Throws an error, unless duplicates are allowed, because the output of a later checkpoint would be written again.
+    /// Refuses to resume if the output of a later checkpoint would be written again.
+    ///
+    /// Throws an error unless duplicates are allowed.
     func refuseRepetition(of newest: Int64, from number: Int64) throws(ConnectorError) {
         guard !self.job.options.allowsDuplicates else { return }
         let what = newest == .max ? "the final output" : "the output of checkpoint \(newest)"
@@ -156,8 +158,9 @@ struct StreamRunner {
         return found.filter { $0.split == nil || !self.recovery.isFinished($0.name) }.map { self.assigned($0) }
     }
 
-    /// Warns if none of the checkpoint's splits is found again, because the same files under another path would be read
-    /// twice.
+    /// Warns if none of the splits recorded in the checkpoint exists any more.
+    ///
+    /// The same files may now be under a different path, in which case they would be read twice.
     private func warnOfOtherNames(_ found: [FoundSplit]) {
         guard let known = self.recovery.splits.keys.min(), !found.isEmpty,
             found.allSatisfy({ self.recovery.splits[$0.name] == nil })
@@ -169,7 +172,7 @@ struct StreamRunner {
         self.job.state.withLock { $0.metrics.note = $0.metrics.note ?? note }
     }
 
-    /// Returns a split with the position at which it resumes or starts.
+    /// Returns the given split together with the position at which reading starts or resumes.
     private func assigned(_ split: FoundSplit) -> AssignedSplit {
         let known = self.recovery.splits[split.name]
         return AssignedSplit(
@@ -180,8 +183,9 @@ struct StreamRunner {
         )
     }
 
-    /// Requests a first checkpoint immediately, because a source that starts at its end would start elsewhere after a
-    /// crash.
+    /// Requests an initial checkpoint immediately, to record the start positions.
+    ///
+    /// Otherwise a source that starts at the end of its log would start at a different position after a crash.
     private mutating func checkpointStartPositions() {
         let options = self.job.options
         guard options.store != nil, options.checkpoints.interval != nil, self.recovery.manifest == nil,
@@ -358,10 +362,10 @@ struct StreamRunner {
         self.post(.stop(fires: self.job.options.drains))
     }
 
-    /// Whether a stop leaves a checkpoint from which the stream can resume.
+    /// Whether stopping the stream takes a checkpoint from which it can resume.
     private var isSuspending: Bool { self.job.options.store != nil && !self.job.options.drains }
 
-    /// Whether the stream has stopped with such a checkpoint.
+    /// Whether the stream has stopped with a checkpoint from which it can resume.
     var isSuspended: Bool { self.hasStopped && self.isSuspending }
 
     func commit(_ outputs: [WrittenOutput]) throws(ConnectorError) {

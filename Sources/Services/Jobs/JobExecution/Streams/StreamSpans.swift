@@ -70,7 +70,7 @@ struct StreamSpans {
 
     // MARK: End
 
-    /// Ends the stream's span and all that are still open.
+    /// Ends the stream's span and all other spans that are still open.
     mutating func end(_ summary: JobSummary) {
         for subtask in self.subtasks.keys { self.end(subtask, failure: "the stream ended before the subtask") }
         for number in self.checkpoints.keys {

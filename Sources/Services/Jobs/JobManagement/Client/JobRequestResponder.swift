@@ -3,13 +3,13 @@ internal import FoundationEssentials
 internal import JobsCore
 internal import Telemetry
 
-/// A responder to requests from other nodes about the jobs that this node manages and the files on its disks.
+/// A handler for requests from other nodes about the jobs that this node manages and the files on its disks.
 struct JobRequestResponder: Sendable {
     /// A snapshot of the jobs that this node manages.
     struct Managed: Sendable {
         let runs: [UInt64: any ManagedRun]
 
-        /// The reason why each of the other jobs has not started.
+        /// The reason why each waiting job has not started.
         let waiting: [UInt64: String]
     }
 
@@ -63,15 +63,15 @@ struct JobRequestResponder: Sendable {
         }
     }
 
-    /// Returns a JSON reply, which only the dashboard needs.
+    /// Encodes a value as a JSON reply.
     ///
-    /// Nodes of older versions send none.
+    /// Only the dashboard needs these replies, and nodes that run older versions do not send them.
     private static func json(_ value: some Encodable) -> NodeReply {
         // Encoding strings and numbers cannot fail.
         .bytes((try? JSONEncoder().encode(value)).map { Array($0) } ?? [])
     }
 
-    /// Stops the copies and reads in progress.
+    /// Stops the checkpoint copies and file reads that are in progress.
     func close() {
         self.savepoints.close()
         self.files.close()

@@ -5,7 +5,7 @@ package import JobsCore
 internal import Platform
 package import Telemetry
 
-/// The requests to the nodes that run jobs, for information that is not in the catalog.
+/// The requests that fetch information that is not in the job catalog from the nodes that run the jobs.
 extension JobsClient {
     private static let requestMilliseconds: Int64 = 500
     private static let metricsMilliseconds: Int64 = 1_000
@@ -15,7 +15,7 @@ extension JobsClient {
         await self.replies(to: .log(job: job), from: await self.node.workerNodes.map(\.id))
     }
 
-    /// Returns the spans of a trace that the nodes still have, ordered by start time.
+    /// Returns the spans of the given trace that the nodes still retain, ordered by start time.
     package func spans(of id: TraceContext.TraceID) async -> [RecordedSpan] {
         let replies = await self.replies(to: .trace(id), from: await self.node.members.map(\.id))
         // Skip responses from nodes of another version, which cannot be decoded.
@@ -75,10 +75,14 @@ extension JobsClient {
         throw .node("this node is stopping")
     }
 
-    /// The timeout of each save request, to which the node normally responds immediately.
+    /// The timeout for each save request.
+    ///
+    /// The node normally responds immediately.
     private static let saveMilliseconds: Int64 = 10_000
 
-    /// Returns a job's progress from the node that manages it, or nil if there is nothing to add to the catalog.
+    /// Fetches a job's progress from the node that manages it.
+    ///
+    /// Returns nil if there is no information beyond what is in the catalog.
     package func progress(of job: JobCatalog.Job) async -> JobProgressReport? {
         let request = NodeRequest.progress(job: job.id)
         // The leader knows why a job without a manager is waiting.
@@ -98,9 +102,9 @@ extension JobsClient {
         return nil
     }
 
-    /// Returns the jobs that are starting, from the managers that respond in time.
+    /// Returns the startup status of each job that is starting, as reported by the managers that respond in time.
     ///
-    /// Each manager gets one request.
+    /// Each manager is sent one request.
     package func startups(of jobs: [JobCatalog.Job]) async -> [UInt64: JobStartup] {
         let running = jobs.filter { $0.state == .running }
         let managers = Set(running.compactMap(\.manager)).intersection(await self.node.members.map(\.id))
@@ -123,7 +127,7 @@ extension JobsClient {
         return try? JSONDecoder().decode(type, from: Data(json))
     }
 
-    /// Returns the last hour of a running job's metrics, as far as its current manager has them.
+    /// Returns up to an hour of a running job's recent metrics, as retained by its current manager.
     package func history(of job: JobCatalog.Job) async -> [MetricSeries] {
         guard !job.state.isTerminal, let manager = job.manager else { return [] }
         let request = NodeRequest.history(job: job.id).bytes

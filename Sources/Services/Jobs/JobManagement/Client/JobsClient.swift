@@ -5,9 +5,11 @@ internal import Environment
 package import JobsCore
 internal import Platform
 
-/// A client that submits and queries a cluster's jobs through a node, used by the HTTP API and by programs.
+/// A client that submits and queries a cluster's jobs through a node.
 ///
-/// Every job is submitted through it, so the settings that all runs of a job share are fixed here.
+/// It is used by the HTTP API and by programs.
+///
+/// Every job is submitted through this client, so it determines the settings that all runs of a job share.
 package struct JobsClient: Sendable {
     let node: ClusterNode
 
@@ -24,9 +26,10 @@ package struct JobsClient: Sendable {
 
     /// Submits a program.
     ///
-    /// `isStream` is whether the program has streams, whose parallelism may change from run to run. `places` lists the
-    /// nodes that can read its input, or is nil if all can. With `newestJob`, which needs ``supportsHandover``, the
-    /// predecessor may still be running, and the submission is refused if a job of the same name is newer.
+    /// `isStream` is true if the program has streams, whose parallelism may change from run to run. `places` lists the
+    /// nodes that can read its input, or is nil if all can. If `newestJob` is given, which requires
+    /// ``supportsHandover``, the job being replaced may still be running, and the submission is refused if a newer job
+    /// has the same name.
     ///
     /// - Returns: The job's number, which is that of the existing job if its idempotency key was used before, or nil if
     ///   the cluster has reached its limit of running and waiting jobs.
@@ -62,9 +65,9 @@ package struct JobsClient: Sendable {
         return try await self.jobs([])
     }
 
-    /// Returns a job, or nil if the cluster has no job with this number.
+    /// Returns the job with the given number, or nil if the cluster has no such job.
     ///
-    /// If `milliseconds` is positive, it waits until the job has ended or that time has passed.
+    /// If `milliseconds` is positive, the call waits until the job has ended or that time has passed.
     package func job(_ id: UInt64, waiting milliseconds: Int64 = 0) async throws(ClusterError) -> JobCatalog.Job? {
         let clock = SystemMonotonicClock()
         let end = clock.now + .milliseconds(milliseconds)
@@ -89,7 +92,7 @@ package struct JobsClient: Sendable {
         return jobs
     }
 
-    /// Returns whether this node's own copy of the catalog shows a job as not ended.
+    /// Returns whether this node's local replica of the catalog shows that the job has not ended.
     private func seemsOpen(_ id: UInt64) async -> Bool {
         let reply = await self.node.localReply(to: JobCatalog.query(id), in: JobCatalog.group)
         return reply.flatMap { JobCatalog.jobs(from: $0)?.first }.map { !$0.state.isTerminal } ?? false

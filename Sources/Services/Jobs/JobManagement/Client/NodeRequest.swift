@@ -17,30 +17,31 @@ enum NodeRequest: Hashable {
     case size(String)
     /// Reads at most ``bytesLimit`` bytes of a file.
     case read(String, offset: Int64, count: Int)
-    /// Copies checkpoints to the node's disk, and is repeated while the reply is ``NodeReply/working``.
+    /// Copies checkpoints to the node's disk.
     ///
-    /// A copy is identified by its run (`job` and `epoch`) and its number.
+    /// The sender repeats the request while the reply is ``NodeReply/working``.
+    ///
+    /// A copy operation is identified by its run (`job` and `epoch`) and its number.
     case copy(StreamSupervisor.CopyCommand, job: UInt64, epoch: UInt64)
     /// Removes the state of all jobs up to `through` except the listed ones.
     case keepOnly([UInt64], through: UInt64)
     /// Returns the progress of a job that the node manages.
     case progress(job: UInt64)
-    /// Copies a job's newest checkpoints into a directory on the node, and is repeated while the reply is
-    /// ``NodeReply/working``.
+    /// Copies a job's newest checkpoints into a directory on the node.
     ///
-    /// The sender chooses `request` at random.
+    /// The sender chooses `request` at random, and repeats the request while the reply is ``NodeReply/working``.
     case save(job: UInt64, directory: String, request: UInt64)
     /// Returns the recent log output of the job's workers on the node.
     case log(job: UInt64)
     /// Returns the number of worker processes that the node can run.
     case slots
-    /// Returns the node's spans of a trace.
+    /// Returns the spans that the node has recorded for a trace.
     case trace(TraceContext.TraceID)
     /// Returns the jobs that the node manages.
     case runs
-    /// Returns whether the node can see these inputs.
+    /// Returns whether the given inputs are visible on the node.
     case find([FilePatterns])
-    /// Returns the splits of an input as the node lists them, starting at an index.
+    /// Returns the splits of an input as listed by the node, starting at the given index.
     case files(ListCommand, from: Int)
     /// Checks that the node can read splits that another node has listed, and returns their fingerprints.
     case check([Split], FileListing)
@@ -52,12 +53,13 @@ enum NodeRequest: Hashable {
     case results(String, holding: Int64?, from: JobOutput.Place)
     /// Returns the last hour of metrics of a job that the node manages.
     case history(job: UInt64)
-    /// Returns the node's running workers and capacity.
+    /// Returns the node's number of running workers and its capacity.
     case load
-    /// Returns the managed jobs that are still starting, with the reasons.
+    /// Returns the jobs that the node manages and that are still starting, each with the reason.
     case startups
-    /// Returns evidence for the types of the cells in these splits, and is repeated while the reply is
-    /// ``NodeReply/working``.
+    /// Inspects the cells in the given splits to infer their types.
+    ///
+    /// The sender repeats the request while the reply is ``NodeReply/working``.
     case inspect(InspectionCommand)
 
     /// The maximum size of a read.
@@ -208,11 +210,11 @@ enum NodeReply: Hashable {
     ///
     /// `list` is a digest of the whole list.
     case splits([Split], count: Int, list: UInt64)
-    /// The node's visibility of each input, in order.
+    /// Whether each input is visible on the node, in request order.
     case locality([InputVisibility])
-    /// The node can read the files.
+    /// The fingerprints of the files, which confirm that the node can read them.
     ///
-    /// Equal files have equal fingerprints.
+    /// Identical files have equal fingerprints.
     case contents([UInt64])
     /// A page of lines, and the next position in the format of ``JobOutput/Place``.
     case page([String], next: String)
