@@ -351,7 +351,7 @@ package final class ClusterDataLog: DataLog, NodeService {
         metrics.add("data_spaces", "Maps, queues, locks and programs with actors.", .gauge, [("", measured.spaceCount)])
         metrics.add(
             "data_led_seconds_total",
-            "The time of the store, by which entries expire and timers fire.",
+            "The store clock, which determines when entries expire and timers fire.",
             .counter,
             [("", Double(measured.milliseconds) / 1_000)]
         )

@@ -112,8 +112,9 @@ package final class JournalWriter: Sendable {
             guard error == .incomplete else { throw .host(message: "another node has taken over the program") }
             throw .host(
                 message:
-                    "cannot resume the program after its node was lost: it had done more than its journal can hold; "
-                    + "nothing was done twice; submit the remaining work, and use actors for work that never ends"
+                    "cannot resume the program after its node was lost: its journal had exceeded the size limit; "
+                    + "nothing was done twice; submit the remaining work as a new program, and use actors for "
+                    + "work that runs indefinitely"
             )
         }
     }

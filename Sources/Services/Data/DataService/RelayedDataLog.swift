@@ -63,7 +63,7 @@ package struct RelayedDataLog: DataLog {
 
     private static func result(of response: [UInt8]?) -> Result<[UInt8], ClusterError> {
         guard let response, let tag = response.first.flatMap(ResponseTag.init) else {
-            return .failure(.node("the process that started this worker does not respond"))
+            return .failure(.node("the process that started this worker is not responding"))
         }
         let body = response.dropFirst()
         return switch tag {

@@ -121,9 +121,14 @@ package final class EventualNodeService: NodeService {
         }
         let sent = store.sentBytes.load(ordering: .relaxed)
         metrics.add("eventual_entries", "Keys of eventually consistent data on this node.", .gauge, [("", entries)])
-        metrics.add("eventual_bytes", "Estimated memory of those keys.", .gauge, [("", bytes)])
+        metrics.add("eventual_bytes", "Estimated memory used by eventually consistent data.", .gauge, [("", bytes)])
         metrics.add("eventual_handoffs", "Buckets waiting to be handed over to a replica.", .gauge, [("", handoffs)])
-        metrics.add("eventual_sent_bytes_total", "Bytes of replication sent to other nodes.", .counter, [("", sent)])
+        metrics.add(
+            "eventual_sent_bytes_total",
+            "Replication traffic sent to other nodes, in bytes.",
+            .counter,
+            [("", sent)]
+        )
     }
 
     /// Serves a call from a ``RemoteEventualStore``, and passes the encoded reply to `reply` on another thread.

@@ -313,8 +313,8 @@ struct StreamRunner {
         guard isStopping else { return self.isIdle(now) && upstream == .stop }
         if upstream == .timedOut {
             self.job.options.warn(
-                "the stream has not caught up \(UpstreamDrain.catchUpLimit / 1_000) s after the jobs that feed it "
-                    + "ended, and is drained without the rest of their output"
+                "the stream did not catch up within \(UpstreamDrain.catchUpLimit / 1_000) s after its upstream jobs "
+                    + "ended, so it is being drained without reading the rest of their output"
             )
         }
         return upstream != .wait
