@@ -48,7 +48,7 @@ package final class JournalWriter: Sendable {
 
     /// Creates a writer.
     ///
-    /// `journal` is nil for a log that responds immediately and ends with the program.
+    /// `journal` is nil for a log that responds immediately and does not outlive the program.
     package init(
         _ log: any DataLog,
         journal: ProgramJournal?,
@@ -70,10 +70,10 @@ package final class JournalWriter: Sendable {
         self.thread?.close()
     }
 
-    /// The version from which a replica contains everything that has been written.
+    /// The minimum store version at which a replica contains all of this writer's commits.
     package var version: UInt64 { self.state.withLock { $0.journal?.version ?? 0 } }
 
-    /// The memory taken by writes that the store has not acknowledged.
+    /// The memory used by writes that the store has not acknowledged.
     package var pendingBytes: Int { self.bytes.load(ordering: .sequentiallyConsistent) }
 
     // MARK: Taking over
@@ -112,8 +112,9 @@ package final class JournalWriter: Sendable {
             guard error == .incomplete else { throw .host(message: "another node has taken over the program") }
             throw .host(
                 message:
-                    "cannot resume the program after its node was lost: it had done more than its journal can hold; "
-                    + "nothing was done twice; submit the remaining work, and use actors for work that never ends"
+                    "cannot resume the program after its node was lost: its journal had exceeded the size limit; "
+                    + "nothing was done twice; submit the remaining work as a new program, and use actors for "
+                    + "work that runs indefinitely"
             )
         }
     }
