@@ -36,7 +36,7 @@ extension BatchCoordinator {
         /// Attempts that had already ended are ignored. The failure is transient.
         case workerLost(WorkerID, [SubtaskAttempt], JobFailure)
 
-        /// A worker has found outputs on its disk that an earlier worker left there.
+        /// A worker has found shuffle outputs that an earlier worker left on its disk.
         case outputsFound([ShuffleOutput], on: WorkerID)
         /// A worker cannot read an output that it has stored.
         ///
@@ -58,12 +58,12 @@ extension BatchCoordinator {
     package enum Effect: Hashable, Sendable {
         /// A notification for observers that requires no action.
         case stateChanged(JobState)
-        /// Check that the sinks may be written and remove what a killed run left behind.
+        /// Check that the sinks are writable, and remove any partial output of a killed run.
         case prepareSinks
         /// Start an attempt.
         ///
-        /// A subtask that takes part in an exchange gets fresh channels, whatever they held before. With a stored
-        /// shuffle, it is sent everything that ``BatchCoordinator/outputs(on:)`` has for it.
+        /// A subtask that takes part in an exchange gets new, empty channels. With a stored shuffle, the attempt is
+        /// sent its data from all outputs that ``BatchCoordinator/outputs(on:)`` returns.
         case start(SubtaskAttempt)
         case assign([SplitID], to: SubtaskAttempt)
         case noMoreSplits(SubtaskAttempt)

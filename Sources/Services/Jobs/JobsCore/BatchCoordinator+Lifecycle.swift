@@ -46,7 +46,7 @@ extension BatchCoordinator {
         }
     }
 
-    /// Performs the state transition that ended attempts have made possible.
+    /// Advances the job's state if all attempts that it was waiting for have ended.
     mutating func advance(_ effects: inout [Effect]) {
         switch self.state {
         case .running:

@@ -2,15 +2,17 @@ import CoreTypes
 
 /// Speculative execution of slow subtasks downstream of a stored shuffle.
 ///
-/// A copy runs on another worker and is sent all outputs again. The attempt that finishes first wins. The other one is
-/// retired and must stop before anything is committed.
+/// A speculative attempt runs on another worker and is sent all outputs again. The attempt that finishes first wins.
+/// The other attempt is cancelled and must stop before anything is committed.
 extension BatchCoordinator {
-    /// Starts a copy of a subtask that takes far longer than the finished ones, if a worker is idle.
+    /// Starts a speculative attempt on an idle worker for a subtask that is taking much longer than the finished
+    /// subtasks did.
     mutating func speculateOnSlowReduces(_ effects: inout [Effect]) {
         let open = self.subtasks.indices.filter {
             !self.subtasks[$0].readsSplits && self.subtasks[$0].state != .finished
         }
-        // Sending input to a copy now would divert the senders from subtasks that are still waiting for their input.
+        // Sending input to a speculative attempt now would divert the senders from subtasks that are still waiting for
+        // their input.
         let haveInput = (open.map { self.subtasks[$0] } + self.speculative.values).allSatisfy { execution in
             execution.state == .running && execution.hasInput
         }
@@ -37,10 +39,10 @@ extension BatchCoordinator {
         }
     }
 
-    /// Applies a report about a copy or a retired attempt.
+    /// Handles a report about a speculative or superseded attempt.
     ///
-    /// Returns false if the input needs further handling, because it also concerns other attempts or a copy that has
-    /// just been promoted.
+    /// Returns false if the input needs further handling, because it also concerns other attempts or a speculative
+    /// attempt that has just been promoted.
     mutating func noteSpeculative(_ input: Input, _ effects: inout [Effect]) -> Bool {
         guard !self.speculative.isEmpty || !self.retired.isEmpty else { return false }
         switch input {
@@ -66,7 +68,7 @@ extension BatchCoordinator {
         case .subtaskCancelled(let attempt): return self.noteEnd(of: attempt, &effects)
         case .workerLost(_, let attempts, _):
             for (position, copy) in self.speculative {
-                // A loss that no copy can replace is counted when the subtask restarts.
+                // If no speculative attempt can take over, the loss is counted when the subtask restarts.
                 let isReplaced = copy.hasInput && attempts.contains(self.subtasks[position].current)
                 guard isReplaced || attempts.contains(copy.current) else { continue }
                 self.lossCounts[.subtask(copy.id), default: 0] += 1
@@ -81,7 +83,9 @@ extension BatchCoordinator {
 
     private func copy(_ attempt: SubtaskAttempt) -> Int? { self.speculative.first { $0.value.current == attempt }?.key }
 
-    /// Replaces ended attempts with their copies that have received all input, and returns whether any was replaced.
+    /// Replaces each of the given ended attempts with its speculative attempt, if that has received all of its input.
+    ///
+    /// Returns true if any attempt was replaced.
     private mutating func replace(_ attempts: [SubtaskAttempt]) -> Bool {
         let ended = Set(attempts)
         let positions = self.speculative.filter { $0.value.hasInput && ended.contains(self.subtasks[$0.key].current) }
@@ -94,7 +98,9 @@ extension BatchCoordinator {
         if let copy = self.speculative.removeValue(forKey: position) { self.subtasks[position] = copy }
     }
 
-    /// Records the end of an attempt, and returns whether it was a copy or a retired attempt.
+    /// Records that an attempt has ended.
+    ///
+    /// Returns true if it was speculative or had been superseded.
     private mutating func noteEnd(of attempt: SubtaskAttempt) -> Bool {
         guard let position = self.copy(attempt) else { return self.retired.remove(attempt) != nil }
         self.speculative[position] = nil

@@ -2,18 +2,18 @@ package import CoreTypes
 
 /// Coordination of jobs with a stored shuffle.
 ///
-/// Readers run first and store their outputs on their workers' disks. Once every split is in an output, the downstream
-/// subtasks start and are sent all outputs.
+/// Readers run first and store their outputs on their workers' disks. Once the output of every split is stored, the
+/// downstream subtasks start and are sent all outputs.
 ///
 /// Source: MapReduce stores map output in the same way (Dean, Ghemawat, OSDI 2004, section 3.3). Its backup tasks
-/// correspond to the copies here.
+/// correspond to the speculative attempts here.
 extension BatchCoordinator {
     var storesShuffle: Bool { self.stages.count > 1 && self.configuration.shuffle == .stored }
 
-    /// Positions of subtasks that read splits.
+    /// The indices of the subtasks that read splits.
     var readers: [Int] { self.subtasks.indices.filter { self.subtasks[$0].readsSplits } }
 
-    /// Returns the outputs that a worker has stored for subtasks that start now.
+    /// Returns the shuffle outputs on the given worker that must be sent to newly started subtasks.
     package func outputs(on worker: WorkerID) -> [ShuffleOutput.ID] { self.outputs.ids(on: worker) }
 
     /// The indexes of the workers that have stored outputs.
@@ -22,7 +22,7 @@ extension BatchCoordinator {
     /// The outputs that the job has accepted so far.
     package var outputIDs: [ShuffleOutput.ID] { self.outputs.ids }
 
-    /// Whether a process was lost while it worked on a split.
+    /// Returns whether a worker process was lost while processing the given split.
     package func isSuspect(_ split: SplitID) -> Bool { self.lossCounts[.split(split)] != nil }
 
     // MARK: Reading
@@ -46,7 +46,7 @@ extension BatchCoordinator {
         }
     }
 
-    /// Whether any waiting split can be assigned to this reader.
+    /// Returns whether any unassigned split can be assigned to the given reader.
     private func hasSplits(for position: Int) -> Bool {
         self.splits.waitingCount(at: self.placement.place(of: self.subtasks[position].current)) > 0
     }
@@ -91,7 +91,8 @@ extension BatchCoordinator {
         self.advance(&effects)
     }
 
-    /// Passes the splits of an ended attempt to its copy, or returns them to the pool.
+    /// Transfers the splits of an ended attempt to its speculative attempt, or returns them to the pool if there is
+    /// none.
     mutating func releaseSplits(of position: Int) {
         guard self.storesShuffle, self.subtasks[position].readsSplits else { return }
         let execution = self.subtasks[position]
@@ -160,8 +161,9 @@ extension BatchCoordinator {
 
     // MARK: Losing and finding outputs
 
-    /// Schedules the splits of lost outputs to be read again if a subtask still needs them, and returns whether there
-    /// were any.
+    /// Reschedules the splits of lost outputs if a subtask still needs those outputs.
+    ///
+    /// Returns true if any split was rescheduled.
     mutating func removeLostOutputs() -> Bool {
         let isWanted = self.subtasks.contains { execution in
             !execution.readsSplits && execution.state != .finished
@@ -210,7 +212,7 @@ extension BatchCoordinator {
         guard !slow.isEmpty else { return }
         slow.sort { (self.subtasks[$0].startedAt, $0) < (self.subtasks[$1].startedAt, $1) }
         for position in self.readers where self.subtasks[position].isIdle {
-            // What slows one subtask down may slow down its whole worker.
+            // The cause of a slow subtask may affect its whole worker.
             let place = self.placement.place(of: self.subtasks[position].current)
             let other = slow.firstIndex { position in
                 let execution = self.subtasks[position]

@@ -1,7 +1,7 @@
 import CoreTypes
 
 extension BatchCoordinator {
-    /// Returns the position of an attempt's subtask if the attempt is the newest and has not ended.
+    /// Returns the index of an attempt's subtask, or nil if the attempt has ended or has been superseded.
     func position(of attempt: SubtaskAttempt) -> Int? {
         let position = self.position(of: attempt.subtask)
         let execution = self.subtasks[position]
@@ -82,7 +82,7 @@ extension BatchCoordinator {
         guard let position = self.position(of: attempt), self.subtasks[position].openSplits.contains(split) else {
             return
         }
-        // A split that a copy reads is accounted to the original attempt.
+        // A split that is read speculatively is attributed to the original attempt.
         if self.subtasks[position].original == nil { guard self.splits.finish(split, by: attempt) else { return } }
         self.subtasks[position].openSplits.removeAll { $0 == split }
         if self.storesShuffle {
@@ -110,7 +110,7 @@ extension BatchCoordinator {
         self.end(attempt, as: isVoid ? .cancelled : .finished, &effects)
     }
 
-    /// Records the end of an attempt and performs the steps that were waiting for it.
+    /// Records that an attempt has ended, and advances the job if possible.
     mutating func end(_ attempt: SubtaskAttempt, as state: AttemptState, _ effects: inout [Effect]) {
         precondition(state.hasEnded, "an attempt ends in a final state")
         guard let position = self.position(of: attempt) else { return }
@@ -150,7 +150,7 @@ extension BatchCoordinator {
         self.advance(&effects)
     }
 
-    /// Whether a subtask must restart when any other subtask fails.
+    /// Returns whether the given subtask must restart when another subtask fails.
     func isRestarting(_ execution: SubtaskExecution) -> Bool {
         guard self.stages.count > 1 else { return false }
         return !self.storesShuffle || !self.configuration.isRepeatable
@@ -202,8 +202,8 @@ extension BatchCoordinator {
         }
     }
 
-    /// Counts the loss of a process against each split or subtask that its attempts were working on, and returns those
-    /// that have reached the loss limit.
+    /// Increments the loss count of each split or subtask that a lost process was working on, and returns those that
+    /// have reached the limit.
     private mutating func notePlaces(ofLost positions: [Int]) -> [WorkPlace] {
         var places = positions.compactMap { self.subtasks[$0].openSplits.first }.map { WorkPlace.split($0) }
         // Downstream subtasks do work of their own only after all input is read. Until then, the readers are the
@@ -241,7 +241,7 @@ extension BatchCoordinator {
         self.schedule(positions, &effects)
     }
 
-    /// Starts the next attempt of each of these subtasks.
+    /// Starts the next attempt of each of the given subtasks.
     ///
     /// Consumers start first, so that every record has a receiver.
     mutating func schedule(_ positions: [Int], _ effects: inout [Effect]) {

@@ -40,18 +40,18 @@ package struct BatchCoordinator: Sendable {
     /// The outputs of a stored shuffle.
     var outputs = OutputTable()
 
-    /// The speculative copies of slow downstream subtasks, by subtask position.
+    /// The speculative attempts of slow downstream subtasks, by subtask position.
     ///
     /// The attempt that finishes first wins.
     var speculative: [Int: SubtaskExecution] = [:]
 
-    /// The attempts that another attempt has superseded and that have not stopped yet.
+    /// The superseded attempts that have not stopped yet.
     var retired: Set<SubtaskAttempt> = []
 
     /// The last reported time, in milliseconds since the job started.
     var now: Int64 = 0
 
-    /// The weight of the splits that readers have stored so far, and the total time that they took.
+    /// The total size of the splits whose output has been stored so far, and the total time spent processing them.
     var stored = (weightBytes: Int64(0), milliseconds: Int64(0))
 
     /// The number of downstream subtasks that have finished, and the total time that they took.
@@ -172,7 +172,7 @@ struct SubtaskExecution: Sendable {
     let readsSplits: Bool
     var attempt = AttemptNumber.first
 
-    /// The highest attempt number that has been assigned to the subtask, including copies.
+    /// The highest attempt number that has been assigned to the subtask, including speculative attempts.
     var newest = AttemptNumber.first
 
     /// The state of the attempt, or nil before the first attempt.
@@ -181,7 +181,7 @@ struct SubtaskExecution: Sendable {
     /// The assigned splits that the attempt has not finished, in reading order.
     var openSplits: [SplitID] = []
 
-    /// Whether the attempt knows that there are no more splits.
+    /// Whether the attempt has been notified that there are no more splits.
     var hasSplitsEnd = false
 
     /// The splits that the attempt has finished since it last stored an output.
@@ -190,8 +190,9 @@ struct SubtaskExecution: Sendable {
     private(set) var readSplits: [SplitID] = []
     private(set) var readWeightBytes: Int64 = 0
 
-    /// The time at which a reader was assigned its first split since its last store, or at which a downstream subtask
-    /// started.
+    /// The time at which the attempt's current work started.
+    ///
+    /// For a reader, this is when it was assigned its first split after it last stored an output.
     var startedAt: Int64 = 0
 
     /// Whether the attempt's request for splits is waiting for a response.

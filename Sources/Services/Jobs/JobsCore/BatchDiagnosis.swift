@@ -1,15 +1,15 @@
 internal import CoreTypes
 
-/// A diagnosis of what slows a batch job down, computed purely from its metrics.
+/// A diagnosis of a batch job's bottlenecks, computed only from its metrics.
 package struct BatchDiagnosis: Hashable, Sendable {
     package enum Verdict: Hashable, Sendable {
         /// No record has been read yet.
         case starting
-        /// One of `count` subtasks received this percentage of the records.
+        /// One of `count` subtasks received a disproportionate share of the records, given by `percent`.
         case uneven(operator: String, subtask: Int64, count: Int64, percent: Int64)
         /// The map is waiting for its input.
         case slowInput(busyPercent: Int64)
-        /// This many bytes did not fit in memory.
+        /// The given number of bytes did not fit in memory and spilled to disk.
         case spilling(bytes: Int64)
         case noProblems
     }

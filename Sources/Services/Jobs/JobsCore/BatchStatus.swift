@@ -1,4 +1,4 @@
-/// A snapshot of a running batch job, which its view displays and ``BatchDiagnosis`` evaluates.
+/// A status snapshot of a running batch job, which is displayed to users and evaluated by ``BatchDiagnosis``.
 ///
 /// Nodes exchange it as JSON. Fields that are added later must be optional, so that different versions of Weir stay
 /// compatible.

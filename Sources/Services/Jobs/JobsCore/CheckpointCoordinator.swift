@@ -16,10 +16,10 @@ package struct CheckpointCoordinator: Sendable {
         /// The time after which an incomplete checkpoint is abandoned.
         package var timeout: Int64 = 600_000
 
-        /// The time after which a checkpoint with missing parts becomes unaligned: it overtakes the records in flight
-        /// between subtasks and includes them.
+        /// The timeout after which an incomplete checkpoint becomes unaligned.
         ///
-        /// With the maximum value, checkpoints always stay aligned.
+        /// Its barriers then overtake the records in flight between subtasks, and those records are stored in the
+        /// checkpoint. With the maximum value, checkpoints always stay aligned.
         package var alignmentTimeout: Int64 = 10_000
 
         /// The minimum time from the end of one checkpoint to the start of the next, so that a job with slow
@@ -34,11 +34,12 @@ package struct CheckpointCoordinator: Sendable {
 
     package enum Input: Hashable, Sendable {
         case tick(now: Int64)
-        /// A checkpoint is requested now, either a savepoint or the last one before the end.
+        /// An immediate checkpoint is requested, either as a savepoint or as the last checkpoint before the stream
+        /// ends.
         case requested(now: Int64)
         /// The stream must stop after a final checkpoint.
         case stopRequested(now: Int64)
-        /// A subtask's part has arrived.
+        /// A subtask has delivered its part of the checkpoint.
         case acknowledged(Int64, subtask: Int)
         /// The checkpoint has been completely written to disk.
         case stored(Int64, now: Int64)
@@ -50,7 +51,7 @@ package struct CheckpointCoordinator: Sendable {
         case trigger(Int64)
         /// Tell every reading subtask to start the final checkpoint and to read nothing after it.
         case triggerLast(Int64)
-        /// Tell every subtask to let the checkpoint overtake the records in flight.
+        /// Tell every subtask to switch to an unaligned checkpoint, whose barriers overtake in-flight records.
         case unalign(Int64)
         /// Write the checkpoint, since all of its parts have arrived.
         case store(Int64)
@@ -64,9 +65,9 @@ package struct CheckpointCoordinator: Sendable {
         ///
         /// Emitted once.
         case stop
-        /// End as if crashed, since no final checkpoint can be written.
+        /// Stop as if the stream had crashed, because the final checkpoint cannot be written.
         ///
-        /// The stream later resumes from the newest checkpoint. Emitted once.
+        /// The stream later resumes from the latest checkpoint. Emitted once.
         case failStop
     }
 
@@ -83,7 +84,7 @@ package struct CheckpointCoordinator: Sendable {
 
         /// Whether the checkpoint must stay aligned.
         ///
-        /// A requested checkpoint does, because it may be restored with a different parallelism.
+        /// This is true of a requested checkpoint, because it may be restored with a different parallelism.
         let staysAligned: Bool
         var isUnaligned = false
     }
@@ -101,7 +102,7 @@ package struct CheckpointCoordinator: Sendable {
     /// The time of the first failure to write the final checkpoint.
     private var stopFailsSince: Int64?
 
-    /// The time in milliseconds for which the final checkpoint is retried.
+    /// The timeout, in milliseconds, for retrying the final checkpoint.
     ///
     /// Service managers wait longer than this before they kill a process.
     package static let stopTimeout: Int64 = 10_000
@@ -139,7 +140,7 @@ package struct CheckpointCoordinator: Sendable {
     /// The number of the newest complete checkpoint.
     package var newest: Int64? { self.retained.last }
 
-    /// Whether this is the final checkpoint before a stop, which is a savepoint.
+    /// Returns whether the given checkpoint is the final one before a stop, and therefore a savepoint.
     package func isLast(_ number: Int64) -> Bool {
         if case .afterCheckpoint(number) = self.stopping { return true }
         return false
@@ -245,7 +246,8 @@ package struct CheckpointCoordinator: Sendable {
         return effects
     }
 
-    /// Retains a checkpoint, and returns those that now exceed the limit, oldest first.
+    /// Adds a checkpoint to the retained ones, and returns the checkpoints that now exceed the retention limit, oldest
+    /// first.
     private mutating func retain(_ number: Int64) -> [Int64] {
         self.retained.append(number)
         let surplus = max(0, self.retained.count - self.configuration.retainedCount)

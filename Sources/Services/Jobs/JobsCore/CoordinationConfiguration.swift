@@ -12,14 +12,14 @@ package struct CoordinationConfiguration: Hashable, Sendable {
     ///
     /// It must be positive.
     ///
-    /// A record that crashes one process also crashes the next.
+    /// The limit exists because a record that crashes one process also crashes the next.
     package var lossLimit = 3
 
-    /// The weight up to which splits are grouped for assignment.
+    /// The maximum total size of a group of splits that are assigned together.
     ///
     /// It must be positive.
     ///
-    /// Thousands of small files then need few requests, and a large split forms its own group.
+    /// With grouping, thousands of small files need only a few requests. A large split forms its own group.
     package var groupWeightBytes: Int64 = 8 << 20
 
     /// The maximum number of splits in a group.
@@ -39,9 +39,10 @@ package struct CoordinationConfiguration: Hashable, Sendable {
     /// The number of worker processes that run the job.
     package var workerCount = 1
 
-    /// The input weight after which a reader stores its output.
+    /// The amount of input after which a reader stores its output.
     ///
-    /// It also stores after `outputMilliseconds`. These limits bound the work that is lost with a reader.
+    /// It also stores its output after `outputMilliseconds`. These limits bound the work that is lost if a reader
+    /// fails.
     package var outputWeightBytes: Int64 = 1 << 30
     package var outputMilliseconds: Int64 = 20_000
 
@@ -53,7 +54,7 @@ package struct CoordinationConfiguration: Hashable, Sendable {
 
     package init() {}
 
-    /// The method by which records get from the map to the downstream subtasks.
+    /// The way in which records are transferred from the map to the downstream subtasks.
     package enum Shuffle: String, Hashable, Sendable {
         /// Records are sent as they are produced.
         ///

@@ -1,14 +1,14 @@
-/// The retry policy for a failed delivery.
+/// The retry policy for a failed delivery of output to a sink.
 ///
 /// It is a pure value whose times are in milliseconds of a monotonic clock.
 ///
-/// External systems often reject a request that they accept a moment later. The marker of a delivery makes it safe to
-/// retry.
+/// External systems often reject a request and accept it shortly afterwards. Each delivery has a marker, which makes
+/// retries safe.
 package struct DeliveryRetryPolicy: Hashable, Sendable {
-    /// The time for which the delivery of a checkpoint's output is retried before the stream fails.
+    /// The timeout for retrying the delivery of a checkpoint's output, after which the stream fails.
     package static let limit: Int64 = 15 * 60_000
 
-    /// The retry time while the stream is stopping, measured from the first failure in that state.
+    /// The retry timeout while the stream is stopping, measured from the first failure in that state.
     ///
     /// Pending output is delivered when the stream resumes.
     package static let limitWhenStopping: Int64 = 60_000
@@ -24,8 +24,9 @@ package struct DeliveryRetryPolicy: Hashable, Sendable {
         self.startedAt = now
     }
 
-    /// Records a transient failure that requires a delay of at least `pause`, and returns the delay before the next
-    /// attempt, or nil to stop retrying.
+    /// Records a transient failure and returns the delay before the next attempt, or nil to stop retrying.
+    ///
+    /// The delay is at least `pause`.
     package mutating func pause(_ pause: Int64, now: Int64, isStopping: Bool) -> Int64? {
         if isStopping { self.stoppingSince = self.stoppingSince ?? now }
         self.failureCount += 1

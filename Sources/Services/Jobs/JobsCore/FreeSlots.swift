@@ -1,6 +1,6 @@
 package import CoreTypes
 
-/// The number of slots that the cluster's streams leave free on each node.
+/// The number of worker slots on each node that are not used by streams.
 ///
 /// The number is negative if a node is oversubscribed.
 ///

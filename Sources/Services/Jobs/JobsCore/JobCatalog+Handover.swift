@@ -1,9 +1,9 @@
 package import CoreTypes
 
-/// The phase of a job that replaces its predecessor, until the replacement is confirmed or rolled back.
+/// The phase of a handover, in which a new job replaces its predecessor.
 ///
-/// The predecessor stays open for all of that time, so that it can resume. At most one of the two jobs has a valid run.
-/// See `docs/decisions/0087-a-replaced-job-is-suspended-until-its-successor-runs.md`.
+/// The predecessor remains active until the replacement is confirmed or rolled back, so that it can resume. At most one
+/// of the two jobs has a valid run. See `docs/decisions/0087-a-replaced-job-is-suspended-until-its-successor-runs.md`.
 package enum Handover: String, Hashable, Sendable {
     /// The predecessor is taking its final checkpoint, and the new job is waiting.
     case stopping
@@ -24,10 +24,12 @@ extension JobCatalog {
     /// The version of the jobs service that introduced handovers and programs with both streams and actors.
     package static let handoverVersion = 2
 
-    /// The manager of a job that resumes after a rollback; as with ``noManager``, the leader starts its next run.
+    /// The placeholder manager of a job that resumes after a rollback.
+    ///
+    /// As with ``noManager``, the leader starts the job's next run.
     package static let resumed = ReplicaID(node: 0, incarnation: 1)
 
-    /// The jobs that must take a final checkpoint and stop for their replacements.
+    /// The jobs that must take a final checkpoint and stop so that their replacements can start.
     package var stoppingJobs: Set<UInt64> {
         Set(self.jobs.lazy.filter { $0.handover == .stopping }.map(\.program.predecessor))
     }
@@ -46,7 +48,7 @@ extension JobCatalog {
         return held
     }
 
-    /// Whether a job takes part in a handover that forbids a new run of it.
+    /// Returns whether a handover in progress prevents the given job from starting a new run.
     func isHeld(_ place: Int) -> Bool {
         self.jobs[place].handover == .stopping || self.replacement(of: place) != nil
     }
@@ -58,7 +60,9 @@ extension JobCatalog {
 
     // MARK: Commands
 
-    /// Submits a program unless a job of the same name is newer than `newest`, and starts a handover if its predecessor is open.
+    /// Submits a program, and starts a handover if its predecessor has not ended.
+    ///
+    /// The submission is refused if a job with the same name is newer than `newest`.
     mutating func replace(with program: JobSubmission, newest: UInt64, at index: UInt64) -> JobOutcome {
         if let known = self.job(withKey: program.key) { return .done(known.id) }
         guard !self.jobs.contains(where: { $0.id > newest && $0.program.programName == program.programName }),
@@ -73,7 +77,7 @@ extension JobCatalog {
         return .done(index)
     }
 
-    /// Ends a job, or suspends it if it has stopped for a replacement.
+    /// Ends a job, or suspends it if it stopped in order to be replaced.
     mutating func end(_ place: Int, as state: Job.State, detail: String, at index: UInt64) {
         let isStopping = self.replacement(of: place).map { self.jobs[$0].handover == .stopping } ?? false
         self.jobs[place].detail = detail
@@ -86,20 +90,20 @@ extension JobCatalog {
         if state == .finished { self.confirm(place) } else { self.rollBack(place, at: index) }
     }
 
-    /// Whether a job is open, but has no run that would report its end.
+    /// Returns whether the given job is still active but has no run that could report its completion.
     func isIdle(_ place: Int) -> Bool {
         self.jobs[place].state == .submitted
             || self.replacement(of: place).map { self.jobs[$0].handover != .stopping } ?? false
     }
 
-    /// Completes the handover of a job, if it has one: its predecessor ends.
+    /// Completes the job's handover, if one is in progress, and ends its predecessor.
     mutating func confirm(_ place: Int) {
         guard self.jobs[place].handover != nil else { return }
         self.jobs[place].handover = nil
         if let old = self.openPredecessor(of: place) { self.jobs[old].state = .cancelled }
     }
 
-    /// Fences the run of a job, and passes its checkpoints to its replacement.
+    /// Fences off the job's current run, and passes the job's checkpoints to its replacement.
     private mutating func suspend(_ place: Int, as phase: Handover, at index: UInt64) {
         guard let new = self.replacement(of: place) else { return }
         self.jobs[place].epoch = index

@@ -2,10 +2,10 @@ package import ClusterCore
 package import CoreTypes
 import WireFormat
 
-/// The replicated catalog of the programs that were submitted to a cluster and their outcomes.
+/// The replicated catalog of the programs that were submitted to a cluster, and of their outcomes.
 ///
-/// Nodes that follow the group run the programs. Each run has a fencing epoch, which is the index of the entry that
-/// started it. Reports from older runs are rejected.
+/// The nodes that replicate the catalog run the programs. Each run has a fencing epoch, which is the index of the log
+/// entry that started it. Reports from older runs are rejected.
 package struct JobCatalog: StateMachine {
     package struct Job: Hashable, Sendable {
         package enum State: UInt8, Hashable, Sendable {
@@ -44,7 +44,7 @@ package struct JobCatalog: StateMachine {
     /// The maximum number of streams in one program.
     package static let streamsLimit = 256
 
-    /// The placeholder manager of a run that its manager has released.
+    /// The placeholder manager ID for a run that its manager has released.
     ///
     /// The leader takes over such a job.
     package static let noManager = ReplicaID(node: 0)
@@ -56,8 +56,9 @@ package struct JobCatalog: StateMachine {
 
     package subscript(id: UInt64) -> Job? { self.place(id).map { self.jobs[$0] } }
 
-    /// The jobs whose state on disk may still be needed: those that have not finished, and those from which one of them
-    /// resumes.
+    /// The jobs whose on-disk state may still be needed.
+    ///
+    /// These are the unfinished jobs and the jobs whose checkpoints they resume from.
     package var jobsWithState: [UInt64] {
         // The shuffle data of a batch job that has ended is no longer needed.
         let own = self.jobs.filter { $0.state != .finished && !($0.state.isTerminal && $0.checkpoints.isEmpty) }
@@ -145,7 +146,7 @@ package struct JobCatalog: StateMachine {
 
     /// Returns the active job that resumes from job `id`.
     ///
-    /// There is at most one, because two would write the same output.
+    /// There is at most one, because two such jobs would write the same output.
     package func successor(of id: UInt64) -> UInt64? {
         self.jobs.first { $0.program.predecessor == id && !$0.state.isTerminal }?.id
     }

@@ -39,7 +39,8 @@ package struct JobSubmission: Hashable, Sendable {
 
     var notes = JobNotes()
 
-    /// Inherits the predecessor's parameters, except those that this submission sets itself and Weir's own annotations.
+    /// Inherits the predecessor's parameters, except for Weir's own annotations and the parameters that this submission
+    /// sets.
     package mutating func takeParameters(of predecessor: JobSubmission) {
         let known = Set(self.parameters.map(\.name))
         self.parameters += predecessor.parameters.filter { !known.contains($0.name) }
@@ -166,9 +167,10 @@ package enum JobCommand: Hashable, Sendable {
     ///
     /// Nodes of older versions skip this command, which is harmless.
     case restart(UInt64, epoch: UInt64, JobRestart)
-    /// Submits a program whose predecessor may still run, unless a job of the same name is newer than `newest`.
+    /// Submits a program that replaces a possibly running predecessor.
     ///
-    /// This command and the next one need ``JobCatalog/handoverVersion``.
+    /// The command is refused if a job with the same name is newer than `newest`. This command and `confirm` require
+    /// ``JobCatalog/handoverVersion``.
     case replace(JobSubmission, newest: UInt64)
     /// Reports that the streams of a replacement are running, which ends its predecessor.
     case confirm(UInt64, epoch: UInt64)
@@ -178,7 +180,7 @@ package enum JobCommand: Hashable, Sendable {
     /// It also limits the number of sites and of nodes per site.
     package static let workersLimit = 4_096
 
-    /// The maximum number of outputs of one job, counting its results and its failed records.
+    /// The maximum number of outputs of one job, including the outputs for results and for failed records.
     private static let outputsLimit = 16
 
     private enum Tag {
@@ -195,7 +197,7 @@ package enum JobCommand: Hashable, Sendable {
         static let confirm: UInt8 = 11
     }
 
-    /// The highest command tag that this version knows.
+    /// The highest command tag that this version supports.
     static let newestKind = Tag.confirm
 
     package var encoded: [UInt8] {

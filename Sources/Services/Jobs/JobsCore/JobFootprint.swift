@@ -29,7 +29,7 @@ package struct JobFootprint: Hashable, Sendable {
         var isDirectory: Bool { if case .directory = self { true } else { false } }
     }
 
-    /// The inputs that the job reads once, so that it misses later changes.
+    /// The inputs that the job reads only once, without seeing later changes.
     package var snapshots: [Input] = []
 
     /// The inputs whose changes the job sees while it runs.
@@ -41,7 +41,7 @@ package struct JobFootprint: Hashable, Sendable {
 
     package init() {}
 
-    /// Returns the first of its outputs that one of these inputs reads.
+    /// Returns the first of this job's outputs that any of the given inputs reads.
     func output(readBy inputs: [Input]) -> Output? {
         self.outputs.first { output in inputs.contains { $0.reads(output) } }
     }
@@ -60,9 +60,9 @@ extension JobFootprint.Input {
         }
     }
 
-    /// Whether the pattern may match a file in the directory.
+    /// Returns whether the pattern may match a file in the directory.
     ///
-    /// In case of doubt, the result is true.
+    /// The check is conservative and returns true if a match cannot be ruled out.
     private static func pattern(_ pattern: String, reaches directory: String, isRecursive: Bool?) -> Bool {
         let (patterns, names) = (pattern.split(separator: "/"), directory.split(separator: "/"))
         for (pattern, name) in zip(patterns, names) {
@@ -77,7 +77,8 @@ extension JobFootprint.Input {
         return patterns.count == names.count || isRecursive != false
     }
 
-    /// Compares the literal text before the first and after the last wildcard.
+    /// Returns whether the name may match the pattern, comparing only the literal text before the first wildcard and
+    /// after the last.
     private static func mayMatch(_ pattern: Substring, _ name: Substring) -> Bool {
         let isWildcard: (Character) -> Bool = { "*?[]{}\\".contains($0) }
         guard let first = pattern.firstIndex(where: isWildcard), let last = pattern.lastIndex(where: isWildcard) else {
@@ -86,7 +87,7 @@ extension JobFootprint.Input {
         return name.hasPrefix(pattern[..<first]) && name.hasSuffix(pattern[last...].dropFirst())
     }
 
-    /// Returns the literal text with which every match of a regular expression starts.
+    /// Returns the literal prefix that all matches of a regular expression share.
     private static func literalPrefix(of expression: String) -> Substring {
         guard !expression.contains("|") else { return "" }
         let prefix = expression.prefix { !".*+?()[]{}\\^$".contains($0) }

@@ -3,8 +3,8 @@ package import CoreTypes
 
 /// The annotations that Weir itself stores with a job, in addition to the submitter's parameters.
 ///
-/// In the log, each annotation is encoded as an additional parameter. Nodes of older versions can read such an entry
-/// and preserve the names that they do not know, whereas they would reject any other encoding
+/// In the log, each annotation is encoded as an additional parameter. Older nodes can read such an entry and preserve
+/// unknown names, whereas they would reject any other encoding
 /// (`docs/decisions/0067-job-metadata-is-stored-as-reserved-parameters.md`). No other code depends on these names and
 /// values.
 struct JobNotes: Hashable, Sendable {
@@ -39,7 +39,8 @@ struct JobNotes: Hashable, Sendable {
 }
 
 extension JobSubmission {
-    /// Returns the alphabetically first of `names` that is reserved for Weir's annotations.
+    /// Returns the first name in alphabetical order that is reserved for Weir's annotations, or nil if none is
+    /// reserved.
     package static func reservedName(in names: some Sequence<String>) -> String? {
         names.filter { JobNotes.Name(rawValue: $0) != nil }.min()
     }
@@ -49,7 +50,7 @@ extension JobSubmission {
 
     /// The parameters that are passed to the job's runs.
     ///
-    /// They include the annotations, because the data that an earlier run stored is looked up by all of them.
+    /// They include the annotations, because the full set is the lookup key for data stored by an earlier run.
     package var runParameters: [String: String] {
         Dictionary(self.loggedParameters.map { ($0.name, $0.value) }) { $1 }
     }
@@ -132,15 +133,15 @@ extension JobCatalog.Job {
         set { self.note([newValue], as: .workers) }
     }
 
-    /// The last known locations of the newest run's input files.
+    /// The last known locations of the latest run's input files.
     ///
-    /// Each file requires one of the nodes of its site.
+    /// Each entry lists the nodes that have a file, at least one of which is needed to read it.
     package var sites: [[ReplicaID]] {
         get { self.groups(.sites) }
         set { self.note(newValue, as: .sites) }
     }
 
-    /// The identifiers of the outputs that the job's runs have or may have written.
+    /// The identifiers of the outputs that the job's runs may have written.
     ///
     /// The next run may overwrite these outputs.
     package var outputs: [String] {
@@ -166,9 +167,9 @@ extension JobCatalog.Job {
         self.program.note(restarts.text(of: self.id), as: .restarts)
     }
 
-    /// The job as it was submitted, without the annotations of its runs.
+    /// The job as it was submitted, without the annotations that its runs added.
     ///
-    /// The data of an earlier run is looked up by the program's parameters, so these must not change.
+    /// The program's parameters are the lookup key for an earlier run's data, so they must not change.
     package var withoutNodes: JobCatalog.Job {
         var job = self
         for name in [JobNotes.Name.manager, .workers, .sites, .outputs, .restarts] { job.program.notes[name] = nil }
@@ -178,7 +179,8 @@ extension JobCatalog.Job {
 
     /// Decodes a list of node groups.
     ///
-    /// The value starts with the run's epoch, because older versions start a new run without removing it.
+    /// The encoded value starts with the run's epoch, because older versions do not clear the value when they start a
+    /// new run.
     private func groups(_ name: JobNotes.Name) -> [[ReplicaID]] {
         let text = self.program.notes[name] ?? ""
         guard let end = text.firstIndex(of: " "), UInt64(text[..<end]) == self.epoch else { return [] }

@@ -1,9 +1,8 @@
-/// A scheduler that orders the jobs of one program by the data that they write and read.
+/// A scheduler that orders the jobs of one program by their data dependencies.
 ///
-/// Jobs are numbered from 0 in the order of their submission. A job waits only for earlier jobs, so there is no
-/// deadlock.
+/// Jobs are numbered from 0 in submission order. A job waits only for earlier jobs, so there is no deadlock.
 package struct JobOrder: Sendable {
-    /// An earlier job for which a job waits before it starts.
+    /// A dependency on an earlier job, which must be satisfied before a job starts.
     package struct Prerequisite: Hashable, Sendable {
         package enum Condition: Hashable, Sendable {
             /// The earlier job writes this input, and must finish without an error.
@@ -43,12 +42,12 @@ package struct JobOrder: Sendable {
 
     /// The jobs that the program has not awaited.
     ///
-    /// The program has handled the outcome of the other jobs itself.
+    /// Awaited jobs are omitted, because the program has already handled their outcome.
     private var jobs: [Int: Job] = [:]
 
     package init() {}
 
-    /// Decides what a job waits for, without adding it.
+    /// Determines the prerequisites and hazards of a job without adding the job.
     package func decide(_ footprint: JobFootprint) -> Decision {
         var decision = Decision()
         let ancestors = self.ancestors(of: footprint)
@@ -84,7 +83,7 @@ package struct JobOrder: Sendable {
         )
     }
 
-    /// Records that the program has waited for the end of a job.
+    /// Records that the program has awaited the given job.
     package mutating func noteAwaited(_ number: Int) { self.jobs[number] = nil }
 
     private func ancestors(of footprint: JobFootprint) -> Set<Int> {

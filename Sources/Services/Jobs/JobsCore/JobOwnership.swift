@@ -17,9 +17,9 @@ package struct JobOwnership: Hashable, Sendable {
         self.managers = managers
     }
 
-    /// Whether this node should start a run of a job for which it has none.
+    /// Returns whether this node should start a run of the given job, which it is not currently running.
     ///
-    /// A restarted manager does this itself, because other nodes may not have noticed the restart.
+    /// A restarted manager restarts its own jobs, because other nodes may not have noticed its restart.
     package func includes(_ job: JobCatalog.Job, _ watch: ManagerWatch, at now: Duration) -> Bool {
         guard !job.state.isTerminal else { return false }
         guard let manager = job.manager else {
@@ -30,7 +30,7 @@ package struct JobOwnership: Hashable, Sendable {
         return manager == self.node || self.isLeader && watch.isSilent(job, at: now)
     }
 
-    /// Returns the other nodes to ask whether they still manage the jobs that the log assigns to them.
+    /// Returns the other managers of the given jobs, which the leader polls to confirm that they still run them.
     package func others(managing jobs: [JobCatalog.Job]) -> [ReplicaID] {
         guard self.isLeader else { return [] }
         return Set(jobs.compactMap(\.manager)).filter { $0 != self.node && self.managers.contains($0) }.sorted()
@@ -48,7 +48,7 @@ package struct JobOwnership: Hashable, Sendable {
     }
 }
 
-/// The leader's record of liveness for the runs that other nodes manage.
+/// The leader's liveness tracker for runs that other nodes manage.
 ///
 /// A node that is up may still have lost the log or its connection to the leader.
 package struct ManagerWatch: Sendable {
@@ -60,14 +60,14 @@ package struct ManagerWatch: Sendable {
 
     private var runs: [UInt64: Run] = [:]
 
-    /// The time allowed between `begin` and `manage` in the log.
+    /// The grace period between a run's `begin` and `manage` log entries.
     ///
-    /// It is longer than that normally takes.
+    /// It is well above the normal delay.
     private static let stillInterval = Duration.seconds(1)
 
-    /// The time after which a silent manager loses its job.
+    /// The timeout after which an unresponsive manager loses its job.
     ///
-    /// A manager without a leader stops its runs long before that.
+    /// A manager that cannot reach a leader stops its runs much earlier.
     private static let silenceLimit = Duration.seconds(10)
 
     package init() {}
@@ -82,7 +82,7 @@ package struct ManagerWatch: Sendable {
         self.runs = runs
     }
 
-    /// Records that a node has confirmed that it manages these jobs.
+    /// Records a node's confirmation that it manages the given jobs.
     package mutating func heard(of jobs: [UInt64], at now: Duration) {
         for job in jobs { self.runs[job]?.confirmedAt = now }
     }

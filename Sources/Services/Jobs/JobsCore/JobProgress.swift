@@ -9,7 +9,7 @@ package struct JobProgress: Hashable, Sendable {
     package let stages: [StageProgress]
     package let restartCount: Int
 
-    /// The empty progress of a job that has no end.
+    /// The empty progress value, used for unbounded jobs.
     package static let none = JobProgress(
         splitCount: 0,
         finishedSplitCount: 0,

@@ -1,6 +1,6 @@
 package import CoreTypes
 
-/// One reason for restarts of a job, and how often it occurred.
+/// A reason for a job's restarts, with its number of occurrences.
 package struct JobRestart: Hashable, Sendable {
     package enum Cause: UInt8, Hashable, Sendable {
         /// The program or its process failed.

@@ -18,7 +18,7 @@ package struct JobScheduler: Sendable {
         }
     }
 
-    /// The jobs that a node must now start, cancel or abandon.
+    /// The jobs that a node must start, cancel or abandon now.
     package struct Decision: Hashable, Sendable {
         package fileprivate(set) var beginning: [JobCatalog.Job] = []
 
@@ -38,11 +38,11 @@ package struct JobScheduler: Sendable {
         var open: [JobCatalog.Job] { self.catalog.jobs.filter { !$0.state.isTerminal } }
     }
 
-    /// The minimum interval between the starts of two runs of a job, so that a job that ends immediately cannot flood
-    /// the log.
+    /// The minimum interval between two runs of a job, which prevents a job that ends immediately from flooding the
+    /// log.
     private static let runInterval = Duration.seconds(1)
 
-    /// The catalog and ownership, or nil while this node knows no leader or does not replicate the log.
+    /// The catalog and the ownership rules, or nil while this node has no leader or does not replicate the log.
     private var known: KnownJobs?
     private var isStopped = false
 
@@ -52,7 +52,7 @@ package struct JobScheduler: Sendable {
     /// The start time of each job's last run.
     private var startedAt: [UInt64: Duration] = [:]
 
-    /// The cached content of each active job, so that no program is analysed twice.
+    /// The cached workload kind of each active job, so that no program is analysed twice.
     private var contents: [UInt64: SlotQueue.Content] = [:]
 
     /// A human-readable reason for each job that has not started.
@@ -79,7 +79,7 @@ package struct JobScheduler: Sendable {
 
     package mutating func note(_ content: SlotQueue.Content, of job: UInt64) { self.contents[job] = content }
 
-    /// Records that another node has confirmed that it manages these jobs.
+    /// Records another node's confirmation that it manages the given jobs.
     package mutating func heard(of jobs: [UInt64], at now: Duration) { self.watch.heard(of: jobs, at: now) }
 
     // MARK: Queries
@@ -89,12 +89,12 @@ package struct JobScheduler: Sendable {
     /// The catalog if this node is the leader, otherwise nil.
     package var ledCatalog: JobCatalog? { self.known.flatMap { $0.ownership.isLeader ? $0.catalog : nil } }
 
-    /// The jobs whose content has not been determined yet.
+    /// The jobs whose programs have not been analysed yet.
     package var unreadJobs: [JobCatalog.Job] { (self.known?.open ?? []).filter { self.contents[$0.id] == nil } }
 
     package var streams: [JobCatalog.Job] { (self.known?.open ?? []).filter { self.contents[$0.id] == .streams } }
 
-    /// The nodes to ask which jobs they manage.
+    /// The other nodes that must be polled for the jobs they manage.
     package var otherManagers: [ReplicaID] { self.known.map { $0.ownership.others(managing: $0.open) } ?? [] }
 
     // MARK: Deciding

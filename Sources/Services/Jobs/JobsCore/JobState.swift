@@ -21,7 +21,9 @@ package enum JobState: String, Hashable, Sendable {
     /// Its subtasks are being stopped, and then its sinks are aborted.
     case failing
     case failed
-    /// Like ``failing``, but at a user's request.
+    /// A user has cancelled the job.
+    ///
+    /// Its subtasks are being stopped, and then its sinks are aborted.
     case cancelling
     case cancelled
 

@@ -1,4 +1,4 @@
-/// The schedule for renewing the delivery markers of sinks.
+/// The schedule for renewing the markers that record what has been delivered to each sink.
 ///
 /// It is a pure value whose times are in milliseconds of a monotonic clock.
 ///

@@ -1,6 +1,6 @@
-/// A time series of a few metrics of a running stream or batch job over the last hour, for plots.
+/// The last hour's time series of selected metrics of a running stream or batch job, used for charts.
 ///
-/// For a stream, it also lists the newest checkpoints.
+/// For a stream, it also lists the most recent checkpoints.
 package struct MetricSeries: Hashable, Sendable, Codable {
     /// The metrics of one period.
     package struct Point: Hashable, Sendable, Codable {
@@ -19,7 +19,7 @@ package struct MetricSeries: Hashable, Sendable, Codable {
     package struct Checkpoint: Hashable, Sendable, Codable {
         package let number: Int64
 
-        /// Milliseconds since 1970.
+        /// The time of the checkpoint in milliseconds since 1970.
         package let at: Int64
 
         /// The duration of the checkpoint.

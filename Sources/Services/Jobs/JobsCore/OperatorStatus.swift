@@ -6,9 +6,9 @@ package struct OperatorStatus: Hashable, Sendable, Codable {
     package var records: Int64
     package var bytes: Int64
 
-    /// The percentage of the last few seconds in which the subtasks were busy.
+    /// The percentage of time that the subtasks were busy over the last few seconds.
     ///
-    /// `pressurePercent` is the time that they waited for downstream subtasks or a sink.
+    /// `pressurePercent` is the percentage of time that they waited for downstream subtasks or a sink.
     package var busyPercent: Int64
     package var pressurePercent: Int64
 

@@ -1,7 +1,8 @@
-/// A trial that decides from a worker's progress reports whether the streams of a replacement have started.
+/// A check that uses a worker's progress reports to decide whether a replacement job's streams have started
+/// successfully.
 ///
-/// The first checkpoint of a replacement makes the handover final. It is therefore held back until every stream that
-/// the program has submitted has run for a short time.
+/// The replacement's first checkpoint makes the handover final. That checkpoint is therefore deferred until every
+/// stream that the program has submitted has run for a short time.
 package struct ReplacementTrial: Sendable {
     package enum Verdict: Hashable, Sendable {
         case undecided
@@ -11,7 +12,7 @@ package struct ReplacementTrial: Sendable {
 
     /// The required number of consecutive reports in which all streams are running.
     ///
-    /// They span about a second, so that a failure on the first records is noticed.
+    /// The reports span about a second, so that a failure on the first records is detected.
     package static let reportCount = 4
 
     /// The streams that had started as of the last report.
@@ -41,9 +42,9 @@ package struct ReplacementTrial: Sendable {
 
     private static let startedStates = ["running", "stopping", "finishing", "finished", "cancelled"]
 
-    /// Returns the inputs that may be passed to the supervisor now, including checkpoints that were held back earlier.
+    /// Returns the inputs that may be passed to the supervisor now, including checkpoints that were deferred earlier.
     ///
-    /// A stream waits for its checkpoint to be acknowledged, so at most one checkpoint is held per stream.
+    /// A stream waits for its checkpoint to be acknowledged, so at most one checkpoint is deferred per stream.
     package mutating func admit(_ inputs: [StreamSupervisor.Input]) -> [StreamSupervisor.Input] {
         let all = exchange(&self.held, with: []) + inputs
         guard self.holdsCheckpoints else { return all }
@@ -52,6 +53,6 @@ package struct ReplacementTrial: Sendable {
         return all.filter { !isCheckpoint($0) }
     }
 
-    /// The checkpoints that are still held back when the trial ends.
+    /// The checkpoints that are still deferred when the trial ends.
     package var remainder: [StreamSupervisor.Input] { self.held }
 }

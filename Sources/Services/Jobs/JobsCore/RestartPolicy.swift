@@ -1,4 +1,4 @@
-/// The policy for how often and after what delay a program restarts if it fails or its worker is lost.
+/// The retry limit and delay for restarting a program that has failed or lost its worker.
 package struct RestartPolicy: Hashable, Sendable {
     /// The number of restarts after which the job fails, or nil for the default.
     ///

@@ -8,7 +8,7 @@ package import WireFormat
 /// form below for the processes of a job, ``JobNotes`` for the log, whose entry format cannot be extended, and
 /// `SubmissionDocument` for HTTP.
 package struct RunSettings: Hashable, Sendable {
-    /// The number of threads of the program's jobs and streams, summed over all processes.
+    /// The number of threads that run the program's jobs and streams, summed over all processes.
     package var parallelism: Int?
 
     /// The number of worker processes of each job and stream.
@@ -22,9 +22,9 @@ package struct RunSettings: Hashable, Sendable {
     /// The interval between checkpoints of the streams, in milliseconds.
     package var checkpointInterval: Int64?
 
-    /// The time in milliseconds without input after which the streams stop.
+    /// The idle timeout in milliseconds: the streams stop after this long without input.
     ///
-    /// By default, they never do.
+    /// By default, there is no timeout.
     package var untilIdle: Int64?
 
     /// The maximum number of threads that a job may request.
@@ -32,11 +32,11 @@ package struct RunSettings: Hashable, Sendable {
 
     package init() {}
 
-    /// Fixes the parallelism of a batch job for all of its runs.
+    /// Pins the parallelism of a batch job so that all of its runs use the same value.
     ///
     /// A run that resumes from another run's stored output must partition its input in the same way, regardless of
     /// which machines remain. `hosts` lists the machine of each node that may run the job. If it is empty, each run
-    /// decides for itself.
+    /// chooses its own parallelism.
     package mutating func fixParallelism(on hosts: [String], processorCount: Int) {
         guard self.parallelism == nil, !hosts.isEmpty else { return }
         let workerCount = self.workerCount ?? hosts.count

@@ -57,7 +57,7 @@ struct OutputTable: Sendable {
         self.entries[output.id] = Entry(splits: output.splits, worker: worker)
     }
 
-    /// Records that another worker, which shares a disk with a lost worker, has found one of its outputs.
+    /// Records that a lost worker's output has been found by another worker that shares its disk.
     ///
     /// Returns false if the output is unknown or is not lost.
     mutating func revive(_ id: ShuffleOutput.ID, on worker: WorkerID) -> Bool {

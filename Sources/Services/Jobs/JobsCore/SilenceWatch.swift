@@ -1,6 +1,6 @@
 package import CoreTypes
 
-/// A detector that uses a growing counter to find out when no input has arrived for a while.
+/// An idle detector that monitors an increasing counter to determine when input has stopped arriving.
 ///
 /// Times are in milliseconds of a monotonic clock.
 package struct SilenceWatch: Sendable {
@@ -12,7 +12,7 @@ package struct SilenceWatch: Sendable {
         case unanswered
     }
 
-    /// The time for which a source may be unresponsive.
+    /// The timeout for a source to respond.
     package static let responseTimeout: Int64 = 60_000
 
     private let limit: Int64

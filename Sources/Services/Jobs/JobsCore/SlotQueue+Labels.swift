@@ -14,7 +14,8 @@ extension SlotQueue {
         }
     }
 
-    /// Returns the number of workers for a job that requests `wanted`, limited to the slots on nodes with its labels.
+    /// Returns the number of workers granted to a job that requests `wanted`, capped by the slots on nodes with the
+    /// required labels.
     ///
     /// `nodes` lists the nodes that are up. If none has reported its slots yet, the request is granted in full.
     package static func workerCount(wanted: Int, labels: NodeLabels, nodes: [Node]) -> Int {
@@ -22,7 +23,8 @@ extension SlotQueue {
         return total == 0 ? wanted : min(wanted, total)
     }
 
-    /// The jobs that start now, in order of submission, and a human-readable reason for each job that must wait.
+    /// An admission decision: the jobs that start now, in submission order, and the reason why each other job must
+    /// wait.
     package struct Verdict: Hashable, Sendable {
         package fileprivate(set) var beginning: [JobCatalog.Job] = []
         package fileprivate(set) var waiting: [UInt64: String] = [:]

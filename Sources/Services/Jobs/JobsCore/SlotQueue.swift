@@ -1,6 +1,6 @@
 /// Admission control for jobs.
 ///
-/// Each job takes one slot of the cluster for each of its worker processes.
+/// Each worker process of a job occupies one slot in the cluster.
 package enum SlotQueue {
     /// The kind of work in a program, which determines how many workers it needs.
     package enum Content: Hashable, Sendable {
@@ -18,7 +18,7 @@ package enum SlotQueue {
 
         /// Whether the job must queue for slots.
         ///
-        /// A job that already had its slots or needs none starts immediately.
+        /// A job that was admitted earlier or needs no slots starts immediately.
         package let waits: Bool
 
         init(_ slots: Int, isStream: Bool = false, waits: Bool = true) {
@@ -44,10 +44,10 @@ package enum SlotQueue {
         }
     }
 
-    /// Admits jobs in the order of their submission.
+    /// Admits jobs in submission order.
     ///
-    /// If a job lacks slots but will have enough once batch jobs have ended, it blocks the later jobs, so that small
-    /// jobs cannot starve it.
+    /// A job that must wait for batch jobs to release their slots blocks all later jobs, so that small jobs cannot
+    /// starve it.
     /// A batch job that needs more slots than the streams leave free starts when no other batch job is running.
     ///
     /// - Parameters:

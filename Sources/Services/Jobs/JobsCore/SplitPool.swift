@@ -77,12 +77,12 @@ struct SplitPool: Sendable {
         self.queues.reduce(0) { $0 + ($1.isOpen(to: place) ? $1.waiting.count : 0) }
     }
 
-    /// Whether the worker with index `place` can read all of these splits.
+    /// Returns whether the worker with index `place` can read all of the given splits.
     func areReadable(_ ids: [SplitID], at place: Int) -> Bool {
         ids.allSatisfy { id in self.positions[id].map { self.splits[$0].places?.contains(place) ?? true } ?? false }
     }
 
-    /// Whether all of these are splits of the source that are still waiting.
+    /// Returns whether all of the given splits exist and are still unassigned.
     func areWaiting(_ ids: [SplitID]) -> Bool {
         ids.allSatisfy { id in self.positions[id].map { self.states[$0] == .waiting } ?? false }
     }
@@ -138,8 +138,8 @@ struct SplitPool: Sendable {
         self.finishedWeightBytes += Int64(change) * self.splits[position].weightBytes
     }
 
-    /// Takes back all splits that were assigned to attempts of these subtasks, whether finished or not, because their
-    /// output is lost.
+    /// Returns to the pool all splits assigned to the given subtasks, whether finished or not, because their output is
+    /// lost.
     ///
     /// Splits with stored output are not affected.
     mutating func takeBack(from subtasks: Set<SubtaskID>) {
@@ -194,7 +194,7 @@ struct SplitPool: Sendable {
 // MARK: Splits whose output is stored
 
 extension SplitPool {
-    /// Records that the output of these splits is on disk, regardless of which attempt read them.
+    /// Records that the output of the given splits is on disk, regardless of which attempt read them.
     mutating func store(_ ids: [SplitID]) {
         var found: Set<Int> = []
         for position in ids.compactMap({ self.positions[$0] }) {
@@ -214,7 +214,7 @@ extension SplitPool {
         for index in self.queues.indices { self.queues[index].waiting.removeAll { found.contains($0) } }
     }
 
-    /// Takes back splits whose stored output has been lost.
+    /// Returns splits to the pool after their stored output has been lost.
     mutating func lose(_ ids: [SplitID]) {
         for position in ids.compactMap({ self.positions[$0] }) where self.states[position] == .stored {
             self.returned.insert(position)

@@ -1,4 +1,4 @@
-/// A diagnosis of why a stream is slow, late or stuck, computed purely from its metrics.
+/// A diagnosis of why a stream is slow, late or stuck, computed only from its metrics.
 package struct StreamDiagnosis: Hashable, Sendable {
     package enum Verdict: Hashable, Sendable {
         /// The metrics have not been updated for `age` milliseconds, so the stream is not running or is hung.
@@ -20,23 +20,23 @@ package struct StreamDiagnosis: Hashable, Sendable {
         case checkpointOverdue(age: Int64?)
         /// The sink cannot keep up with the windows.
         case slowSink(percent: Int64)
-        /// The delivery of a checkpoint's output has been in progress for this many milliseconds.
+        /// The delivery of a checkpoint's output has been in progress for the given number of milliseconds.
         case slowDelivery(milliseconds: Int64)
         /// The windows cannot keep up with the source.
         case slowWindows(percent: Int64)
-        /// One of `count` subtasks receives this percentage of the records and cannot keep up with the source.
+        /// One of `count` subtasks receives the given percentage of the records and cannot keep up with the source.
         case slowSubtask(operator: String, subtask: Int64, count: Int64, percent: Int64)
-        /// Splits are waiting for the split whose event time lags most.
+        /// Some splits are paused until the split with the earliest event time catches up.
         case driftLimit(held: Int64, split: String?)
         /// Records are arriving, but this split keeps event time from advancing.
         case splitHoldsTime(String, milliseconds: Int64)
         /// Some splits are idle and no longer hold event time back.
         case idleSplits(Int64, of: Int64)
-        /// No input has arrived for this many milliseconds, and none is available.
+        /// No input has arrived for the given number of milliseconds, and none is available.
         case noData(milliseconds: Int64)
-        /// Records are available, but none has been read for this many milliseconds.
+        /// Records are available, but none has been read for the given number of milliseconds.
         case readingStalled(milliseconds: Int64, lag: Int64)
-        /// This many records are waiting to be read, which takes about `seconds` at the current rate.
+        /// The source has a backlog of `records`, which takes about `seconds` to read at the current rate.
         case lag(records: Int64, seconds: Int64?)
         /// An operator has not emitted any record, which is normal for one that filters for rare events.
         case dropsEverything(String)
@@ -61,7 +61,7 @@ package struct StreamDiagnosis: Hashable, Sendable {
     private static let quietMilliseconds: Int64 = 3_000
     private static let deliveryMilliseconds: Int64 = 10_000
 
-    /// The percentage of waiting time from which backpressure is reported.
+    /// The minimum percentage of time spent waiting that is reported as backpressure.
     private static let pressureLimit: Int64 = 30
 
     /// The number of intervals after which a checkpoint is overdue.
@@ -106,7 +106,8 @@ package struct StreamDiagnosis: Hashable, Sendable {
         return status.droppingOperator.map { [.dropsEverything($0)] + findings } ?? findings
     }
 
-    /// Explains missing results by reporting the open windows, if there has been no output yet or no recent input.
+    /// Returns a verdict about open windows if the stream has no output yet or no recent input, to explain why results
+    /// are missing.
     private static func openWindows(_ status: StreamStatus) -> Verdict? {
         guard let keys = status.waitingKeys, keys > 0, let time = status.closingTime,
             (status.outputRecords ?? 0) == 0 || (status.silence ?? 0) > self.quietMilliseconds

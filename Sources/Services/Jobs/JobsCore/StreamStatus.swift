@@ -1,4 +1,4 @@
-/// A snapshot of a running stream, which its view displays and ``StreamDiagnosis`` evaluates.
+/// A status snapshot of a running stream, which is displayed to users and evaluated by ``StreamDiagnosis``.
 ///
 /// In the text form, each line holds a name and a value. Unknown values are omitted and unknown names are skipped, so
 /// that different versions of Weir stay compatible.
@@ -21,7 +21,9 @@ package struct StreamStatus: Hashable, Sendable {
     /// The split that holds event time back.
     package var slowestSplit: String?
 
-    /// Complete sentences about the program and its records; each is nil if there is nothing to report.
+    /// Diagnostic messages about the program and its records.
+    ///
+    /// Each is a complete sentence, or nil if there is nothing to report.
     package var droppingOperator: String?
     package var missingFields: String?
     package var eventTimeHint: String?
@@ -35,7 +37,7 @@ package struct StreamStatus: Hashable, Sendable {
     package var inputPerSecond: Int64?
     package var outputPerSecond: Int64?
 
-    /// The milliseconds since the last record arrived.
+    /// The time in milliseconds since the last record arrived.
     ///
     /// `watermarkStill` is the time since event time last advanced.
     package var silence: Int64?
@@ -44,9 +46,9 @@ package struct StreamStatus: Hashable, Sendable {
     package var splitCount: Int64?
     package var idleCount: Int64?
 
-    /// The number of splits that have had no records for a while.
+    /// The number of splits that have had no recent records.
     ///
-    /// `splitSilence` is the time in milliseconds for which all of them have been silent.
+    /// `splitSilence` is how long all of them have been without records, in milliseconds.
     package var silentCount: Int64?
     package var splitSilence: Int64?
 
@@ -62,9 +64,9 @@ package struct StreamStatus: Hashable, Sendable {
     /// The number of records that are available but have not been read yet.
     package var lagRecords: Int64?
 
-    /// The percentage of the last few seconds in which the source waited for windows.
+    /// The percentage of time that the source waited for window operators over the last few seconds.
     ///
-    /// `windowPressure` is the same for windows waiting for a sink.
+    /// `windowPressure` is the percentage of time that window operators waited for a sink.
     package var sourcePressure: Int64?
     package var windowPressure: Int64?
     package var lateRecords: Int64?
@@ -79,10 +81,10 @@ package struct StreamStatus: Hashable, Sendable {
     package var checkpointBytes: Int64?
     package var checkpointInterval: Int64?
 
-    /// The milliseconds for which the delivery of a checkpoint's output to its sink has been in progress.
+    /// The elapsed time, in milliseconds, of the current delivery of a checkpoint's output to its sink.
     package var delivering: Int64?
 
-    /// The milliseconds from the start of this run to its first record, or nil until that record arrives.
+    /// The time in milliseconds from the start of this run to its first record, or nil until that record arrives.
     package var recoveryMilliseconds: Int64?
 
     /// The operators, starting with the source.
@@ -152,7 +154,7 @@ package struct StreamStatus: Hashable, Sendable {
         ]
     }
 
-    /// The maximum size of a status text that is read.
+    /// The maximum number of bytes to read from a status text.
     ///
     /// No valid status is this large.
     package static let byteLimit = 64 << 10

@@ -1,26 +1,24 @@
 package import CoreTypes
 
-/// A pure state machine that keeps a program with streams running on one node of a cluster and replicates its state to
-/// others.
+/// A pure state machine that keeps a streaming program running on one node of a cluster and replicates its state to
+/// other nodes.
 ///
-/// One worker process runs the whole program. Each checkpoint that it writes is copied to other nodes and then
-/// committed in the log. Only then does the worker perform irreversible actions. A lost worker restarts on the same
-/// node, where all of its state is. If it is lost again, or if its node is lost, the program moves to another node that
-/// has a copy. The worker processes are numbered by incarnation, and reports about an earlier incarnation are ignored.
+/// One worker process runs the whole program. Each checkpoint that it writes is replicated and then committed in the
+/// log. Only then does the worker perform irreversible actions. A lost worker restarts on the same node, which has all
+/// of its state. If it is lost again, or if its node is lost, the program moves to another node that has a replica. The
+/// worker processes are numbered by incarnation, and reports about an earlier incarnation are ignored.
 package struct StreamSupervisor: Sendable {
     package struct Configuration: Hashable, Sendable {
-        /// The number of nodes, in addition to the worker's, that receive a copy of each checkpoint, if that many are
-        /// available.
+        /// The number of other nodes to which each checkpoint is replicated, if enough nodes are available.
         package var copyCount = 2
 
-        /// The number of consecutive workers that may end without a new checkpoint before the job fails, excluding lost
-        /// nodes.
+        /// The number of consecutive workers that may end without a new checkpoint before the job fails.
         ///
-        /// Together these attempts outlast the worker of a frozen manager, which may still hold this job's sinks.
+        /// Workers that are lost with their node are not counted. The attempts take long enough for the worker of a
+        /// frozen manager to release this job's sinks.
         package var fruitlessLimit = 8
 
-        /// The period in milliseconds within which a lost worker restarts on the same node only once, since a second
-        /// loss may have the same cause.
+        /// The minimum time in milliseconds between restarts on the same node, since the cause of a loss may persist.
         package var returnInterval: Int64 = 600_000
 
         /// The restart delay in milliseconds after a first failure, which usually does not recur.
@@ -30,18 +28,17 @@ package struct StreamSupervisor: Sendable {
         package var pauseMinimum: Int64 = 400
         package var pauseMaximum: Int64 = 10_000
 
-        /// The milliseconds that a worker may be silent before its first message, and between later messages.
+        /// The timeouts in milliseconds for a worker's first message and for each later message.
         package var startTimeout: Int64 = 30_000
         package var silenceTimeout: Int64 = 10_000
 
-        /// The milliseconds after which a checkpoint proceeds with the finished copies, while the others continue.
+        /// The timeout in milliseconds after which a checkpoint proceeds without waiting for the remaining replicas.
         package var copyTimeout: Int64 = 60_000
 
-        /// The minimum milliseconds on a node before a move to one with more free slots, since a move repeats some
-        /// work.
+        /// The minimum time in milliseconds on a node before rebalancing, since each move repeats some work.
         package var stayInterval: Int64 = 600_000
 
-        /// The milliseconds that a program may take to stop.
+        /// The timeout, in milliseconds, for a program to stop.
         package var stopTimeout: Int64 = 120_000
 
         package init() {}
@@ -62,10 +59,10 @@ package struct StreamSupervisor: Sendable {
         package let number: UInt64
         package let node: ReplicaID
 
-        /// The checkpoints that must be present; missing ones are read from their holders.
+        /// The checkpoints that the node must have; missing ones are fetched from the nodes that hold them.
         package let checkpoints: [StreamCheckpoint]
 
-        /// The checkpoints that may remain; all others of the same streams are removed.
+        /// The checkpoints that the node may retain; all other checkpoints of the same streams are removed.
         package var spared: [StreamCheckpoint] = []
 
         /// Whether the node is about to run the program, in which case all of its other state for the job is removed.
@@ -79,17 +76,18 @@ package struct StreamSupervisor: Sendable {
     }
 
     package enum Input: Hashable, Sendable {
-        /// The time in milliseconds of a monotonic clock, passed first and then several times a second.
+        /// The monotonic time in milliseconds, passed as the first input and then several times a second.
         case tick(now: Int64)
-        /// The nodes that are up, in ascending order; those lacking the program's labels or input only store copies.
+        /// The nodes that are up, in ascending order; those without the program's labels or input only store replicas.
         case present([ReplicaID], lacking: Set<ReplicaID> = [])
         /// A message has arrived from the worker.
         case heard(incarnation: Int)
-        /// The worker has written a checkpoint, which has no holders yet, and is waiting for the reply.
+        /// The worker has written a checkpoint, which has not been replicated yet, and is waiting for an
+        /// acknowledgement.
         case published(StreamCheckpoint, incarnation: Int)
         /// The result of a copy command, with a nil `problem` on success.
         case copied(UInt64, problem: String?)
-        /// The result of ``Effect/log(_:)``, which is not committed if the run is superseded or the outcome is unknown.
+        /// The result of ``Effect/log(_:)``; `isCommitted` is false if the run is superseded or the outcome is unknown.
         case logged(StreamCheckpoint, isCommitted: Bool)
         /// The worker's process has exited.
         case workerEnded(incarnation: Int, how: String, isNodeLost: Bool)
@@ -112,18 +110,18 @@ package struct StreamSupervisor: Sendable {
         case endWorker(incarnation: Int)
         /// End the job with the state and result that its program reported.
         case end(JobCatalog.Job.State, detail: String)
-        /// Fail the job for this reason.
+        /// Fail the job with the given reason.
         case giveUp(String)
-        /// Start a new run from the log, because this run no longer knows what the log contains.
+        /// Abandon this run and start a new one from the log, because this run's view of the log may be out of date.
         case abandon
-        /// Report that the program restarts for this reason.
+        /// Report that the program is restarting for the given reason.
         case restart(Restart)
         /// Log a human-readable message.
         case note(String)
     }
 
     private enum Phase: Hashable {
-        /// No node is chosen before this time.
+        /// The supervisor waits until the given time before it chooses a node.
         case pausing(until: Int64)
         case preparing(ReplicaID, order: UInt64)
         case running(ReplicaID)
@@ -144,7 +142,7 @@ package struct StreamSupervisor: Sendable {
     /// The free slots at the time of the current step.
     package var freeSlots = FreeSlots()
 
-    /// Whether the first failure is final although there are checkpoints, because a replaced job is waiting to resume.
+    /// Whether the first failure ends the job even if checkpoints exist, so that the job it replaces can resume.
     package var failsFast = false
     private var placedAt: Int64 = 0
     private var phase = Phase.pausing(until: 0)
@@ -163,11 +161,11 @@ package struct StreamSupervisor: Sendable {
     private var fruitlessCount = 0
     private var lastNode: ReplicaID?
 
-    /// Whether the last node may be reused, because only the worker was lost there and for the first time in a while.
+    /// Whether the previous node may be reused, because it is still up and has lost only one worker recently.
     private var isLastNodeFit = false
     private var returnedAt: Int64?
 
-    /// The nodes whose last copy failed, which are chosen last.
+    /// The nodes on which the last replication failed, which have the lowest priority as replication targets.
     private var unfitNodes: Set<ReplicaID> = []
 
     /// The program's report of its last failure, or nil if its worker was lost without one.
@@ -265,7 +263,7 @@ package struct StreamSupervisor: Sendable {
     /// The nodes on which the program may run.
     private var places: [ReplicaID] { self.nodes.filter { !self.lacking.contains($0) } }
 
-    /// Leaves a node that lacks the required labels or input, as a restarted node may briefly show its old labels.
+    /// Moves the program off a node that lacks its labels or input; a restarted node may briefly report old labels.
     private mutating func leaveLackingPlace() -> [Effect] {
         switch self.phase {
         case .running(let node) where self.lacking.contains(node):
@@ -298,7 +296,7 @@ package struct StreamSupervisor: Sendable {
         }
     }
 
-    /// Moves the program to a node with more free slots right after a checkpoint, when the least work is repeated.
+    /// Moves the program to a node with more free slots right after a checkpoint, when the least work is lost.
     private mutating func moveIfWorthwhile() -> [Effect] {
         guard case .running(let node) = self.phase, self.stoppingSince == nil, self.publications.isEmpty,
             self.now - self.placedAt >= self.configuration.stayInterval
@@ -311,7 +309,7 @@ package struct StreamSupervisor: Sendable {
             + self.lose("another node has more free slots", isNodeLost: true)
     }
 
-    /// A checkpoint whose holders are all down, if there is one.
+    /// A checkpoint whose replicas are all on nodes that are down, if there is one.
     private var missing: StreamCheckpoint? {
         self.committed.values.sorted { $0.stream < $1.stream }.first { checkpoint in
             !checkpoint.holders.contains { self.nodes.contains($0) }
@@ -472,7 +470,7 @@ package struct StreamSupervisor: Sendable {
             + self.lose("its worker did not respond for \(limit / 1_000) s", isNodeLost: false)
     }
 
-    /// Stops waiting for copies that have timed out, although their data still speeds up the next checkpoint.
+    /// Stops waiting for timed-out replications, although the data they transfer still speeds up the next checkpoint.
     private mutating func abandonLateCopies() -> [Effect] {
         let late = self.publications.filter {
             !$0.value.commands.isEmpty && self.now - $0.value.startedAt >= self.configuration.copyTimeout

@@ -1,8 +1,8 @@
 package import CoreTypes
 
-/// One attempt to run one subtask.
+/// One attempt to run a subtask.
 ///
-/// Workers are instructed to run attempts and report about them.
+/// Attempts are the unit of work that workers run and report on.
 package struct SubtaskAttempt: Hashable, Sendable {
     package let subtask: SubtaskID
     package let attempt: AttemptNumber
@@ -22,7 +22,9 @@ package struct SplitDescriptor: Hashable, Sendable {
     /// It must not be negative.
     package let weightBytes: Int64
 
-    /// The indexes of the workers that can read the split, each of which has a reader, or nil if all workers can.
+    /// The indexes of the workers that can read the split, or nil if all workers can.
+    ///
+    /// Each listed worker runs a reader.
     package let places: Set<Int>?
 
     package init(id: SplitID, weightBytes: Int64, places: Set<Int>? = nil) {
@@ -43,7 +45,7 @@ package struct JobFailure: Error, Hashable, Sendable {
         case transient
         /// A retry cannot help, for example with a full disk or a missing permission.
         case permanent
-        /// The reader of the output has closed it, so the rest is not needed.
+        /// The consumer has closed the output, so the remaining output is not needed.
         case readerGone
     }
 

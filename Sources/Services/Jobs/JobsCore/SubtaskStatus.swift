@@ -3,9 +3,9 @@ package struct SubtaskStatus: Hashable, Sendable, Codable {
     /// The zero-based index of the subtask within its operator.
     package let number: Int64
 
-    /// The input that the subtask has received.
+    /// The number of records that the subtask has received.
     ///
-    /// `busyPercent` is the share of the last few seconds in which it was busy.
+    /// `busyPercent` is the percentage of time that it was busy over the last few seconds.
     package let records: Int64
     package let bytes: Int64
     package let busyPercent: Int64
@@ -39,9 +39,9 @@ extension OperatorStatus {
     /// The highest subtask count that a valid status can contain.
     private static let subtaskCountLimit: Int64 = 1 << 20
 
-    /// The share of the average, in percent, from which the largest subtask is considered skewed.
+    /// The skew threshold: the largest subtask's input as a percentage of the average.
     ///
-    /// It applies from `unevenRecords` records in total.
+    /// It applies only once there are `unevenRecords` records in total.
     private static let unevenPercent: Int64 = 150
     private static let unevenRecords: Int64 = 10_000
 
@@ -69,7 +69,8 @@ extension OperatorStatus {
 
     // MARK: Text
 
-    /// The number of subtasks followed by each reported subtask, or nil if none is known.
+    /// The text form of the subtask metrics (the subtask count followed by each reported subtask), or nil if there are
+    /// none.
     var subtasksText: String? {
         guard let count = self.subtaskCount, let subtasks = self.subtasks else { return nil }
         return ([String(count)] + subtasks.map(\.text)).joined(separator: " ")

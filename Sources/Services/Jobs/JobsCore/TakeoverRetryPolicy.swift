@@ -7,13 +7,13 @@ package struct TakeoverRetryPolicy: Sendable {
 
     /// The maximum number of attempts, about half a minute in total.
     ///
-    /// A manager that stalls for longer is not awaited.
+    /// The job fails if the previous manager stalls for longer than that.
     private static let failureLimit = 15
     package static let pauseMilliseconds: Int64 = 2_000
 
-    /// The time within which a failure is retried.
+    /// The maximum run time of an attempt whose failure is retried.
     ///
-    /// A program that fails later must have found its output free.
+    /// A later failure cannot be caused by the previous run holding the output.
     private static let quickFailure = Duration.seconds(5)
 
     /// Creates a policy.

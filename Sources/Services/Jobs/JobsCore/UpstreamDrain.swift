@@ -11,12 +11,13 @@ package struct UpstreamDrain: Sendable {
         case timedOut
     }
 
-    /// The time after the end of the upstream jobs within which a source detects their last output.
+    /// The grace period for a source to detect the last output after the upstream jobs have ended.
     ///
-    /// It exceeds the time that a consumer needs for a fetch, and that a followed directory needs to find a new file.
+    /// It exceeds both the duration of a consumer fetch and the time needed to discover a new file in a watched
+    /// directory.
     package static let settleMilliseconds: Int64 = 2_000
 
-    /// The longest time that a stopping stream reads after its upstream jobs have ended.
+    /// The maximum time that a stopping stream continues to read after its upstream jobs have ended.
     package static let catchUpLimit: Int64 = 30_000
 
     /// The last time at which an upstream job was running, or nil if the stream has read all of their output.
@@ -25,7 +26,7 @@ package struct UpstreamDrain: Sendable {
 
     package init() {}
 
-    /// Takes the current state, and returns whether the stream may stop now.
+    /// Evaluates the current state and returns whether the stream may stop now.
     package mutating func step(hasUpstream: Bool, advance: SplitAdvance, isStopping: Bool, now: Int64) -> Verdict {
         if isStopping, self.stoppingSince == nil { self.stoppingSince = now }
         if hasUpstream { self.upstreamSeenAt = now }

@@ -62,10 +62,11 @@ package struct WorkerPlacement: Sendable {
 extension WorkerID {
     /// Chooses a node for this worker.
     ///
-    /// Worker indexes are assigned to nodes in round-robin order. A restarted job uses its previous nodes, where its
-    /// stored data is, and so does
-    /// the first replacement of a worker. The next replacement tries another node, since the node may be the cause of
-    /// the failure.
+    /// Worker indexes are assigned to nodes in round-robin order. A restarted job reuses its previous nodes, which hold
+    /// its
+    /// stored data. The first replacement of a worker also stays on the same node. The second tries another node, since
+    /// the
+    /// node may be the cause of the failure.
     ///
     /// - Parameters:
     ///   - nodes: The suitable nodes, in ascending order.
@@ -81,9 +82,8 @@ extension WorkerID {
 /// A pure state machine that tracks which worker processes a job needs and which attempts each of them runs.
 ///
 /// Attempts that start together form a region. All workers of a region open their ends of the exchange before any of
-/// them starts, so no
-/// record is sent to a worker that does not expect it. A region with only readers has no exchange, so the loss of one
-/// worker does not affect the others.
+/// them starts, so no record is sent to a worker that does not expect it. A region with only readers has no exchange,
+/// so the loss of one worker does not affect the others.
 ///
 /// - Important: Perform effects in array order.
 package struct WorkerFleet: Sendable {
@@ -93,7 +93,7 @@ package struct WorkerFleet: Sendable {
         case start([SubtaskAttempt], senders: [Int])
         /// The worker has been launched and can run subtasks.
         case ready(WorkerID)
-        /// The worker has opened its end of a region.
+        /// The worker has opened its end of the region's exchange.
         case opened(RegionNumber, by: WorkerID)
         /// The worker has exited.
         case lost(WorkerID)
@@ -251,7 +251,7 @@ package struct WorkerFleet: Sendable {
         self.advance(&effects)
     }
 
-    /// Advances the regions whose workers have become ready or have opened them.
+    /// Moves each region to its next phase once all of its workers are ready or have opened their exchanges.
     private mutating func advance(_ effects: inout [Effect]) {
         for index in self.regions.indices where self.regions[index].isComplete {
             let places = self.regions[index].places

@@ -3,7 +3,7 @@ internal import ConnectorKit
 internal import Engine
 internal import Environment
 
-/// A finished run of a ``DiskSpillStore``.
+/// A completely written run of spilled data in a ``DiskSpillStore``.
 final class DiskSpillRun: SpillRun {
     let storedBytes: Int64
     fileprivate let extents: SpillExtents

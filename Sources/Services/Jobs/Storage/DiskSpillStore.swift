@@ -106,7 +106,9 @@ final class DiskSpillRunWriter: SpillRunWriter {
     }
 }
 
-/// The location of a block, which either follows its predecessor or starts an extent.
+/// The location of a block in a spill file.
+///
+/// A block either follows the previous block or starts a new extent.
 struct StoredBlock: Sendable {
     private let packed: UInt64
 

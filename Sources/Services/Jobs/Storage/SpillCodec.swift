@@ -2,7 +2,7 @@ internal import Compression
 internal import Engine
 private import Synchronization
 
-/// A codec that compresses and decompresses spill blocks in its own buffer.
+/// A codec that compresses and decompresses spill blocks, using a buffer that it owns.
 @safe
 final class SpillCodec {
     /// A buffer for a header and the largest possible frame.
@@ -39,9 +39,10 @@ final class SpillCodec {
     }
 }
 
-/// A pool of codecs that all runs share, because each codec takes megabytes and is needed for only one block at a time.
+/// A pool of codecs shared by all spill runs.
 ///
-/// The pool never has more codecs than there were threads spilling concurrently.
+/// Each codec uses megabytes of memory but is needed for only one block at a time. The size of the pool never exceeds
+/// the peak number of threads that spill concurrently.
 final class SpillCodecPool: Sendable {
     private let idle = Mutex<[CodecSlot]>([])
 

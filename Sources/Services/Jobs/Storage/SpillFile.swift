@@ -2,10 +2,10 @@ internal import Engine
 internal import Environment
 private import Synchronization
 
-/// A file that all runs of a job share, divided into extents that each belong to one run.
+/// A spill file shared by all sorted runs of a job, divided into extents that each belong to one run.
 ///
-/// The file is unnamed, so its space is freed however the process ends. A single file is used so that the limit on open
-/// files does not limit the number of runs.
+/// The file is unnamed, so its space is freed no matter how the process ends. A single file is used so that the limit
+/// on open files does not limit the number of runs.
 final class SpillFile: Sendable {
     /// The size of an extent.
     ///

@@ -18,17 +18,17 @@ struct ClusterFiles: SpreadSource {
     private let survey: FileSurvey
     private let inputSites: InputSites
 
-    /// The directories that earlier jobs of the program write.
+    /// The output directories of the program's earlier jobs.
     ///
     /// Other nodes may have files from an earlier run there.
     private let outputs: [String]
 
-    /// The maximum number of sites that are verified with their nodes.
+    /// The maximum number of sites (sets of nodes that have the same files) to verify.
     ///
-    /// There are more only if files are being added and removed.
+    /// The limit is exceeded only if files are being added and removed.
     private static let settledSites = 64
 
-    /// The number of attempts to get the same fingerprints from all nodes, because a file may be changing.
+    /// The number of attempts to obtain matching fingerprints from all nodes, because a file may be changing.
     private static let comparisonTries = 3
 
     init(
@@ -122,8 +122,9 @@ struct ClusterFiles: SpreadSource {
 
     private static let waitMilliseconds: Int64 = 500
 
-    /// Waits until some nodes may run workers and returns them, or returns only this node if the job is no longer
-    /// needed.
+    /// Waits until at least one node is eligible to run workers, and returns the eligible nodes.
+    ///
+    /// Returns only this node if the job is no longer needed.
     private func waitForNodes(noting note: (String) -> Void) -> [ReplicaID] {
         let own = self.workers.ownNode
         var hasNoted = false
@@ -151,7 +152,7 @@ struct ClusterFiles: SpreadSource {
         )
     }
 
-    /// Returns this node's listing, together with the nodes that share its directory.
+    /// Returns this node's file listing, together with the nodes that share the given directory.
     private func ownList(
         of listing: FileListing,
         in directory: String,
@@ -215,7 +216,7 @@ struct ClusterFiles: SpreadSource {
         return lists.sorted { $0.key < $1.key }.map(\.value)
     }
 
-    /// Returns the splits as a node lists them, or nil if it does not respond.
+    /// Fetches the splits that the given node lists, or returns nil if the node does not respond.
     private func take(_ order: ListCommand, from node: ReplicaID) throws(ConnectorError) -> [Split]? {
         guard let result = self.survey.list(order, on: node) else { return nil }
         return try Self.value(of: result, from: node)

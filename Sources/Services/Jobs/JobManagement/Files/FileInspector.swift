@@ -8,7 +8,7 @@ internal import Synchronization
 internal import WireFormat
 internal import WorkerService
 
-/// A request for a node to scan splits of CSV files in advance, for a job that infers types.
+/// A request that asks a node to scan CSV splits so that column types can be inferred before a job starts.
 struct InspectionCommand: Hashable, Sendable {
     /// A random number chosen by the sender.
     ///
@@ -37,7 +37,7 @@ extension InspectionCommand {
     }
 }
 
-/// A scanner of this node's files for type inference, on behalf of job managers on other nodes.
+/// A service that scans this node's files for type inference on behalf of job managers on other nodes.
 ///
 /// Isolation: any thread. It reads on its own thread.
 final class FileInspector: Sendable {
@@ -46,9 +46,9 @@ final class FileInspector: Sendable {
         var reply = NodeReply.working
     }
 
-    /// The maximum number of open requests.
+    /// The maximum number of pending requests.
     ///
-    /// Further ones are accepted when earlier ones have expired.
+    /// New requests are accepted once earlier ones have expired.
     private static let requestLimit = 256
 
     /// The time after which a request that is not repeated is abandoned.
@@ -104,7 +104,7 @@ final class FileInspector: Sendable {
     }
 }
 
-/// A collector of the evidence for the types of files, from the nodes that can see them.
+/// A client that collects type inference results from the nodes that can see the input files.
 struct SpreadInspection {
     let input: FilePatterns
     let workers: JobWorkers

@@ -20,7 +20,7 @@ extension FileListing {
 struct ListCommand: Hashable, Sendable {
     let listing: FileListing
 
-    /// A random number for each listing, so that a repeated request refers to the same listing and not to a newer one.
+    /// A random ID for the listing, so that a retried request refers to the same listing and not to a newer one.
     let number: UInt64
 }
 

@@ -2,7 +2,7 @@ package import CoreTypes
 internal import JobExecution
 internal import WireFormat
 
-/// A node's visibility of an input.
+/// Whether a node can see and read the files of an input.
 enum InputVisibility: Hashable, Sendable {
     case seen
     /// The node has no matching files, for the given reason.
@@ -69,9 +69,9 @@ struct FileLocality: Hashable, Sendable {
     /// Returns whether a node has responded.
     func knows(_ node: ReplicaID) -> Bool { self.seeing[node] != nil || self.blind[node] != nil }
 
-    /// Marks nodes that have different files under the same paths as unable to see them.
+    /// Marks a node as unable to see the files if its fingerprints differ from the given ones.
     ///
-    /// A nil fingerprint is unknown and matches any.
+    /// A nil fingerprint is unknown and matches any value.
     mutating func refuse(othersThan contents: [UInt64?]) {
         for (node, found) in self.seeing
         where found.count != contents.count || zip(found, contents).contains(where: { $1 != nil && $0 != $1 }) {
@@ -80,7 +80,7 @@ struct FileLocality: Hashable, Sendable {
         }
     }
 
-    /// Returns the nodes whose files have these fingerprints.
+    /// Returns the nodes whose files have the given fingerprints.
     func agreeing(with contents: [UInt64]) -> Set<ReplicaID> {
         Set(self.seeing.filter { $0.value == contents }.keys)
     }
@@ -99,7 +99,7 @@ package struct InputLocality: Sendable {
 
     /// Collects the replies to ``NodeRequest/find(_:)``.
     ///
-    /// A node that sends any other reply is too old and is assumed to see the inputs.
+    /// A node that sends any other reply runs an older version and is assumed to see the inputs.
     init(_ inputs: [FilePatterns], nodes: [ReplicaID], replies: [ReplicaID: NodeReply]) {
         self.inputs = inputs
         self.nodes = nodes
@@ -112,7 +112,7 @@ package struct InputLocality: Sendable {
         }
     }
 
-    /// Returns the visibility without the given nodes.
+    /// Returns a copy that excludes the given nodes.
     func without(_ gone: [ReplicaID]) -> InputLocality {
         var rest = self
         rest.nodes.removeAll { gone.contains($0) }
@@ -133,7 +133,7 @@ package struct InputLocality: Sendable {
         return possible.isEmpty ? self.nodes : possible
     }
 
-    /// The nodes that have work for a batch job, which are those that see some input, or all nodes if none does.
+    /// The nodes that can see at least one input of a batch job, or all nodes if none can.
     package var seeingAny: [ReplicaID] {
         let seeing = self.nodes.filter { node in
             self.inputs.isEmpty || self.locality.contains { ($0[node] ?? .seen) == .seen }

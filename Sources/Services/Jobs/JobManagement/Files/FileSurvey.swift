@@ -17,7 +17,9 @@ package struct FileSurvey: Sendable {
     /// The timeout for requests that a node can serve without listing many files.
     private static let quickMilliseconds: Int64 = 2_000
 
-    /// The timeout for essential requests, which is longer than the time until a frozen node is considered down.
+    /// The timeout for essential requests.
+    ///
+    /// It is longer than the time needed to declare a frozen node down.
     private static let listMilliseconds: Int64 = 60_000
 
     /// The delay before a request is first resent, because requests and replies can be lost.
@@ -141,7 +143,9 @@ package struct FileSurvey: Sendable {
         return nil
     }
 
-    /// Has a node scan splits for type inference, and returns nil if it does not reply.
+    /// Asks a node to scan splits for type inference.
+    ///
+    /// Returns the reply, or nil if the node does not respond.
     func inspect(
         _ order: InspectionCommand,
         on node: ReplicaID,
@@ -180,9 +184,9 @@ package struct FileSurvey: Sendable {
         }
     }
 
-    /// Returns the last split of each of a sample of files.
+    /// Samples the files and returns the last split of each sampled file.
     ///
-    /// A node that has that split has the whole file.
+    /// A node that has the last split has the whole file.
     static func sample(of splits: [Split]) -> [Split] {
         let last = splits.indices.filter { index in
             index + 1 == splits.count || splits[index + 1].resource != splits[index].resource
@@ -205,16 +209,17 @@ package struct FileSurvey: Sendable {
     /// The result of requesting a job's output.
     package enum Results: Sendable {
         case page(JobOutput.Page)
-        /// A node that should have the output reports why it does not.
+        /// A node that should have the output does not have it, for the given reason.
         case missing(String)
         /// No node responded.
         case silence
     }
 
-    /// Returns a page of a job's output from the node that ran its program or from its manager, which may be the only
-    /// one to see it.
+    /// Returns a page of a job's output.
     ///
-    /// `byteCount` is the size of a batch job's output, or nil for a stream.
+    /// The page is requested from the node that ran the program or from the job's manager, which may be the only node
+    /// that
+    /// can see the output. `byteCount` is the size of a batch job's output, or nil for a stream.
     package func results(
         of job: JobCatalog.Job,
         in directory: String,

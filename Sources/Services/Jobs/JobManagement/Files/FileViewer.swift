@@ -27,8 +27,9 @@ final class FileViewer: Sendable {
         /// The listings that are in progress or queued.
         var making: Set<ListCommand> = []
 
-        /// The reason and time of each failed listing, kept because the requester may have timed out and will ask
-        /// again.
+        /// The reason and time of each failed listing.
+        ///
+        /// Failures are cached because the requester may have timed out and will retry.
         var failures: [ListCommand: (reason: String, at: Duration)] = [:]
     }
 
@@ -49,9 +50,9 @@ final class FileViewer: Sendable {
     /// The newest listing is always kept.
     private static let keptSplitsLimit = 4_000_000
 
-    /// The time for which an unused listing is kept.
+    /// The time to live of an unused listing.
     ///
-    /// A requester asks for the next page, or retries, much sooner.
+    /// A requester fetches the next page, or retries, well within this time.
     private static let keptFor = Duration.seconds(15)
 
     /// The number of splits in one reply.
@@ -114,8 +115,10 @@ final class FileViewer: Sendable {
     /// The number of bytes hashed at the start of a file and before the end of a split.
     private static let comparedBytes = 4_096
 
-    /// Returns a split's fingerprint, which is equal for equal files, even if one has grown since, and almost always
-    /// differs otherwise.
+    /// Returns the fingerprint of a split.
+    ///
+    /// Identical files have the same fingerprint, even if one has since been appended to. Different files almost always
+    /// have different fingerprints.
     private static func contents(of split: Split) -> UInt64 {
         let end = split.end ?? split.start + split.weightBytes
         guard let file = try? LocalDisk().openFile(split.resource) else { return 0 }

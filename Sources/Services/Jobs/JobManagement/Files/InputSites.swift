@@ -1,7 +1,7 @@
 internal import CoreTypes
 internal import Synchronization
 
-/// The sets of nodes that hold a program's input files.
+/// The sets of nodes ("sites") that hold a program's input files.
 ///
 /// They are recorded in the log in case a run's manager is lost together with a node that had some of the files. The
 /// next run would otherwise silently find fewer files.
@@ -11,24 +11,24 @@ final class InputSites: Sendable {
         var missing: [ReplicaID]?
     }
 
-    /// The sites of the previous run.
+    /// The node sets that held the previous run's input files.
     ///
-    /// One node of each must be up before this run lists its input.
+    /// At least one node in each set must be up before this run lists its input.
     private let known: [[ReplicaID]]
     private let state = Mutex(State())
 
-    /// The maximum number of sites.
+    /// The maximum number of node sets to record.
     ///
-    /// There are more only if files are being added and removed.
+    /// The limit is exceeded only if files are being added and removed.
     private static let sitesLimit = 64
 
     init(known: [[ReplicaID]]) {
         self.known = known
     }
 
-    /// The sites to record in the log.
+    /// The node sets to record in the log.
     ///
-    /// They include those of the previous run, which later jobs of the program may read from.
+    /// They include the previous run's sets, because later jobs of the program may read from those nodes.
     var all: [[ReplicaID]] {
         let found = self.state.withLock { $0.found }.union(self.known.map { Set($0) }).map { $0.sorted() }
         return found.sorted { $0.lexicographicallyPrecedes($1) }
@@ -40,7 +40,7 @@ final class InputSites: Sendable {
         }
     }
 
-    /// Returns whether each site of the previous run has a node that is up.
+    /// Returns whether at least one node is up in each node set that held the previous run's input.
     ///
     /// A replacement node qualifies, regardless of where its files came from.
     func isComplete(among nodes: [ReplicaID]) -> Bool {

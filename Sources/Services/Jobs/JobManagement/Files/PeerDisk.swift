@@ -87,7 +87,7 @@ private final class PeerFile: ReadOnlyFile {
         self.size = size
     }
 
-    /// The maximum number of concurrent requests, each for a part of a read.
+    /// The maximum number of concurrent chunk requests for one read.
     private static let requestsLimit = 4
 
     func read(at offset: Int64, into buffer: UnsafeMutableRawBufferPointer) throws(EnvironmentError) -> Int {

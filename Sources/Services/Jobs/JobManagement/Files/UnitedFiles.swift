@@ -43,9 +43,9 @@ struct UnitedFiles: Sendable {
     private(set) var sites: [Set<ReplicaID>] = []
     private var siteIndices: [Int] = []
 
-    /// Merges listings, which may be in any order.
+    /// Merges the given listings, which may be in any order.
     ///
-    /// There may be none.
+    /// The array may be empty.
     init(_ lists: [List]) {
         guard lists.count != 1 else {
             self.splits = lists[0].splits
@@ -79,19 +79,19 @@ struct UnitedFiles: Sendable {
         }
     }
 
-    /// Returns the index of the site that has a split's file.
+    /// Returns the index in `sites` of the nodes that have the given split's file.
     func site(of split: Int) -> Int { self.siteIndices[split] }
 
-    /// Returns the splits of a site's files.
+    /// Returns the splits of all files that are stored on the given set of nodes.
     func splits(of site: Int) -> [Split] { zip(self.splits, self.siteIndices).filter { $1 == site }.map(\.0) }
 
-    /// Adds nodes that also have the files of a site.
+    /// Records that the given nodes also have the files of a site.
     mutating func add(_ nodes: Set<ReplicaID>, to site: Int) { self.sites[site].formUnion(nodes) }
 
     private static let partPrefix = "part-"
 
-    /// A job output directory of which different nodes have different parts, which means that they come from different
-    /// runs.
+    /// A job output directory whose part files differ between nodes and therefore come from different runs, if there is
+    /// one.
     var dividedOutput: (directory: String, nodes: [ReplicaID])? {
         guard self.sites.count > 1 else { return nil }
         var known: [Substring: Set<ReplicaID>] = [:]
@@ -144,13 +144,13 @@ struct SitePlan: Hashable, Sendable {
     /// The node of each worker, by worker index.
     private(set) var nodes: [ReplicaID] = []
 
-    /// For each worker, the nodes that have all the files of its node and can therefore replace it.
+    /// For each worker, the nodes to which it can be moved because they have all the files that its current node has.
     private(set) var allowed: [Set<ReplicaID>] = []
 
     /// For each site, the indices of the workers that can read its files, or nil if all can.
     private(set) var places: [Set<Int>?] = []
 
-    /// The number of readers needed to cover all sites.
+    /// The number of readers needed so that every file is visible to at least one of them.
     private(set) var neededCount = 1
 
     /// Assigns workers to nodes.

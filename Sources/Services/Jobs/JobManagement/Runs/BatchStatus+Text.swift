@@ -1,7 +1,7 @@
 internal import JobsCore
 internal import FoundationEssentials
 
-/// The text encoding in which nodes exchange a batch status along with stream statuses.
+/// The text encoding of a batch status, which nodes send along with stream statuses.
 ///
 /// Older versions skip it.
 extension BatchStatus {

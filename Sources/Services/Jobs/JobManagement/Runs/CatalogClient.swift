@@ -8,9 +8,9 @@ package struct CatalogClient {
     let node: ClusterNode
     let job: UInt64
 
-    /// The number of attempts.
+    /// The maximum number of attempts.
     ///
-    /// Each may take as long as a call waits for a leader.
+    /// Each attempt may block until the wait for a leader times out.
     private static let tries = 3
 
     package init(node: ClusterNode, job: UInt64) {
@@ -46,7 +46,8 @@ package struct CatalogClient {
     /// - Returns: The epoch of the run, or nil if no run was started.
     func begin(_ job: JobCatalog.Job, by manager: ReplicaID, whileWanted isWanted: () -> Bool) -> UInt64? {
         guard !job.isCancelRequested else {
-            // The previous manager is gone, and once this is in the log, the remains of its run cannot commit anything.
+            // The previous manager is gone. Once this command is in the log, any surviving workers of its run cannot
+            // commit.
             _ = self.command(.end(job.id, epoch: job.epoch, .cancelled, detail: ""), whileWanted: isWanted)
             return nil
         }
@@ -78,7 +79,9 @@ package struct CatalogClient {
         return "node \(last.node), which managed it, was \(last.node == manager.node ? "restarted" : "lost")"
     }
 
-    /// Records in the log why the job restarts, without waiting, because the reason is only informational.
+    /// Records the reason for a restart in the log.
+    ///
+    /// The call does not wait, because the reason is only informational.
     func note(_ cause: JobRestart.Cause, because reason: String, on node: ReplicaID, _ epoch: UInt64) {
         let restart = JobRestart(cause, because: reason, on: node, at: SystemWallClock().millisecondsSince1970)
         let command = JobCommand.restart(self.job, epoch: epoch, restart)
@@ -101,7 +104,7 @@ package struct CatalogClient {
 }
 
 extension JobCatalog.Job.State {
-    /// Converts the final state of a job.
+    /// Creates the catalog state that corresponds to a job's final state.
     init(_ state: JobState) {
         switch state {
         case .finished: self = .finished

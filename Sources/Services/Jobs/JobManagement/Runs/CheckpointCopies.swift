@@ -4,7 +4,7 @@ internal import JobsCore
 internal import Platform
 internal import Synchronization
 
-/// The open requests of one run for nodes to copy its checkpoints.
+/// A run's pending requests to replicate its checkpoints to other nodes.
 ///
 /// Isolation: any thread.
 final class CheckpointCopies: Sendable {
@@ -27,7 +27,7 @@ final class CheckpointCopies: Sendable {
 
     /// The timeout of one request.
     ///
-    /// A copy that takes longer is polled.
+    /// If replication takes longer, its progress is polled.
     private static let requestMilliseconds: Int64 = 1_000
 
     init(node: ClusterNode, job: UInt64) {
@@ -39,7 +39,7 @@ final class CheckpointCopies: Sendable {
         self.copies.withLock { $0[order.number] = OpenCopy(order: order, respondedAt: self.clock.now) }
     }
 
-    /// Polls every node that has an open copy request for its progress.
+    /// Polls the progress of every pending replication request.
     func poll(epoch: UInt64, _ complete: @escaping Completion) {
         let now = self.clock.now
         let (requests, lost) = self.copies.withLock { copies in

@@ -6,10 +6,11 @@ internal import Platform
 internal import Synchronization
 package import Telemetry
 
-/// A service that runs a cluster's programs, and worker processes for the programs that other nodes run.
+/// A service that runs a cluster's programs and hosts worker processes for programs managed by other nodes.
 ///
-/// Every node has one. ``JobScheduler`` decides which runs it starts and ends. The jobs of a lost node restart
-/// elsewhere. Each run has an epoch, and only the newest may commit. ``JobRequestResponder`` responds to other nodes.
+/// Every node has one. ``JobScheduler`` decides which runs to start and stop. The jobs of a lost node restart
+/// elsewhere. Each run has an epoch, and only the newest run may commit. ``JobRequestResponder`` responds to other
+/// nodes.
 ///
 /// Isolation: any thread. Call ``stop()`` before the node is shut down.
 package final class JobManager: NodeService {
@@ -26,7 +27,7 @@ package final class JobManager: NodeService {
         /// The time at which unacknowledged commands were last resent.
         var repeatedAt: Duration?
 
-        /// The state that the nodes were last instructed to keep.
+        /// The job state that the nodes were last instructed to retain.
         var kept: KeptState?
     }
 
@@ -113,8 +114,8 @@ package final class JobManager: NodeService {
         self.requests.close()
     }
 
-    /// Records that these runs have no manager, so that other nodes restart the jobs without waiting to detect this
-    /// node's loss.
+    /// Records that the given runs have no manager, so that other nodes restart the jobs without waiting for failure
+    /// detection.
     private func handOver(_ epochs: [UInt64: UInt64]) {
         let left = Countdown(epochs.count)
         for (job, epoch) in epochs {
@@ -132,7 +133,7 @@ package final class JobManager: NodeService {
     /// The interval at which unacknowledged commands are resent.
     private static let repeatMilliseconds: Int64 = 500
 
-    /// The interval between requests for the nodes' slots.
+    /// The interval between requests for the nodes' slot counts.
     private static let slotInterval = Duration.seconds(10)
 
     /// Starts and cancels runs according to the catalog, and returns false once the manager has stopped.
@@ -190,7 +191,7 @@ package final class JobManager: NodeService {
         }
     }
 
-    /// Refreshes the nodes' slot counts and determines the contents of new jobs.
+    /// Refreshes the nodes' slot counts and analyses the programs of new jobs.
     private func countSlots() {
         let now = self.clock.now
         let (isDue, unknown) = self.state.withLock { state in
@@ -245,7 +246,7 @@ package final class JobManager: NodeService {
         }
     }
 
-    /// Instructs all nodes to remove the state of jobs that is no longer needed.
+    /// Instructs all nodes to remove job state that is no longer needed.
     private func broadcastRetainedJobs() {
         let nodes = self.workers.nodes.map(\.id)
         let update = self.state.withLock { state -> (kept: KeptState, isNew: Bool)? in

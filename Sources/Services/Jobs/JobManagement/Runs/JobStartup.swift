@@ -19,7 +19,7 @@ package struct JobStartup: Codable, Hashable, Sendable {
         self.isDeployed = isDeployed
     }
 
-    /// Returns nil if all of these streams have reached their sources.
+    /// Creates the startup status of the given streams, or returns nil if all of them have connected to their sources.
     init?(streams: [StreamStatus]) {
         let starting = streams.filter(\.isStarting)
         guard let first = starting.first(where: { $0.warning != nil }) ?? starting.first else { return nil }

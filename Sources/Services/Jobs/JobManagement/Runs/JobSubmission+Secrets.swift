@@ -3,7 +3,7 @@ internal import JobPlan
 package import JobsCore
 
 extension JobSubmission {
-    /// The suffixes of connector properties that hold a secret although their names do not suggest it.
+    /// The name suffixes of connector properties that hold a secret even though the name does not suggest it.
     private static let secretSuffixes = [".key.pem", ".oauthbearer.config"]
 
     /// The submitted parameters that may be displayed, and the names of the parameters whose values are secret.

@@ -13,10 +13,12 @@ final class MetricHistories: Sendable {
     private let state = Mutex(State())
     private static let interval = Duration.seconds(2)
 
-    /// The maximum number of series for one job, because a program may define any number.
+    /// The maximum number of series per job.
+    ///
+    /// Without a limit, a program could create any number of them.
     private static let seriesLimit = 64
 
-    /// Samples the metrics of these runs if a sample is due, and discards the histories of all other jobs.
+    /// Samples the metrics of the given runs if a sample is due, and discards the histories of all other jobs.
     func note(_ runs: [UInt64: any ManagedRun], at now: Duration) {
         let isDue = self.state.withLock { state in
             guard state.notedAt.map({ now - $0 >= Self.interval }) ?? true else { return false }

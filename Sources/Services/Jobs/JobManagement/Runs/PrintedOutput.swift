@@ -65,7 +65,9 @@ final class PrintedOutput: ConnectorResolver {
     static let bytesLimit: Int64 = 4 << 30
     static let jobsLimit = 1_000
 
-    /// Removes the oldest output that exceeds the limits, except that of jobs that are still writing.
+    /// Removes the oldest output until the limits are met.
+    ///
+    /// The output of jobs that are still writing is retained.
     static func removeOldest(in stateDirectory: String, bytesLimit: Int64 = bytesLimit, jobsLimit: Int = jobsLimit) {
         var (byteCount, jobCount) = (Int64(0), 0)
         for folder in self.folders(in: stateDirectory) where self.isComplete(folder) {

@@ -63,13 +63,13 @@ final class ProgramRun: ManagedRun {
         /// Whether the top level registers actors or services.
         var registersActors = false
 
-        /// The time at which the actors and services were first seen to be registered.
+        /// The time at which the actors and services were first found to be registered.
         var registeredAt: Duration?
     }
 
     private let job: JobCatalog.Job
 
-    /// The nodes on which the workers of the previous run ran, by worker index.
+    /// The nodes that hosted the previous run's workers, by worker index.
     private let before: [ReplicaID]
     private let inputSites: InputSites
     private let catalog: CatalogClient
@@ -141,7 +141,10 @@ final class ProgramRun: ManagedRun {
         )
     }
 
-    /// Whether the top level has been evaluated, or has kept running for ``trialTimeout`` after it registered its actors.
+    /// Returns whether the program has started.
+    ///
+    /// It has started if its top level has been evaluated, or is still running ``trialTimeout`` after registering its
+    /// actors.
     private func hasStarted(_ report: ProgramReport) -> Bool {
         let (now, isDeployed) = (self.clock.now, report.isDeployed)
         let registeredAt = self.state.withLock { state in
@@ -151,7 +154,7 @@ final class ProgramRun: ManagedRun {
         return report.isEvaluated || registeredAt.map { now - $0 > Self.trialTimeout } == true
     }
 
-    /// Phrases that describe what the top level is doing apart from running jobs.
+    /// Descriptions of the top level's current activities, other than running jobs.
     var activities: [String] {
         let (report, problem) = self.state.withLock { ($0.report, $0.problem) }
         return [report?.actorActivity, problem.map { "its top level is being retried: \($0)" }].compactMap(\.self)
@@ -201,7 +204,7 @@ final class ProgramRun: ManagedRun {
     private static let trialTimeout = Duration.seconds(5)
     private static let trialPollMilliseconds: Int64 = 20
 
-    /// Confirms the handover, which ends the predecessor, once this program has started.
+    /// Waits until this program has started and then confirms the handover, which ends the predecessor job.
     ///
     /// If the program fails first, the catalog resumes the predecessor.
     private func confirmWhenStarted(_ epoch: UInt64) {
@@ -273,8 +276,9 @@ final class ProgramRun: ManagedRun {
     /// The interval between polls for available nodes.
     private static let pollMilliseconds: Int64 = 500
 
-    /// Waits until the nodes that hold the input of the previous run are up, because a run that takes over must read
-    /// the same files.
+    /// Waits until the nodes that hold the previous run's input are up.
+    ///
+    /// A run that takes over a job must read the same files.
     private func waitForInput() {
         let needs = NodeNeeds(labels: self.job.program.labels)
         while self.state.withLock({ $0.end == nil }),

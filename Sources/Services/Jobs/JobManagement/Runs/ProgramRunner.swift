@@ -4,14 +4,14 @@ package import JobExecution
 package import JobsCore
 package import Telemetry
 
-/// Checks and evaluates submitted programs for the ``JobManager``.
+/// An evaluator that checks and runs submitted programs for the ``JobManager``.
 ///
 /// The runtime layer implements it, so the jobs service does not depend on the other services that a program uses.
 package protocol ProgramRunner: Sendable {
     /// Returns the connectors, configured by the parameters of a program.
     func connectors(for parameters: [String: String]) -> any ConnectorResolver
 
-    /// Returns nil if the program has errors.
+    /// Checks the given source and returns the program, or nil if it has errors.
     func check(_ source: SourceFile) -> Program?
     func content(of submission: JobSubmission) -> SlotQueue.Content
     func definesStream(_ submission: JobSubmission) -> Bool
@@ -19,7 +19,9 @@ package protocol ProgramRunner: Sendable {
     /// Whether the top level must be evaluated on a node, because it uses services that worker processes lack.
     func usesNodeServices(_ submission: JobSubmission) -> Bool
 
-    /// Evaluates the definitions of a program until `isWanted` returns false, and returns the files that they name.
+    /// Evaluates a program's definitions and returns the files that they refer to.
+    ///
+    /// Evaluation stops early if `isWanted` returns false.
     func files(of submission: JobSubmission, isWanted: @escaping @Sendable () -> Bool) -> ProgramFiles
 
     /// Prepares one evaluation of a program.
@@ -30,7 +32,7 @@ package protocol ProgramRunner: Sendable {
         observer: any RunObserver
     ) -> any RunnableProgram
 
-    /// Removes what other services have stored for a job that has ended.
+    /// Removes the data that other services have stored for a job that has ended.
     func cleanUp(after program: Program, job: UInt64)
 }
 
@@ -45,16 +47,18 @@ package struct ProgramAttempt: Sendable {
     package let cluster: ClusterRunOptions
     package internal(set) var trace: SpanParent?
 
-    /// The sink tickets of earlier runs, whose output this run may overwrite.
+    /// The identifiers of the sink outputs that earlier runs wrote and that this run may overwrite.
     package internal(set) var ownOutputs: Set<String> = []
 }
 
 /// The files that a program reads and writes, as far as they are known before it runs.
 package struct ProgramFiles {
-    /// One entry for each pattern that no job of the program writes, because the patterns may match on different nodes.
+    /// The input patterns that no job of the program writes to.
+    ///
+    /// Each pattern has its own entry, because different patterns may match on different nodes.
     package let inputs: [FilePatterns]
 
-    /// The directories that its jobs write.
+    /// The output directories of the program's jobs.
     package let outputs: [String]
 
     package init(inputs: [FilePatterns], outputs: [String]) {

@@ -1,11 +1,12 @@
 internal import JobExecution
 internal import JobsCore
 
-/// What a run reports to the catalog when it ends.
+/// The outcome that a run reports to the job catalog when it ends.
 struct RunEnding: Sendable {
     let state: JobCatalog.Job.State
 
-    /// The JSON of a ``ProgramResult``; empty if the program was lost before it could report one.
+    /// The ``ProgramResult`` encoded as JSON, or an empty string if the program was lost before it could report a
+    /// result.
     let detail: String
 }
 

@@ -3,8 +3,9 @@ internal import CoreTypes
 internal import JobsCore
 internal import Synchronization
 
-/// A recorder that stores the locations of each run's workers and input in the log, so that a node that takes over the
-/// job can find the data that the workers stored.
+/// A recorder that writes the locations of each run's workers and input to the log.
+///
+/// A node that takes over the job uses them to find the data that the workers stored.
 final class RunPlacements: Sendable {
     private struct Place: Hashable {
         let nodes: [ReplicaID]
@@ -22,7 +23,7 @@ final class RunPlacements: Sendable {
         self.workers = workers
     }
 
-    /// Proposes the placements of this node's runs that the log does not have yet.
+    /// Proposes a log entry for each local run whose placement has not been recorded yet.
     ///
     /// `runs` is keyed by job.
     func note(_ runs: [UInt64: any ManagedRun]) {

@@ -4,8 +4,7 @@ internal import Synchronization
 
 /// The placement of stream workers on nodes.
 ///
-/// It combines the placements in the log with those of locally managed streams, which are known as soon as they are
-/// decided.
+/// It combines the placements in the log with those of locally managed streams, which apply immediately.
 ///
 /// Isolation: any thread.
 final class StreamPlacements: Sendable {
@@ -44,7 +43,8 @@ final class StreamPlacements: Sendable {
         }
     }
 
-    /// Lets a job choose its node under a lock, so that the next job sees the choice.
+    /// Calls `body` under a lock to choose a job's node, so that the next job's placement takes the choice into
+    /// account.
     ///
     /// `body` returns a result for the caller and the chosen node, or nil for none.
     func choose<Result: Sendable>(_ job: UInt64, _ body: (FreeSlots) -> (Result, ReplicaID?)) -> Result {

@@ -8,8 +8,9 @@ internal import Synchronization
 internal import Telemetry
 internal import WorkerService
 
-/// A run that keeps a program with streams running in the cluster by performing the effects that ``StreamSupervisor``
-/// emits.
+/// A run of a streaming program in the cluster.
+///
+/// It keeps the program running by performing the effects that ``StreamSupervisor`` emits.
 ///
 /// Isolation: a dedicated thread steps the core and performs its effects. Other threads enqueue inputs for it.
 final class StreamProgramRun: ManagedRun {
@@ -24,12 +25,12 @@ final class StreamProgramRun: ManagedRun {
         /// Whether the current worker has reported a stream.
         var hasReportedStreams = false
 
-        /// Checkpoints to be proposed again.
+        /// The checkpoints whose log proposals failed and must be retried.
         var refused: [StreamCheckpoint] = []
 
-        /// Whether the job is a replacement that has not been confirmed.
+        /// Whether the job replaces another job and the handover has not been confirmed.
         ///
-        /// `unreadReport` is the newest report that the trial has not seen.
+        /// `unreadReport` is the latest progress report that has not been evaluated for the handover yet.
         var isOnTrial: Bool
         var unreadReport: [String]?
 
@@ -55,7 +56,7 @@ final class StreamProgramRun: ManagedRun {
     private let traces: NodeTraces
     private let copies: CheckpointCopies
 
-    /// The streams that a top level on this node submits, or nil if the worker evaluates the top level.
+    /// The streams submitted by a top level that runs on this node, or nil if the worker evaluates the top level.
     private let delegated: DelegatedStreams?
     private let clock = SystemMonotonicClock()
     private let state: Mutex<State>
@@ -131,7 +132,7 @@ final class StreamProgramRun: ManagedRun {
         var labelled: [ReplicaID] = []
         var places: [ReplicaID] = []
 
-        /// The time at which to query the nodes again that have not reported which files they see.
+        /// The time of the next query to nodes that have not reported which files they can see.
         var nextSurveyAt: Duration?
 
         /// The inputs of the streams that may differ between nodes.
@@ -144,9 +145,9 @@ final class StreamProgramRun: ManagedRun {
         var spans: StreamRunSpans
         var trial: ReplacementTrial?
 
-        /// The number of the newest worker.
+        /// The incarnation number of the latest worker.
         ///
-        /// `sent` lists the requests that it has received, and is nil until it has connected.
+        /// `sent` lists the requests that were sent to the worker, and is nil until the worker has connected.
         var workerNumber = 0
         var sent: [StreamRequest]?
     }
@@ -173,7 +174,7 @@ final class StreamProgramRun: ManagedRun {
     /// `end` is not called if the run is abandoned.
     func run(epoch: UInt64, _ end: (RunEnding) -> Void) {
         self.state.withLock { $0.epoch = epoch }
-        // Read the job only now, when no earlier run can add checkpoints any more.
+        // Read the job only at this point, when earlier runs can no longer add checkpoints.
         guard let job = self.catalog.read() else { return }
         var runState = RunState(
             epoch: epoch,

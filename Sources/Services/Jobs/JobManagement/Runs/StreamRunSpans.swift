@@ -2,8 +2,9 @@ internal import CoreTypes
 internal import JobsCore
 internal import Telemetry
 
-/// The trace spans of the manager of a program with streams: one for each process that runs the program, and one for
-/// each checkpoint that the nodes agree on.
+/// The trace spans recorded by the manager of a streaming program.
+///
+/// There is one span for each process that runs the program, and one for each checkpoint that the nodes commit.
 struct StreamRunSpans {
     private let run: OpenSpan
     private var worker: OpenSpan?
@@ -24,7 +25,7 @@ struct StreamRunSpans {
         return worker.traceContext
     }
 
-    /// Whether this is the most recently launched worker.
+    /// Returns whether the given incarnation is the most recently launched worker.
     ///
     /// Late reports from earlier workers must not end any span.
     func isNewest(_ incarnation: Int) -> Bool { incarnation == self.incarnation }
@@ -43,7 +44,7 @@ struct StreamRunSpans {
         }
     }
 
-    /// Ends the span of a checkpoint that is now stored on its holders.
+    /// Ends the span of a checkpoint that has been replicated.
     mutating func end(_ checkpoint: StreamCheckpoint) {
         guard let span = self.checkpoints.removeValue(forKey: Self.name(checkpoint)) else { return }
         span["weir.nodes"] = .text(checkpoint.holders.map { "\($0)" }.joined(separator: ", "))

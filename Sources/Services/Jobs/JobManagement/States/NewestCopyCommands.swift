@@ -7,7 +7,7 @@ struct NewestCopyCommands {
     var epoch: UInt64
     var streams: [String: UInt64] = [:]
 
-    /// The number of the last command for a worker.
+    /// The number of the last command that prepared this node for a worker.
     ///
     /// Such a command applies to all streams.
     var worker: UInt64 = 0

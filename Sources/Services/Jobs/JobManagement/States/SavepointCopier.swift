@@ -17,7 +17,9 @@ final class SavepointCopier: Sendable {
     /// The maximum number of queued copies.
     private static let waitingLimit = 16
 
-    /// The maximum number of attempts if newer checkpoints keep replacing the one that is being copied.
+    /// The maximum number of copy attempts.
+    ///
+    /// A copy is retried if a newer checkpoint replaces the one being copied.
     private static let attemptLimit = 20
 
     init(node: ClusterNode) throws(EnvironmentError) {
@@ -57,7 +59,7 @@ final class SavepointCopier: Sendable {
         return .working
     }
 
-    /// Copies all streams or none.
+    /// Copies the checkpoints of all of a job's streams, or of none if an error occurs.
     ///
     /// `draft` must be a unique name, because other nodes may write to the same directory.
     private func copyStreams(
@@ -110,10 +112,10 @@ final class SavepointCopier: Sendable {
         return known.checkpoints
     }
 
-    /// Copies the newest checkpoint of a stream completely and returns its number.
+    /// Makes a complete copy of a stream's latest checkpoint and returns the checkpoint number.
     ///
-    /// If the checkpoint is retired during the copy, its successor is copied instead. The two share most blobs, which
-    /// are not read again, so the copy finishes however frequent the checkpoints are.
+    /// If the checkpoint is deleted during the copy, its successor is copied instead. The two share most blobs, which
+    /// are not read again, so the copy finishes even if checkpoints are frequent.
     private func adopt(
         _ checkpoint: StreamCheckpoint,
         of job: UInt64,

@@ -6,9 +6,9 @@ internal import Platform
 internal import Storage
 internal import Synchronization
 
-/// The stream state on this node's disk.
+/// A store for the stream state on this node's disk.
 ///
-/// The keeper serves it to other nodes and copies state from them.
+/// It serves the state to other nodes and replicates state from them.
 ///
 /// Isolation: any thread. Replies are sent from the keeper's own threads.
 final class StateKeeper: Sendable {
@@ -22,7 +22,7 @@ final class StateKeeper: Sendable {
         /// The cached replies to copy commands, which managers repeat several times a second.
         var copies = RememberedReplies<CopyKey>(limit: 1_024)
 
-        /// The newest copy commands of each job that this node knows.
+        /// The latest copy commands that this node has received, by job.
         var commands: [UInt64: NewestCopyCommands] = [:]
     }
 
@@ -35,9 +35,9 @@ final class StateKeeper: Sendable {
     /// The thread for requests that complete quickly.
     private let reader: WorkThread
 
-    /// The threads for copies, which may take a long time.
+    /// The threads that perform copies, which may take a long time.
     ///
-    /// Each job is assigned to one thread, so it delays few other jobs.
+    /// Each job is assigned to one thread, so a slow copy delays only a few other jobs.
     private let copiers: [WorkThread]
     private static let copierCount: UInt64 = 4
 
@@ -110,9 +110,9 @@ final class StateKeeper: Sendable {
 
     /// Executes a copy command and replies when it has finished.
     ///
-    /// A repeated request in the meantime is told that the copy is in progress.
+    /// If the request is repeated in the meantime, the reply reports that the copy is in progress.
     ///
-    /// `isFree` returns whether all workers of the job on this node have exited.
+    /// `isFree` returns whether all of the job's workers on this node have exited.
     func copy(
         _ order: StreamSupervisor.CopyCommand,
         job: UInt64,
@@ -141,7 +141,7 @@ final class StateKeeper: Sendable {
 
     private static let overtaken = NodeReply.problem("the copy was superseded by a newer command")
 
-    /// The time in milliseconds that a terminated worker may take to exit.
+    /// The timeout, in milliseconds, for a terminated worker to exit.
     private static let endTimeout: Int64 = 10_000
 
     private func carryOut(_ order: StreamSupervisor.CopyCommand, job: UInt64, isFree: () -> Bool) -> NodeReply {

@@ -20,9 +20,10 @@ final class ClusterWorkers: Sendable {
         /// A nil value means that the node runs an older version without slots.
         var slots: [ReplicaID: Int?] = [:]
 
-        /// The last command number.
+        /// The last command number that was used.
         ///
-        /// It starts at a random value because other nodes remember the numbers of this node's earlier incarnations.
+        /// It starts at a random value because other nodes may still have recorded numbers that this node used before a
+        /// restart.
         var lastNumber = SystemEntropy().next() >> 1
 
         /// The workers that this node has requested, by number.
@@ -34,7 +35,9 @@ final class ClusterWorkers: Sendable {
         /// The workers that run on this node, keyed by the requesting node and its command number.
         var running: [RunningWorker: (worker: any LaunchedWorker, order: WorkerProcessCommand)] = [:]
 
-        /// The exit status of the most recent workers on this node, retained because their commands may be repeated.
+        /// The exit statuses of the workers that most recently ended on this node.
+        ///
+        /// They are retained because a worker's command may be resent.
         var ended: [(worker: RunningWorker, end: ProcessEnd)] = []
 
         /// Whether this node is shutting down.
@@ -71,7 +74,7 @@ final class ClusterWorkers: Sendable {
     /// The directory that contains the state of each job.
     private let stateDirectory: String
 
-    /// The host at which workers reach the managers on this node.
+    /// The host name or address that workers use to connect to the job managers on this node.
     let host: String
     let logs: WorkerLogs
     let placements = StreamPlacements()
@@ -188,9 +191,9 @@ final class ClusterWorkers: Sendable {
         return self.order(worker, of: job, on: target, needs, manager, onEnd)
     }
 
-    /// Starts a worker for subtasks of a stream whose program runs on `home`.
+    /// Starts an additional worker for a stream whose program runs on `home`.
     ///
-    /// It uses another node if one is available.
+    /// The worker is placed on another node if one is available.
     func launchMember(
         _ worker: WorkerID,
         of job: UInt64,
@@ -222,16 +225,17 @@ final class ClusterWorkers: Sendable {
         return known.count == nodes.count ? known : []
     }
 
-    /// Describes the node that a worker of the job is waiting for, or returns nil if all workers have a node.
+    /// Returns a description of the kind of node that one of the job's workers is waiting for, or nil if all workers
+    /// have a node.
     func want(of job: UInt64) -> String? {
         self.state.withLock { state in
             state.ordered.values.first { $0.order.job == job && $0.node == nil }?.needs.summary
         }
     }
 
-    /// Whether a worker is waiting for a node.
+    /// Returns whether any worker of the job with the given token is waiting for a node.
     ///
-    /// The token distinguishes the jobs of a program.
+    /// Each job of a program has its own token.
     func hasWaiting(_ token: JobToken) -> Bool {
         self.state.withLock { $0.ordered.values.contains { $0.node == nil && $0.order.token == token.text } }
     }
@@ -246,7 +250,7 @@ final class ClusterWorkers: Sendable {
         self.resendCommands()
     }
 
-    /// Starts the worker that runs an entire program with streams.
+    /// Starts the worker that runs an entire streaming program.
     ///
     /// For `onEnd`, see ``WorkerLauncher/launch(_:manager:onEnd:)``.
     func launchProgram(
@@ -293,8 +297,9 @@ final class ClusterWorkers: Sendable {
         return RemoteWorker(workers: self, target: target, needs: needs, number: number)
     }
 
-    /// Resends unconfirmed commands, since the target node may have been starting, and places workers that have no node
-    /// yet.
+    /// Assigns nodes to unplaced workers and resends unconfirmed commands.
+    ///
+    /// A node may miss a command while it is starting.
     func resendCommands(only number: UInt64? = nil) {
         let commands = self.state.withLock { state in
             for (number, worker) in state.ordered where worker.node == nil {
@@ -401,9 +406,9 @@ final class ClusterWorkers: Sendable {
         }
     }
 
-    /// Ends a worker.
+    /// Terminates a worker.
     ///
-    /// The manager repeats the command until it gets a reply, so only the first one signals the process.
+    /// The manager resends the command until it receives a reply, so only the first command signals the process.
     private func end(_ worker: RunningWorker, _ notify: (ProcessEnd?) -> Void) {
         let (running, knownEnd) = self.state.withLock { state in
             defer { state.running[worker]?.order.isEnd = true }
@@ -444,13 +449,15 @@ final class ClusterWorkers: Sendable {
         }
     }
 
-    /// The number of polls, five seconds in total.
+    /// The maximum number of polls for workers to exit, five seconds in total.
     ///
-    /// A worker that hangs in disk I/O is not awaited any longer.
+    /// This bounds the wait for a worker that hangs in disk I/O.
     private static let endPollCount = 50
     private static let endPollMilliseconds: Int64 = 100
 
-    /// Ends any process on this node that runs the job's program for an earlier run, and returns true if none is left.
+    /// Terminates any local process that is still running the job's program from an earlier run.
+    ///
+    /// Returns true if there is no such process.
     func endProgram(_ job: UInt64) -> Bool {
         let workers = self.state.withLock { $0.running.values.filter { $0.order.isProgram && $0.order.job == job } }
         for (worker, _) in workers { worker.end() }

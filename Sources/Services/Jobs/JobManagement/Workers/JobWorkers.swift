@@ -21,7 +21,7 @@ final class JobWorkers: WorkerLauncher {
         /// A function that asks nodes whether they see all of the files.
         var survey: Survey?
 
-        /// The file locality of nodes that joined later or did not reply earlier.
+        /// The visibility of the files on nodes that joined later or did not reply earlier.
         var locality = FileLocality([:])
         var asked: Set<ReplicaID> = []
         var surveyedAt: Duration?
@@ -74,10 +74,11 @@ final class JobWorkers: WorkerLauncher {
     /// The node that manages the job.
     var ownNode: ReplicaID { self.workers.id }
 
-    /// Restricts the workers to nodes that have input to read, and returns the shortage if the workers cannot cover all
-    /// of the input.
+    /// Restricts the workers to nodes that have input to read.
     ///
-    /// `survey` asks nodes that join later whether they see all of the input.
+    /// `survey` asks nodes that join later whether they can see all of the input. Returns the shortfall if there are
+    /// too few
+    /// workers to cover all of the input, and nil otherwise.
     func keep(to input: UnitedFiles, _ survey: @escaping Survey) -> Shortage? {
         guard !input.sites.isEmpty else { return nil }
         let plan = SitePlan(
@@ -133,7 +134,9 @@ final class JobWorkers: WorkerLauncher {
     /// The interval between queries while a worker is waiting for a node.
     private static let surveyInterval = Duration.seconds(5)
 
-    /// Queries the nodes again if a worker is waiting for one, since nodes may have joined or may see more files now.
+    /// Queries the nodes again if a worker is still unplaced.
+    ///
+    /// Nodes may have joined, or may be able to see more files than before.
     func retryPlacement() {
         let now = self.clock.now
         let isDue = self.state.withLock { state in

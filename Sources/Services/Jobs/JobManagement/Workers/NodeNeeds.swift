@@ -12,7 +12,7 @@ struct NodeNeeds: Hashable, Sendable {
     /// Whether every node is suitable.
     var isEmpty: Bool { self.labels.isEmpty && self.seeing == nil }
 
-    /// A human-readable description of the node that the job waits for if no suitable node is up.
+    /// A human-readable description of the kind of node that the job needs, shown while no suitable node is up.
     var summary: String {
         self.seeing == nil ? "a node with \(self.labels)" : "a node that can access its input"
     }

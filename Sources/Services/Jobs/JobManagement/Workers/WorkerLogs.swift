@@ -32,10 +32,10 @@ package final class WorkerLogs: Sendable {
         self.note(bytes, of: job)
     }
 
-    /// Adds a line about a worker.
+    /// Appends a status line about a worker to the job's log.
     func note(_ line: String, of job: UInt64) { self.note(Array("[\(line)]\n".utf8), of: job) }
 
-    /// Appends complete lines.
+    /// Appends complete lines to the job's log.
     package func note(_ bytes: [UInt8], of job: UInt64) {
         self.state.withLock { state in
             if let place = state.jobs.firstIndex(of: job) { state.jobs.remove(at: place) }

@@ -6,7 +6,7 @@ package import CoreTypes
 package struct WorkerNode: Hashable, Sendable {
     package var id: ReplicaID
 
-    /// The host of the address at which other nodes reach this node.
+    /// The host name or address that other nodes use to connect to this node.
     package var host: String
     package var labels: NodeLabels
 

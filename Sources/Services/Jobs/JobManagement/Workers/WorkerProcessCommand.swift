@@ -14,7 +14,7 @@ struct WorkerProcessCommand: Hashable, Sendable {
 
     /// The worker's index within its job.
     ///
-    /// The next property distinguishes successive workers with the same index.
+    /// `incarnation` distinguishes successive workers with the same index.
     var place = 0
     var incarnation = 0
 
@@ -39,9 +39,9 @@ struct WorkerProcessCommand: Hashable, Sendable {
 /// A message between nodes about a worker process.
 enum WorkerMessage: Hashable, Sendable {
     case order(WorkerProcessCommand)
-    /// The status of a commanded worker.
+    /// A status report about a worker that the recipient requested.
     ///
-    /// `end` is nil while it is running.
+    /// `end` is nil while the worker is running.
     case event(of: UInt64, end: ProcessEnd?)
 
     /// Decodes a message, or returns nil if the bytes are not a worker message.

@@ -1,6 +1,6 @@
-/// A checkpoint store on disk whose checkpoints take effect only after external agreement.
+/// An on-disk checkpoint store whose checkpoints take effect only after an external commit.
 ///
-/// In a cluster, that is when other nodes have copies and the log records them.
+/// In a cluster, a checkpoint is committed once it has been replicated to other nodes and recorded in the log.
 package struct AgreedCheckpointStore: CheckpointStore {
     private let base: DiskCheckpointStore
     private let agree: @Sendable (CheckpointManifest) -> Void

@@ -8,9 +8,9 @@ package import CoreTypes
 /// than printable ASCII are written as `%XX`. The last line is `end` followed by a 64-bit FNV-1a hash of all preceding
 /// bytes, so a truncated or modified manifest is rejected.
 package struct CheckpointManifest: Hashable, Sendable {
-    /// A file with pieces of one subtask's state.
+    /// A file that contains pieces of one subtask's state.
     ///
-    /// It may belong to several checkpoints.
+    /// It may be shared by several checkpoints.
     package struct Blob: Hashable, Sendable {
         package let owner: StateOwner
 
@@ -62,11 +62,11 @@ package struct CheckpointManifest: Hashable, Sendable {
 
     /// Output that becomes visible once this checkpoint is complete.
     package struct Delivery: Hashable, Sendable {
-        /// The job's sink: `output`, `alerts`, `late` or `dead-deadLetters`.
+        /// The name of the job's sink: `output`, `alerts`, `late` or `dead-letters`.
         package let sink: String
         package let subtask: Int
 
-        /// The token by which the sink finds the output again.
+        /// The token that identifies the pending output to the sink.
         package let token: String
 
         package init(sink: String, subtask: Int, token: String) {
@@ -84,9 +84,9 @@ package struct CheckpointManifest: Hashable, Sendable {
     /// It determines how the state is interpreted.
     package var operators: [String: String] = [:]
 
-    /// The hashes of the parameters and definitions that computed each operator's state, or nil if they are unknown.
+    /// The hashes of the parameters and definitions that produced each operator's state, or nil if they are unknown.
     ///
-    /// They are not part of ``text``, because earlier versions reject lines that they do not know.
+    /// They are not part of ``text``, because earlier versions reject unrecognised lines.
     package var fingerprints: [String: [String: UInt64]]?
     package var parallelism: Int
     package var isSavepoint = false
@@ -116,7 +116,7 @@ package struct CheckpointManifest: Hashable, Sendable {
         self.watermark = watermark
     }
 
-    /// The owners of the state in the checkpoint, sorted.
+    /// The subtasks that own state in the checkpoint, sorted.
     package var owners: [StateOwner] { Set(self.pieces.map(\.owner)).sorted() }
 
     /// The blobs that were written for this checkpoint.
@@ -124,7 +124,9 @@ package struct CheckpointManifest: Hashable, Sendable {
     /// The other blobs are shared with older checkpoints.
     package var ownBlobs: [Blob] { self.blobs.filter { $0.checkpoint == self.number } }
 
-    /// The maximum size of a manifest that is read.
+    /// The maximum size of a manifest, in bytes.
+    ///
+    /// Larger files are rejected.
     package static let byteLimit = 64 << 20
 }
 
@@ -329,7 +331,9 @@ extension CheckpointManifest {
         return String(validating: bytes, as: UTF8.self)
     }
 
-    /// Source: Fowler, Noll and Vo, FNV-1a with 64 bits.
+    /// Returns the 64-bit FNV-1a hash of the given bytes.
+    ///
+    /// Source: Fowler, Noll and Vo.
     static func hash(_ bytes: some Sequence<UInt8>) -> UInt64 {
         var hash: UInt64 = 0xCBF2_9CE4_8422_2325
         for byte in bytes { hash = (hash ^ UInt64(byte)) &* 0x0000_0100_0000_01B3 }

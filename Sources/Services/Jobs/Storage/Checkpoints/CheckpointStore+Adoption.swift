@@ -5,7 +5,7 @@ extension CheckpointManifest {
     package var digest: UInt64 { Self.hash(self.text.utf8) }
 }
 
-/// Copies of checkpoints on other machines.
+/// Replication of checkpoints between machines.
 extension DiskCheckpointStore {
     private static let outboxPrefix = "outbox-"
 
@@ -17,7 +17,7 @@ extension DiskCheckpointStore {
     /// Whether this store has the checkpoint with exactly this number and digest.
     package func holds(_ number: Int64, digest: UInt64) -> Bool { (try? self.manifest(number))?.digest == digest }
 
-    /// Removes all checkpoints and incomplete attempts, except the checkpoints that `kept` lists by number and digest.
+    /// Removes all complete and incomplete checkpoints, except those that `kept` lists by number and digest.
     package func removeAll(but kept: [Int64: UInt64]) throws(CheckpointError) {
         for number in try self.attempts() {
             if let digest = kept[number], self.holds(number, digest: digest) { continue }
@@ -55,9 +55,9 @@ extension DiskCheckpointStore {
         self.removeDeliveredOutput()
     }
 
-    /// Removes output that no checkpoint in this store has to deliver.
+    /// Removes pending output that no checkpoint in this store refers to.
     ///
-    /// Delivery itself removes output only on the node that runs the stream.
+    /// Replicas need this, because delivery removes output only on the node that runs the stream.
     private func removeDeliveredOutput() {
         guard let numbers = try? self.list().numbers, let names = try? self.disk.list(self.directory) else { return }
         let manifests = numbers.compactMap { try? self.manifest($0) }

@@ -3,12 +3,12 @@ internal import Environment
 extension DiskCheckpointStore {
     /// Copies a checkpoint as a self-contained savepoint, and verifies the copy by reading all of it.
     ///
-    /// A stream may write and retire checkpoints in this store concurrently.
+    /// A stream may write and delete checkpoints in this store concurrently.
     ///
     /// - Returns: The savepoint's manifest.
-    /// - Throws: An error if the target already has a checkpoint with that number, if the checkpoint was retired in the
-    ///   meantime or is
-    ///   corrupt, or if a disk operation fails. The partial copy is then removed, and existing files are kept.
+    /// - Throws: An error if the target already has a checkpoint with that number, if the checkpoint is corrupt or was
+    ///   deleted in the meantime, or if a disk operation fails. The partial copy is then removed, and existing files
+    ///   are kept.
     package func export(
         _ number: Int64,
         to target: DiskCheckpointStore

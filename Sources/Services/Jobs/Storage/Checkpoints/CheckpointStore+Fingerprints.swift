@@ -1,9 +1,10 @@
 internal import Environment
 
-/// The file with a checkpoint's ``CheckpointManifest/fingerprints``.
+/// The file that stores a checkpoint's ``CheckpointManifest/fingerprints``.
 ///
-/// Each line has an operator, a name and a hexadecimal hash, escaped like a manifest; the last line has a hash of the
-/// others. The file only feeds a warning, so it is not synchronized, and is ignored if it is missing or damaged.
+/// Each line has an operator, a name and a hexadecimal hash, escaped as in a manifest. The last line has a hash of the
+/// other lines. The file is used only to produce a warning, so it is not synced to disk, and is ignored if it is
+/// missing or damaged.
 extension DiskCheckpointStore {
     static let fingerprintsName = "fingerprints"
     private static let fingerprintsBytesLimit: Int64 = 4 << 20

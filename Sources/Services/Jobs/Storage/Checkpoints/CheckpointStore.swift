@@ -7,7 +7,7 @@ package enum CheckpointError: Error, Hashable, Sendable, CustomStringConvertible
     ///
     /// The values are its path and the reason.
     case damaged(String, String)
-    /// The state to be written cannot be read.
+    /// The operation failed for the given reason, for example because the state to be checkpointed could not be read.
     case state(String)
 
     package var description: String {
@@ -56,7 +56,7 @@ package protocol CheckpointStore: Sendable {
     /// Durably records that a checkpoint's output for a sink has been delivered.
     func recordDelivery(of number: Int64, to sink: String) throws(CheckpointError)
 
-    /// Returns the last checkpoint that is recorded as delivered to a sink.
+    /// Returns the number of the last checkpoint whose output is recorded as delivered to the given sink.
     func deliveredCheckpoint(of sink: String) throws(CheckpointError) -> Int64?
 
     /// Returns a name that is unique to this incarnation of the job.
@@ -64,7 +64,7 @@ package protocol CheckpointStore: Sendable {
     /// `make` creates it on first use.
     func lineage(_ make: () -> String) throws(CheckpointError) -> String
 
-    /// Removes a checkpoint or the remains of an abandoned one, and all blobs that no checkpoint refers to any more.
+    /// Removes a complete or abandoned checkpoint, and all blobs that are no longer referenced.
     ///
     /// Files that cannot be removed are left for the next call.
     ///
@@ -72,9 +72,9 @@ package protocol CheckpointStore: Sendable {
     ///   unreferenced.
     func remove(_ number: Int64)
 
-    /// Removes the remains of attempts during which a process was killed.
+    /// Removes incomplete checkpoints that a killed process left behind.
     ///
-    /// Attempts after the newest complete checkpoint are kept, because their directories record which numbers were
+    /// Those after the latest complete checkpoint are retained, because their directories record which numbers were
     /// used.
     ///
     /// - Important: Do not write concurrently, as with ``remove(_:)``.

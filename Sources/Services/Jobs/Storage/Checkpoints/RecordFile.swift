@@ -3,7 +3,7 @@ package import Environment
 
 /// A writer for the records that a sink's subtask produced in one epoch.
 ///
-/// They are stored as a blob of ``RecordEntries`` until they are delivered.
+/// The records are stored as a blob of ``RecordEntries`` until they are delivered.
 package final class RecordFileWriter {
     private let writer: BlobWriter
     private var buffer: [UInt8] = []
@@ -48,7 +48,7 @@ package struct RecordFileReader {
 
     /// Replaces the block's content with the next records.
     ///
-    /// The block is empty at the end.
+    /// The block is left empty if there are no more records.
     package mutating func read(into block: OutputBlock) throws(CheckpointError) {
         block.removeAll()
         do {

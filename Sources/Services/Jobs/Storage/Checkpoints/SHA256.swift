@@ -1,4 +1,4 @@
-/// The hash function by which blobs are named, so that equal names imply equal content.
+/// The SHA-256 hash function, which is used to name blobs by their content.
 ///
 /// Source: FIPS 180-4, sections 4.1.2, 5.3.3 and 6.2.
 package struct SHA256 {

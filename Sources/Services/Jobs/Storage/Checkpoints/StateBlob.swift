@@ -2,7 +2,7 @@ internal import Environment
 
 /// The operator subtask that owns a part of the state.
 package struct StateOwner: Hashable, Sendable, Comparable {
-    /// The ID of the operator, which is stable as long as the operator keeps its meaning.
+    /// The ID of the operator, which is stable as long as the operator's semantics do not change.
     package let operatorID: String
     package let subtask: Int
 
@@ -37,7 +37,7 @@ package final class StateBlobWriter {
         self.directory = directory
         self.draft = "\(directory)/\(draft)"
         self.disk = disk
-        // Remove a draft that a killed process may have left.
+        // Remove any temporary file that a killed process has left.
         try? disk.remove(self.draft)
         self.writer = try BlobWriter(path: self.draft, on: disk)
     }
@@ -128,9 +128,9 @@ package struct StateBlobReader {
     }
 }
 
-/// A reader for the state of one owner in a checkpoint.
+/// A reader for one subtask's state in a checkpoint.
 ///
-/// It returns the first piece, then the others in the order in which they were written.
+/// It returns the first piece of state, then the other pieces in the order in which they were written.
 package struct CheckpointReader {
     private struct Part {
         let blob: CheckpointManifest.Blob

@@ -1,9 +1,9 @@
 package import JobsCore
 package import Environment
 
-/// A file in a running stream's state directory that publishes its metrics to other processes.
+/// A file in a running stream's state directory that publishes the stream's metrics to other processes.
 ///
-/// The file is replaced atomically. It is not synchronised, because it is not needed after a crash.
+/// The file is replaced atomically. It is not synced to disk, because it is not needed after a crash.
 package struct StatusFile {
     package static let name = "status"
 
@@ -18,7 +18,7 @@ package struct StatusFile {
     package func write(_ status: StreamStatus) throws(EnvironmentError) {
         let path = "\(self.directory)/\(Self.name)"
         try self.disk.createDirectory(self.directory)
-        // Remove a draft that a crash may have left.
+        // Remove any temporary file that a crash has left.
         try? self.disk.remove("\(path).new")
         let file = try self.disk.createFile("\(path).new")
         let bytes = Array(status.text.utf8)

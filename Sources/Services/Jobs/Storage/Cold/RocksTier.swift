@@ -4,7 +4,8 @@ private import Synchronization
 
 /// A cold tier that stores keyed state in RocksDB, with one database per table in a scratch directory.
 ///
-/// Writes are neither synchronised nor logged, because the databases are temporary and checkpoints provide durability.
+/// Writes are not synced and bypass the write-ahead log, because the databases are temporary and checkpoints provide
+/// durability.
 package final class RocksTier: ColdTier {
     private let scratch: any ScratchSpace
     private let directory: String

@@ -13,7 +13,7 @@ package import WireFormat
 ///
 /// Numbers are little-endian. The index is written last, so a file without a trailer is invalid.
 package struct ShuffleFile: Sendable {
-    /// The rows of one batch.
+    /// The index entry that locates the rows of one batch in the file.
     package struct Block: Hashable, Sendable {
         let channel: Int
         let form: RecordBatch.Form

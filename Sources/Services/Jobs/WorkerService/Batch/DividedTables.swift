@@ -32,7 +32,9 @@ struct DividedTables: Source {
     }
 }
 
-/// A reader that returns the start of a file, which determines its format, and then the records of one part.
+/// A reader for one part of a CSV file.
+///
+/// It first returns the beginning of the file, which determines the format, and then the part's records.
 private final class TablePartReader: SourceReader {
     private let source: any Source
     private let split: Split

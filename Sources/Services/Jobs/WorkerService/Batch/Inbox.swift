@@ -3,13 +3,15 @@ internal import Platform
 internal import Synchronization
 internal import WireFormat
 
-/// The destination of the batches for one subtask of the next stage, which may be in any process.
+/// The destination for batches sent to one subtask of the next stage.
+///
+/// That subtask may run in any process.
 ///
 /// Isolation: any thread.
 protocol BatchTarget: AnyObject, Sendable {
     /// Offers a batch, and returns false if the target is full or has failed (see ``failure``).
     ///
-    /// `producer` is signalled when that changes.
+    /// If the batch is rejected, `producer` is signalled when the target's state changes.
     func offer(_ batch: RecordBatch, producer: Wakeup) -> Bool
 
     /// Reports that one producer has no more batches.
@@ -19,7 +21,9 @@ protocol BatchTarget: AnyObject, Sendable {
     var failure: JobFailure? { get }
 }
 
-/// The sender of a batch, which is notified when the batch is consumed.
+/// The sender of a batch.
+///
+/// It is notified when the batch has been consumed.
 protocol BatchOrigin: AnyObject, Sendable {
     func batchWasTaken(byteCount: Int)
 }
@@ -36,7 +40,7 @@ final class Inbox: BatchTarget {
         // SAFETY of sending: only one of the producer, this queue and the consumer refers to a batch at a time.
         var batches: [Batch?] = []
         var head = 0
-        /// The number and size of the locally offered batches.
+        /// The number and total size of the queued batches from local producers.
         ///
         /// Batches from other processes have their own limits.
         var offeredCount = 0

@@ -3,17 +3,18 @@ internal import Engine
 package import JobPlan
 internal import Synchronization
 
-/// A source of CSV files with `:types 'infer`, which gives all of its splits the same column types.
+/// A source of CSV files with `:types 'infer`, which ensures that all splits use the same column types.
 ///
-/// The process that coordinates a batch job scans the files in advance and sends the evidence to its workers. Any other
-/// reader scans them itself when it first asks for the location of a split.
+/// The process that coordinates a batch job scans the files in advance and sends the results to its workers. Any other
+/// reader scans the files itself when it first asks for the location of a split.
 ///
 /// Isolation: any thread. A lock is held during the scan, because every reader needs the result.
 package final class InferringSource: Source {
     private struct State {
         var isInferred = false
 
-        /// The evidence for the column types, or nil if the types are inferred separately for each resource.
+        /// The scan results from which column types are inferred, or nil if the types are inferred separately for each
+        /// resource.
         var evidence: TableEvidence?
         var schema: TableSchema?
 
@@ -34,7 +35,8 @@ package final class InferringSource: Source {
         self.threadCount = threadCount
     }
 
-    /// Returns `source` itself unless `step` infers types and the source can be listed.
+    /// Wraps `source` for type inference, or returns it unchanged if `step` does not infer types or it is a stream
+    /// source.
     ///
     /// `call` is needed only if other nodes may have to read some of the files.
     package static func wrapping(
@@ -85,9 +87,9 @@ package final class InferringSource: Source {
         return place
     }
 
-    /// Scans the splits to infer the types.
+    /// Scans the given splits to infer the column types.
     ///
-    /// `note` receives a warning if that is not possible.
+    /// `note` receives a warning if inference is not possible.
     package func infer(
         _ splits: [Split],
         isCancelled: @escaping @Sendable () -> Bool,
@@ -98,10 +100,10 @@ package final class InferringSource: Source {
         }
     }
 
-    /// The evidence for the column types, once the files have been scanned.
+    /// The scan results from which column types are inferred, or nil until the files have been scanned.
     var evidence: TableEvidence? { self.state.withLock { $0.evidence } }
 
-    /// Uses evidence that was collected elsewhere.
+    /// Infers the column types from the results of a scan that another process performed.
     func adopt(_ evidence: TableEvidence?) { self.state.withLock { self.adopt(evidence, &$0) } }
 
     private func inferOnDemand(_ state: inout State) throws(ConnectorError) {

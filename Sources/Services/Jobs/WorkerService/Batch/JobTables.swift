@@ -11,15 +11,17 @@ package final class JobTables: Sendable {
     private let bytesLimit: Int64
     private let outcome = Mutex<Result<[LookupTable], ConnectorError>?>(nil)
 
-    /// Creates the tables.
+    /// Creates the set of tables without loading them.
     ///
-    /// `bytesLimit` is the total memory for those that have no limit of their own.
+    /// `bytesLimit` is the memory limit shared by all tables that have no limit of their own.
     package init(_ tables: [TableSource], bytesLimit: Int64) {
         self.tables = tables
         self.bytesLimit = bytesLimit
     }
 
-    /// Returns the tables, loading them or waiting for the thread that is loading them.
+    /// Returns the tables, loading them on first use.
+    ///
+    /// If another thread is already loading them, the call waits for it.
     func read() throws(ConnectorError) -> [LookupTable] {
         try self.outcome.withLock { outcome in
             let known = outcome ?? self.readNow()

@@ -15,7 +15,7 @@ final class MapSubtask: Subtask {
     private let framing: Framing
     private let targets: [any BatchTarget]
 
-    /// The store for batches if the shuffle is stored, in which case there are no targets yet.
+    /// The output store if the job uses a stored shuffle, in which case `targets` is empty.
     private let store: OutputStore?
     private var writer: OutputWriter?
     private let mailbox: Mailbox
@@ -216,7 +216,7 @@ final class MapSubtask: Subtask {
         return writer
     }
 
-    /// Completes an output for the splits that were read since the previous output.
+    /// Finishes the shuffle output file for the splits that were read since the previous one.
     private func storeOutput() throws(EngineError) -> SubtaskStep {
         try self.stage.flush()
         self.outbox += self.stage.takeReady()
@@ -283,7 +283,7 @@ final class MapSubtask: Subtask {
     }
 }
 
-/// The connections that every subtask has to its worker.
+/// The objects through which a subtask communicates with its worker.
 struct SubtaskWiring {
     let mailbox: Mailbox
     let wakeup: Wakeup

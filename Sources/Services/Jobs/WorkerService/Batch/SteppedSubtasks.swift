@@ -1,4 +1,4 @@
-/// The subtasks of a run that the caller steps itself instead of running them on threads.
+/// A set of subtasks that the caller runs step by step instead of on worker threads.
 ///
 /// Isolation: one thread.
 final class SteppedSubtasks {

@@ -16,7 +16,7 @@ enum SubtaskStep {
     case progressed
     /// There is no work until the thread's wakeup is signalled.
     case waiting
-    /// The subtask has finished or failed, and has reported that.
+    /// The subtask has finished or failed, and has reported its outcome.
     case ended
 }
 

@@ -2,9 +2,9 @@ internal import Environment
 internal import Platform
 internal import Synchronization
 
-/// A set of pinned threads, each of which steps its subtasks in turn.
+/// A set of pinned threads, each of which runs its subtasks one step at a time in round-robin order.
 ///
-/// A waiting subtask is stepped again when its thread's wakeup is signalled.
+/// A waiting subtask runs again when its thread's wakeup is signalled.
 ///
 /// ## Order of calls
 /// Call `start` once, then `join` once. `cancelAll` may be called from any thread in between.
@@ -34,7 +34,9 @@ final class SubtaskThreads: Sendable {
         for wakeup in self.wakeups { wakeup.signal() }
     }
 
-    /// A function that returns whether every subtask must abort, for long-running work within a step.
+    /// A function that returns whether all subtasks must abort.
+    ///
+    /// Long-running work polls it within a step.
     var isCancelledNow: @Sendable () -> Bool { { self.isCancelled.load(ordering: .relaxed) } }
 
     /// Whether the threads were started.
@@ -49,7 +51,7 @@ final class SubtaskThreads: Sendable {
         if isOver { self.runningCount.store(0, ordering: .releasing) }
     }
 
-    /// Starts the threads; `body` is called on each, with its number.
+    /// Starts the threads, each of which calls `body` with its thread index.
     func start(_ body: @escaping @Sendable (Int) -> Void) throws(EnvironmentError) {
         self.isStarted.store(true, ordering: .releasing)
         try self.threads.withLock { held throws(EnvironmentError) in

@@ -4,7 +4,7 @@ internal import Platform
 internal import Synchronization
 package import WireFormat
 
-/// A scan that reads splits of CSV files on several threads and collects evidence for the types of their columns.
+/// A multithreaded scan of CSV splits that collects the information needed to infer column types.
 package struct TableScan: Sendable {
     private final class Progress: Sendable {
         let next = Atomic<Int>(0)
@@ -86,7 +86,7 @@ package struct InspectionRequest: Hashable, Sendable {
         self.readsFolders = call?.boolean("folders") ?? false
     }
 
-    /// Returns the settings of a file source with the options applied that affect its records.
+    /// Returns the given file source settings with this request's record format options applied.
     package func applied(to call: ConnectorSettings) -> ConnectorSettings {
         var options = call.options
         options["encoding"] = self.encoding.map { .string($0) }
@@ -113,7 +113,7 @@ package protocol SpreadSource: Source {
     ///
     /// `local` scans the splits that this node can access.
     ///
-    /// If a node cannot do that, the method passes a warning to `note` and returns nil.
+    /// If a node does not support scanning, the method passes a warning to `note` and returns nil.
     func evidence(
         of splits: [Split],
         _ request: InspectionRequest,

@@ -93,7 +93,7 @@ private struct RecordTable: Sendable {
         try self.add(&builder) { builder throws(LookupTableError) in try builder.endSplit() }
     }
 
-    /// Reads a topic from its beginning to the end position that was first reported.
+    /// Reads a topic from the beginning up to the first end position that the reader reports.
     private func read(
         _ source: any StreamSource,
         into builder: inout LookupTableBuilder
@@ -135,7 +135,7 @@ private struct RecordTable: Sendable {
 
     private static let blockMessages = 1_024
 
-    /// The time for which a topic may be silent before its end is reached.
+    /// The timeout for receiving the next message before the end of the topic has been reached.
     ///
     /// `pauseMilliseconds` is the polling interval while no message arrives.
     private static let silenceTimeout = Duration.seconds(60)

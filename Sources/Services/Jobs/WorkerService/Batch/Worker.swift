@@ -7,7 +7,7 @@ internal import JobPlan
 internal import Platform
 internal import Synchronization
 
-/// A worker that runs the subtasks of one job on threads, each of which steps its subtasks in turn.
+/// A worker that runs the subtasks of one job on a set of threads, in round-robin order within each thread.
 ///
 /// ## Order of calls
 /// Call `start` once, then `join` once. `post` and `cancelAll` may be called from any thread in between.
@@ -20,7 +20,7 @@ package final class Worker: Sendable {
     private let threads: SubtaskThreads
     private let share: WorkerShare
 
-    /// The attempts of each thread, with readers last.
+    /// The attempts assigned to each thread, with readers last.
     private let members: [[SubtaskAttempt]]
     private let mailboxes: [SubtaskID: Mailbox]
     private let isServingStopped = Atomic<Bool>(false)
@@ -52,7 +52,7 @@ package final class Worker: Sendable {
 
     static let threadName = "weir-work"
 
-    /// Creates a worker for the subtasks of a share, without starting them.
+    /// Creates a worker for the subtasks assigned to this process, without starting them.
     init(
         job: CompiledJob,
         endpoints: WorkerEndpoints,
@@ -100,8 +100,8 @@ package final class Worker: Sendable {
         return Int(min(max(bytes / Int64(2 * CompiledJob.batchBytes), 2), 64))
     }
 
-    /// Returns the number of bytes that may be in flight from each other process to each local subtask, based on the
-    /// same budget.
+    /// Returns the number of bytes that may be in flight from each remote process to each local subtask, based on the
+    /// exchange's memory budget.
     func windowBytes(producerCount: Int) -> Int {
         let subtasks = Int64(self.job.graph.stages.last?.parallelism ?? 1)
         let bytes = self.job.graph.memory.exchangeBytes / max(2 * subtasks * Int64(producerCount), 1)
@@ -118,9 +118,9 @@ package final class Worker: Sendable {
     /// Makes one subtask abort at its next step.
     func cancel(_ subtask: SubtaskID) { self.mailboxes[subtask]?.cancel() }
 
-    /// Stops the servers of stored output.
+    /// Stops sending stored shuffle output.
     ///
-    /// Subtasks that still lack input get it from other servers.
+    /// Subtasks that still need input receive it from other output servers.
     func stopServing() {
         self.isServingStopped.store(true, ordering: .releasing)
         for wakeup in self.threads.wakeups { wakeup.signal() }
@@ -140,7 +140,7 @@ package final class Worker: Sendable {
 
     /// A subtask with its attempt and mailbox.
     ///
-    /// A server of stored output has neither.
+    /// Both are nil for an ``OutputServer``.
     private struct Member {
         let subtask: any Subtask
         var attempt: SubtaskAttempt?
@@ -159,7 +159,7 @@ package final class Worker: Sendable {
         )
     }
 
-    /// Returns the subtasks for a caller that steps them itself instead of starting the threads.
+    /// Returns the subtasks so that the caller can run them step by step instead of starting the threads.
     ///
     /// The worker must have one thread.
     func makeSteps() -> SteppedSubtasks {
@@ -327,7 +327,7 @@ struct WorkerShare {
         self.attempts = attempts
     }
 
-    /// Creates the share of one of several workers.
+    /// Creates the assignment for one worker of a multi-process job.
     ///
     /// `store` receives the readers' output if the shuffle is stored.
     init(_ attempts: [SubtaskAttempt], _ plan: ExchangePlan, storing store: OutputStore?) {
@@ -339,7 +339,7 @@ struct WorkerShare {
         self.remoteProducerCount = plan.remoteProducers.count
     }
 
-    /// Creates a share with all subtasks of a job, for a single process.
+    /// Creates an assignment of all of a job's subtasks to a single process.
     init(allOf job: CompiledJob, attempt: AttemptNumber) {
         self.attempts = job.graph.stages.flatMap { stage in
             (0..<stage.parallelism).map { index in

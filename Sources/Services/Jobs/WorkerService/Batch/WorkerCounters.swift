@@ -46,7 +46,7 @@ package final class WorkerCounters: Sendable {
     package var spilledBytes: Int64 { self.spilled.load(ordering: .relaxed) }
     package var spilledRuns: Int64 { self.runs.load(ordering: .relaxed) }
 
-    /// The number of records that were rejected under the policies `skip` and `dead-message`.
+    /// The number of records that were rejected under the policies `skip` and `dead-letter`.
     package var rejectedRecords: Int64 { self.rejected.load(ordering: .relaxed) }
 
     /// An approximate snapshot of all counters.
@@ -123,7 +123,7 @@ package struct WorkMetrics: Hashable, Sendable {
     package var spilledRuns: Int64 = 0
     package var rejectedRecords: Int64 = 0
 
-    /// The input that downstream subtasks received from the shuffle.
+    /// The number of rows and bytes that downstream subtasks received from the shuffle.
     package var receivedRows: Int64 = 0
     package var receivedBytes: Int64 = 0
 

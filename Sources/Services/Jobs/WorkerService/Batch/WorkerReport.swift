@@ -17,8 +17,9 @@ package protocol WorkerReport: AnyObject, Sendable {
     /// Delivers the output of a subtask of the last stage, before the subtask reports that it has finished.
     func deliver(_ output: SubtaskOutput, of attempt: SubtaskAttempt)
 
-    /// Reports that a reader has stored, on this worker's disk, the output of the splits finished since its previous
-    /// output.
+    /// Reports that a reader has written a shuffle output to this worker's disk.
+    ///
+    /// The output covers the splits finished since the reader's previous output.
     func store(_ output: StoredOutput, of attempt: SubtaskAttempt)
 
     /// Reports that an output on this worker's disk cannot be read.
@@ -35,7 +36,7 @@ extension WorkerReport {
     /// Does nothing, because a coordinator in the same process crashes with its subtasks.
     package func willRead(_ split: SplitID, from offset: Int64, by attempt: SubtaskAttempt) {}
 
-    /// Traps, because subtasks in a single process pass their output to each other directly.
+    /// Traps if called, because subtasks in a single process pass their output to each other directly.
     package func store(_ output: StoredOutput, of attempt: SubtaskAttempt) {
         preconditionFailure("only worker processes store the output of readers")
     }
@@ -45,13 +46,13 @@ extension WorkerReport {
     }
 }
 
-/// The results of a subtask other than the batches that it sent downstream.
+/// The results of a subtask, apart from the batches that it sent downstream.
 package struct SubtaskOutput: Sendable {
     package var parts: [SinkPart] = []
     package var deadLetterParts: [SinkPart] = []
     package var rejectedExamples: [RejectedRecord] = []
 
-    /// The records whose values the aggregates of their keys reject.
+    /// The records whose values were rejected by the aggregate for their key.
     package var misfits: [MisfitRecord] = []
 
     package init() {}

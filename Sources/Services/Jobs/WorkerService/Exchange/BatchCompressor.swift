@@ -2,7 +2,7 @@ internal import Compression
 internal import Platform
 internal import WireFormat
 
-/// An estimate of the time that a network link takes per byte.
+/// An estimator of a network link's transmission time per byte.
 struct LinkGauge: Sendable {
     private var known: (cost: Double, at: Duration)?
 
@@ -15,7 +15,9 @@ struct LinkGauge: Sendable {
     private static let askingInterval = Duration.milliseconds(10)
     private var askedAt: Duration?
 
-    /// Returns the cost as ``note(_:at:)`` does, and calls `rate` only if a query is due.
+    /// Returns the link's cost in nanoseconds per byte, as ``note(_:at:)`` does.
+    ///
+    /// `rate` is called only if a new measurement is due.
     mutating func cost(at now: Duration, _ rate: () -> Int64?) -> Double? {
         guard self.askedAt.map({ now - $0 >= Self.askingInterval }) ?? true else { return self.note(nil, at: now) }
         self.askedAt = now
@@ -41,12 +43,13 @@ struct CompressionChoice: Sendable {
     private var last: (cost: Double, rest: Double)?
     private var plainCount = 0
 
-    /// The cost, equal to 400 MB/s, up to which a link is considered fast.
+    /// The maximum cost, in nanoseconds per byte, of a link that is considered fast.
     ///
-    /// At that rate, the bottleneck is the receiver's processor, which decrypts or reads.
+    /// It corresponds to 400 MB/s. At that rate, the bottleneck is the receiver's CPU, which decrypts or reads the
+    /// data.
     static let fastCost = 2.5
 
-    /// The fraction of the uncompressed cost that compression must at least achieve.
+    /// The threshold for compressing: the cost with compression must not exceed this fraction of the cost without it.
     private static let gain = 0.9
 
     /// The number of batches between trial compressions, since later batches may compress better.

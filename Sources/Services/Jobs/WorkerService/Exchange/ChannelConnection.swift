@@ -4,7 +4,7 @@ internal import NIOPosix
 internal import Platform
 internal import Synchronization
 
-/// A connection that the transport's thread reads, writes and secures.
+/// A connection whose I/O and TLS are handled on the transport's thread.
 final class ChannelConnection: ExchangeConnection {
     let peer: String
     private let channel: any Channel
@@ -25,7 +25,7 @@ final class ChannelConnection: ExchangeConnection {
 
     /// The maximum capacity of a buffer that is reused.
     ///
-    /// A buffer that one large record has grown beyond this is released.
+    /// If a large record grows the buffer beyond this size, the buffer is released.
     private static let keptBytes = 1 << 20
 
     /// Creates the connection.

@@ -25,7 +25,7 @@ struct ExchangeFrame: Hashable {
         /// The reply for each channel, which grants the number of bytes that may be in flight.
         case window
         case batch
-        /// The receiver has consumed this many bytes.
+        /// The receiver has consumed the given number of bytes.
         case taken
         /// The channel has ended.
         case end
@@ -38,7 +38,7 @@ struct ExchangeFrame: Hashable {
         case tick
         case barrier
 
-        /// Whether rows follow.
+        /// Whether the frame header is followed by rows.
         var hasRows: Bool {
             switch self {
             case .batch, .slice, .timed: true
@@ -123,7 +123,7 @@ extension UnsafeRawBufferPointer {
     }
 }
 
-/// A secret of 16 random bytes that only the workers of one job know.
+/// A secret of 16 random bytes shared only by the workers of one job.
 package struct JobToken: Hashable, Sendable {
     package let high: UInt64
     package let low: UInt64

@@ -1,7 +1,7 @@
 internal import JobsCore
 internal import WireFormat
 
-/// One worker's end of the connections of a region.
+/// One worker's endpoint for the connections of a region (a set of subtasks that start together).
 protocol ExchangeEnd: AnyObject, Sendable {
     var region: RegionNumber { get }
 
@@ -35,7 +35,7 @@ protocol ExchangeRoute: AnyObject, Sendable {
     func fail(_ failure: JobFailure)
 }
 
-/// A handler for the replies on a connection over which this worker sends.
+/// A handler for the flow-control replies on an outgoing connection to another worker.
 ///
 /// Isolation: see ``ConnectionEnd``.
 final class ExchangeOutput: ConnectionEnd {
@@ -44,7 +44,7 @@ final class ExchangeOutput: ConnectionEnd {
     private let routes: [Int: any ExchangeRoute]
     let token: JobToken
 
-    /// Zero, because no batches arrive in this direction.
+    /// The maximum size of an incoming batch, which is zero because no batches arrive in this direction.
     let batchBytesLimit = 0
 
     /// Creates a handler for the routes that lead to the worker `peer`.

@@ -13,7 +13,7 @@ final class ExchangeReceiver: ConnectionEnd {
         ///
         /// It is called for each new connection.
         let batchBytesLimit: @Sendable () -> Int
-        /// A function that returns the receiver for the frames after the first one.
+        /// A function that handles a connection's join frame and returns the receiver for all subsequent frames.
         let join: @Sendable (ExchangeFrame, any ExchangeConnection) throws(ExchangeError) -> any FrameReceiver
         /// A function that logs a human-readable message.
         let note: @Sendable (String) -> Void
@@ -53,7 +53,7 @@ final class ExchangeReceiver: ConnectionEnd {
     }
 }
 
-/// A receiver for the frames of a region that come from one other worker.
+/// A receiver for the frames that one remote worker sends within a region.
 ///
 /// Isolation: the thread that reads the connection.
 protocol FrameReceiver: AnyObject {

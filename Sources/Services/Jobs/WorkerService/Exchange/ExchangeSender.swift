@@ -3,7 +3,7 @@ internal import Synchronization
 internal import WireFormat
 
 // SAFETY: a batch has one owner at a time, as ``RecordBatch`` requires.
-/// The rows of a frame in transit to the writing thread.
+/// A wrapper that passes the rows of a frame to the writing thread.
 struct SentRows: @unchecked Sendable {
     let batch: RecordBatch
 }

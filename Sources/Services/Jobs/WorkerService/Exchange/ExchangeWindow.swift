@@ -1,19 +1,19 @@
 internal import Synchronization
 
-/// The flow-control window of a channel between workers, which limits the bytes in the buffers of both sides and of the
-/// kernel.
+/// The flow-control window of a channel between workers.
 ///
-/// The receiver returns credit in quarters of the window, to keep the number of messages low. The sender cannot know
-/// whether the last quarter has been consumed, so it treats that quarter as free.
+/// It limits the bytes buffered by the sender, the receiver and the kernel. The receiver returns credit in quarters of
+/// the window, to keep the number of messages low. The sender cannot know whether the last quarter has been consumed,
+/// so it treats that quarter as free.
 struct ExchangeWindow: Hashable, Sendable {
     let byteCount: Int
 
     /// The minimum credit that is returned at a time.
     var returnedBytes: Int { max(1, self.byteCount / 4) }
 
-    /// Whether `byteCount` more bytes may be sent.
+    /// Returns whether `byteCount` more bytes may be sent.
     ///
-    /// They must fit in the window, or be sent alone if they exceed it.
+    /// A batch must fit in the window, or be sent alone if it is larger than the window.
     func hasCapacity(for byteCount: Int, besides sentBytes: Int) -> Bool {
         sentBytes < self.returnedBytes || sentBytes + byteCount <= self.byteCount
     }

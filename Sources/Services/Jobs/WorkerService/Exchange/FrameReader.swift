@@ -34,7 +34,7 @@ struct FrameReader: ~Copyable {
 
     /// The size of the read-ahead buffer.
     ///
-    /// It is enough for the headers of frames without rows; any rows in it are copied twice.
+    /// It is sized for frame headers, because any row data that lands in it is copied twice.
     private static let aheadBytes = 4 << 10
 
     init(token: JobToken, batchBytesLimit: Int) {

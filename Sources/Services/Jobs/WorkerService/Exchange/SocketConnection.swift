@@ -8,7 +8,7 @@ final class SocketConnection: ExchangeConnection, ByteSource {
 
     /// The writing thread.
     ///
-    /// It starts on the first send, so that an unauthenticated peer does not get one.
+    /// It starts on the first send, so that no writing thread is spent on an unauthenticated peer.
     private let writer = Mutex<WorkThread?>(nil)
     private let gauge = Mutex(LinkGauge())
     private let clock = SystemMonotonicClock()
@@ -80,8 +80,9 @@ final class SocketThreads: Sendable {
     /// Each takes two threads, whichever side opened it.
     private static let limit = 4_096
 
-    /// The read timeout of an incoming connection until this side has sent something, so that an unauthenticated peer
-    /// cannot hold a thread.
+    /// The read timeout of an incoming connection before this side has sent anything.
+    ///
+    /// It prevents an unauthenticated peer from occupying a thread.
     private static let firstMilliseconds: Int64 = 10_000
 
     /// Starts the threads of a connection, or closes it if the limit has been reached.

@@ -30,9 +30,9 @@ final class Transport: Sendable {
     private let security: NodeTLS?
     private let sockets = SocketThreads()
 
-    /// Creates a transport with the TLS configuration of the node that this process works for.
+    /// Creates a transport with the TLS configuration of this process's node.
     ///
-    /// With nil, connections are not encrypted.
+    /// If the configuration is nil, connections are not encrypted.
     init(_ security: NodeTLS? = nil) {
         self.security = security
     }
@@ -40,14 +40,14 @@ final class Transport: Sendable {
     /// The number of bytes read from a socket at a time.
     private static let readBytes = 256 << 10
 
-    /// The timeout for a machine that does not accept the data sent to it.
+    /// The timeout after which a connection is dropped if the remote machine does not acknowledge data.
     ///
-    /// It also applies to a stopped process once its buffers are full.
+    /// It also applies to a suspended process once its buffers are full.
     private static let silenceSeconds = 60
 
     /// The socket options of all connections.
     ///
-    /// They end a connection if the remote machine disappears, even while it is idle.
+    /// They make a connection fail if the remote machine disappears, even while the connection is idle.
     private static let options: [(ChannelOptions.Types.SocketOption, Int)] = [
         (.tcpOption(.tcp_nodelay), 1),
         (.socketOption(.so_keepalive), 1),
@@ -104,7 +104,7 @@ final class Transport: Sendable {
         }
     }
 
-    /// Opens a connection for messages, and calls `fail` if that fails.
+    /// Opens a connection for messages, and calls `fail` if the connection cannot be established.
     func connect(
         to address: WorkerAddress,
         makeEnd: @escaping @Sendable () -> any ChannelHandler,
@@ -135,16 +135,16 @@ final class Transport: Sendable {
         try self.listen(on: host, port: 0) { self.build($0, isServer: true, makeEnd, fail: { _ in }) }
     }
 
-    /// Opens a connection for batches, and calls `fail` if that fails.
+    /// Opens a connection for batches, and calls `fail` if the connection cannot be established.
     func connect(
         to address: WorkerAddress,
         makeEnd: @escaping @Sendable () -> any ConnectionEnd,
         fail: @escaping @Sendable (any Error) -> Void
     ) { self.connect(to: address, fail: fail) { self.build($0, isServer: false, makeEnd, fail: fail) } }
 
-    /// Builds a connection for batches.
+    /// Sets up a connection for batches.
     ///
-    /// Only TLS needs the channel; otherwise threads use the socket directly, which is faster.
+    /// The channel is used only with TLS. Otherwise, threads use the socket directly, which is faster.
     private func build(
         _ channel: any Channel,
         isServer: Bool,

@@ -1,6 +1,6 @@
 internal import Platform
 
-/// The flow-control state of the sending end of a channel to another process.
+/// The sender-side flow-control state of a channel to another process.
 ///
 /// The data in flight is limited to the window that the receiver has granted, and anything larger is sent alone.
 ///
@@ -10,7 +10,7 @@ struct WindowedChannel {
     private var window: ExchangeWindow?
     private var sentBytes = 0
 
-    /// The producers that were rejected, each listed once.
+    /// The producers that are waiting for space in the window, each listed once.
     private var waiting: [Wakeup] = []
 
     /// The sender, or nil before the connection is open and after it is lost.

@@ -1,18 +1,19 @@
 internal import Engine
 
 extension InferringSource {
-    /// The name of the parameter that carries the evidence.
+    /// The name of the parameter that carries the type inference results.
     ///
     /// No program can use this name, so workers of the previous release ignore it.
     private static let parameterName = "\u{0}column-evidence"
 
-    /// Adds the evidence to the job description that is sent to the workers.
+    /// Adds the type inference results to the job description that is sent to the workers.
     package func share(in description: inout JobDescription) {
         guard let bytes = self.evidence?.bytes else { return }
         description.parameters[Self.parameterName] = String(String.UnicodeScalarView(bytes.map { Unicode.Scalar($0) }))
     }
 
-    /// Takes the evidence from the coordinator instead of reading the files, which this process may see only in part.
+    /// Uses the coordinator's type inference results instead of scanning the files, since this process may see only
+    /// some of them.
     package func adoptEvidence(of description: JobDescription) {
         let text = description.parameters[Self.parameterName]
         let bytes = text?.unicodeScalars.map { UInt8(truncatingIfNeeded: $0.value) }

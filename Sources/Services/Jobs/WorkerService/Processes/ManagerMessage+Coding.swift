@@ -74,7 +74,7 @@ extension ManagerMessage {
 }
 
 extension JobDescription {
-    /// Returns the key by which a job's readers find output that other readers have stored.
+    /// Returns the key that identifies a job's stored shuffle output, so that readers can reuse existing output.
     ///
     /// Jobs that compute the same output from the same input have the same key, regardless of the number of workers. A
     /// key that is already set in the description makes the result unique.
@@ -96,7 +96,7 @@ extension JobDescription {
         return String(hash.finish().prefix(Self.outputKeyCount))
     }
 
-    /// The number of hexadecimal digits in a key, which is 128 bits.
+    /// The number of hexadecimal digits in a key (128 bits).
     private static let outputKeyCount = 32
 
     fileprivate func write(to writer: inout MessageWriter) {
@@ -129,7 +129,7 @@ extension JobDescription {
 
     /// The upper limit for thread and subtask counts.
     ///
-    /// It exceeds what any machine can use, and is needed because they are allocated up front.
+    /// No machine can use this many. The limit is needed because threads and subtasks are allocated up front.
     private static let countLimit = 65_536
 
     fileprivate init(from reader: inout MessageReader) throws(MessageError) {
@@ -232,7 +232,7 @@ extension SubtaskAttempt {
 }
 
 extension [Split] {
-    /// A hash that is equal for the same splits in the same order.
+    /// A hash of the splits and their order.
     package var digest: UInt64 {
         var writer = MessageWriter()
         writer.write(self) { split, writer in split.write(to: &writer) }

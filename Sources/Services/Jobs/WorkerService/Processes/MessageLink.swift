@@ -80,8 +80,8 @@ final class MessageAssembler: ChannelInboundHandler {
 
     /// The number of heartbeat intervals without data after which the peer is considered lost.
     ///
-    /// Intervals are counted instead of time, because all peers would appear silent to a process that was itself
-    /// paused.
+    /// Intervals are counted instead of elapsed time, so that a process that was itself paused does not consider all of
+    /// its peers lost.
     private static let silenceLimit = 15
 
     private let isFirstLimited: Bool

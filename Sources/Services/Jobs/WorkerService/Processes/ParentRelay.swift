@@ -2,7 +2,7 @@ package import Environment
 internal import Synchronization
 internal import WireFormat
 
-/// The loopback address at which a worker reaches the process that started it.
+/// The loopback address that a worker uses to connect to its parent process.
 package struct ParentAddress: Hashable, Sendable {
     let port: Int
     let token: JobToken
@@ -16,7 +16,7 @@ package struct ParentAddress: Hashable, Sendable {
         self.token = token
     }
 
-    /// Returns nil if the string is not the ``text`` of an address.
+    /// Parses an address in the format of ``text``, or returns nil if the string is malformed.
     package init?(_ text: String) {
         let parts = text.split(separator: ":")
         guard parts.count == 2, let port = UInt16(parts[0]), let token = JobToken(String(parts[1])) else { return nil }
@@ -24,7 +24,7 @@ package struct ParentAddress: Hashable, Sendable {
     }
 }
 
-/// A listener that serves requests from the workers that this process starts, without interpreting them.
+/// A listener that passes requests from this process's child workers to a handler as opaque bytes.
 ///
 /// The first message of a connection is the token. Every later message is a number and a request, and its response has
 /// the same number. A worker's threads wait for their responses, which bounds the requests in flight.
@@ -38,7 +38,7 @@ package final class ParentListener: Sendable {
     private let transport: Transport
     private let gate = Gate()
 
-    /// A flag that keeps late responses away from a closed transport.
+    /// A flag that prevents late responses from being sent on a closed transport.
     private final class Gate: Sendable {
         let isOpen = Mutex(true)
     }

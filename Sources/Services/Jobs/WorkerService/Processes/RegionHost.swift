@@ -1,6 +1,8 @@
 internal import Environment
 
-/// The environment in which a worker's regions run: either threads and connections, or a simulation.
+/// The environment in which a worker runs its regions (sets of subtasks that start together).
+///
+/// It is either real threads and connections, or a simulation.
 protocol RegionHost {
     associatedtype Links: RegionLinks
 
@@ -9,14 +11,14 @@ protocol RegionHost {
     /// The list of routes is empty if the worker sends nothing.
     func makeLinks(_ plan: ExchangePlan, _ routes: [Links.Route], of worker: Worker) -> Links
 
-    /// Connects to the other workers of a region, all of which have opened it.
+    /// Connects to the other workers of a region, all of which must already have opened their ends.
     func connect(_ links: Links)
 
     /// Starts the subtasks of a region.
     func start(_ worker: Worker) throws(EnvironmentError)
 }
 
-/// A worker's end of the links between the workers of one region.
+/// One worker's endpoint for the links between the workers of a region.
 protocol RegionLinks: Sendable {
     associatedtype Route: RegionRoute
 
@@ -39,8 +41,8 @@ protocol ManagerRoute: Sendable {
     /// Sends a message without blocking.
     func send(_ message: WorkerMessage)
 
-    /// Sends a message, and returns once it will be delivered even if this worker exits, or once the connection has
-    /// ended.
+    /// Sends a message and waits until its delivery no longer depends on this worker staying alive, or until the
+    /// connection ends.
     func sendAndWait(_ message: WorkerMessage)
 }
 

@@ -1,6 +1,6 @@
 package import ConnectorKit
 
-/// A chunk of complete records for an output part that the job's manager writes because the worker cannot.
+/// A chunk of complete output records that a worker relays to the job's manager because it cannot write them itself.
 package struct RelayedPiece: Hashable, Sendable {
     package let partition: Int
     package let attempt: Int
@@ -28,12 +28,13 @@ package struct RelayedPiece: Hashable, Sendable {
     }
 }
 
-/// A proxy that sends parts to the job's manager in place of a sink that this worker cannot write to, such as standard
-/// output or an inaccessible directory.
+/// A proxy for a sink that this worker cannot write to, such as standard output or an inaccessible directory.
+///
+/// It relays the output to the job's manager.
 struct RelayedSink: Sink {
     let summary: String
 
-    /// A function that sends a chunk and returns once it is in transit, so that a writer never has more than one
+    /// A function that sends a chunk and blocks until it is in transit, so that a writer never has more than one chunk
     /// pending.
     let send: @Sendable (RelayedPiece) throws(ConnectorError) -> Void
 

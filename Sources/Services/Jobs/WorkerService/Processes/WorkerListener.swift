@@ -33,7 +33,7 @@ package final class WorkerListener: Sendable {
     private struct Member {
         let link: MessageLink
 
-        /// The host at which other workers reach this worker.
+        /// The host name or address that other workers use to connect to this worker.
         let host: String
         let port: Int
     }
@@ -44,7 +44,8 @@ package final class WorkerListener: Sendable {
     private let description: [UInt8]
     private let members = Mutex<[WorkerID: Member]>([:])
 
-    /// Creates a listener that accepts workers that know the token, and sends each of them the job's description.
+    /// Creates a listener that accepts workers that present the given token, and sends each of them the job's
+    /// description.
     ///
     /// `security` is this node's TLS configuration, if the cluster has one.
     package init(token: JobToken, description: JobDescription, security: NodeTLS?, events: Events) {

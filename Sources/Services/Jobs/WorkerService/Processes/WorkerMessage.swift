@@ -4,9 +4,9 @@ package import CoreTypes
 
 /// The static information that a worker process needs about its job.
 package struct JobDescription: Hashable, Sendable {
-    /// The name by which messages refer to the program.
+    /// The program name that appears in diagnostics.
     ///
-    /// `source` is its text.
+    /// `source` is the program text.
     package var sourceName = ""
     package var source: [UInt8] = []
 
@@ -42,10 +42,11 @@ package struct JobDescription: Hashable, Sendable {
     package var outputDirectory = ""
     package var outputKey = ""
 
-    /// The time for which readers wait if the disk is full.
+    /// The timeout for readers to wait for space on a full disk.
     package var spaceMilliseconds: Int64 = 0
 
-    /// The ticket by which the workers' sinks find the committing sink, or nil if only the manager can write.
+    /// The ticket that links the workers' sinks to the sink that commits the output, or nil if only the manager can
+    /// write it.
     package var sinkTicket: String?
     package var deadLetterTicket: String?
 
@@ -61,9 +62,11 @@ package enum ManagerMessage: Hashable, Sendable {
     /// Open this worker's end of a region, then reply with `opened`.
     case open(ExchangePlan, [SubtaskAttempt])
     case begin(RegionNumber)
-    /// Read these splits.
+    /// Read the given splits.
     ///
-    /// `isWatched` means that a worker was lost on one of them, so this worker reports its position before each block.
+    /// `isWatched` means that a worker was lost while processing one of them, so this worker must report its position
+    /// before
+    /// each block.
     case assign([Split], to: SubtaskAttempt, isWatched: Bool)
     case noMoreSplits(SubtaskAttempt)
     /// Store the output produced since the previous store, then reply with `stored`.
@@ -81,14 +84,14 @@ package enum WorkerMessage: Hashable, Sendable {
     /// The first message, with the worker's identity and the address on which it accepts connections from other
     /// workers.
     case join(token: JobToken, worker: WorkerID, host: String, port: Int)
-    /// The worker can run the job, and has found these outputs of earlier workers.
+    /// The worker is ready to run the job, and has found the given shuffle outputs from earlier workers.
     case ready([StoredOutput])
-    /// The worker cannot run the job, for this reason.
+    /// The worker cannot run the job for the given reason.
     case refused(String)
     case opened(RegionNumber)
     /// A report from a subtask.
     ///
-    /// Only inputs about attempts are allowed.
+    /// Only coordinator inputs that concern an attempt are allowed.
     case report(BatchCoordinator.Input)
     case stored(StoredOutput, by: SubtaskAttempt)
     /// A stored output cannot be read.
@@ -98,7 +101,7 @@ package enum WorkerMessage: Hashable, Sendable {
     case output(SubtaskAttempt, SubtaskResult)
     /// Records for a sink that only the manager can write to.
     case piece(RelayedPiece)
-    /// The metrics of the attempts whose metrics have changed.
+    /// The current metrics of each attempt that has changed since the last report.
     case metrics([SubtaskMetrics])
     /// A human-readable log message.
     case note(String)

@@ -7,7 +7,7 @@ internal import JobsCore
 internal import Platform
 internal import Synchronization
 
-/// The regions that one worker of a job runs, and the progress that it has reported to the job's manager.
+/// The regions (sets of subtasks that start together) that one worker runs, and the progress that it has reported.
 ///
 /// A worker process (``WorkerSession``) and a simulated worker (``SteppedWorker``) both use this class, and differ in
 /// their ``RegionHost``.
@@ -30,10 +30,10 @@ final class WorkerRegions<Links: RegionLinks>: Sendable {
         var counters: [SubtaskAttempt: WorkerCounters] = [:]
         var reported: [SubtaskAttempt: WorkMetrics] = [:]
 
-        /// The metrics of the work for stored outputs, which were reported with those outputs.
+        /// The metrics that have already been reported together with stored outputs, by attempt.
         var stored: [SubtaskAttempt: WorkMetrics] = [:]
 
-        /// The splits on which a worker was lost.
+        /// The splits that an earlier worker was processing when it was lost.
         var watched: Set<SplitID> = []
     }
 
@@ -84,7 +84,9 @@ final class WorkerRegions<Links: RegionLinks>: Sendable {
 // MARK: Messages from the manager
 
 extension WorkerRegions {
-    /// Executes a message for the worker of a batch job, once the job is known.
+    /// Handles a message from the manager of a batch job.
+    ///
+    /// The job description must already have been received.
     func take<Host: RegionHost>(_ message: ManagerMessage, by host: Host) throws(ExchangeError)
     where Host.Links == Links {
         switch message {
@@ -183,7 +185,7 @@ extension WorkerRegions {
 
     /// Starts the subtasks of a region.
     ///
-    /// Subtasks that have been cancelled only report that.
+    /// Subtasks that have already been cancelled only report their cancellation.
     private func start<Host: RegionHost>(_ region: Region, by host: Host) where Host.Links == Links {
         do {
             try host.start(region.worker)

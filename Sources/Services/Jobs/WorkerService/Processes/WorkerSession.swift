@@ -22,8 +22,9 @@ package struct PreparedJob: Sendable {
     /// The maximum size of a record, including its key.
     package let recordBytesLimit: Int
 
-    /// Whether the output, and likewise the dead letters, must be relayed to the job's manager because this process
-    /// cannot write them.
+    /// Whether the output must be relayed to the job's manager because this process cannot write it.
+    ///
+    /// `relaysDeadLetters` is the same for dead letters.
     package var relaysOutput = false
     package var relaysDeadLetters = false
 
@@ -62,7 +63,7 @@ package struct WorkerRefusal: Error, Sendable {
     }
 }
 
-/// One worker of a job, which executes the commands of the job's manager until their connection ends.
+/// The session of one worker, which executes the commands of the job's manager until the connection to it ends.
 ///
 /// ## Order of calls
 /// Call ``run(prepare:)`` once.
@@ -93,7 +94,7 @@ package final class WorkerSession: Sendable {
     /// The interval between metrics reports.
     private static let metricsPeriodMilliseconds: Int64 = 100
 
-    /// The time within which the other workers of a region must connect to this one.
+    /// The timeout for the other workers of a region to connect to this one.
     private static let connectMilliseconds: Int64 = 20_000
 
     /// Creates a session that is not connected yet.
@@ -178,9 +179,9 @@ package final class WorkerSession: Sendable {
         return try exchange.join(frame, connection)
     }
 
-    /// The maximum batch size, which allows for a large record in its own batch.
+    /// The maximum batch size, which is large enough for a batch with a single record of maximum size.
     ///
-    /// It is 0 until the job is known.
+    /// It is 0 until the job description has been received.
     private var batchBytesLimit: Int {
         let (regions, member) = self.state.withLock { ($0.regions, $0.member) }
         if let member { return member.batchBytesLimit }
@@ -237,7 +238,8 @@ package final class WorkerSession: Sendable {
         }
     }
 
-    /// Returns the job's endpoints, with the sinks that this process cannot write to relayed through the job's manager.
+    /// Returns the job's endpoints, replacing each sink that this process cannot write to with a relay to the job's
+    /// manager.
     private func relaying(_ prepared: PreparedJob) -> WorkerEndpoints {
         let (sink, deadLetters) = (prepared.endpoints.sink, prepared.endpoints.deadLetters)
         var endpoints = WorkerEndpoints(

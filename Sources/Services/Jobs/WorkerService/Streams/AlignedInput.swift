@@ -1,15 +1,15 @@
 internal import Engine
 internal import WireFormat
 
-/// The merged input of a subtask, which keeps the order within each channel and aligns checkpoint barriers.
+/// The merged input of a subtask, which preserves the order within each channel and aligns checkpoint barriers.
 ///
-/// A channel whose barrier has arrived waits until all barriers have. The elements between two barriers thus belong to
-/// one checkpoint, unless the checkpoint overtakes them.
+/// Once a channel's barrier has arrived, the channel is blocked until the barriers of all channels have arrived. The
+/// elements between two barriers thus belong to one checkpoint, unless the checkpoint is unaligned.
 struct AlignedInput {
     enum Arrival {
-        /// The states of keys in the slice that starts at the given time.
+        /// The per-key states for the window slice that starts at the given time.
         case slice(Int64, RecordBatch)
-        /// The states of keys in several slices.
+        /// The per-key states for several window slices.
         case tables(ShippedTables)
         /// Individual records.
         case timed(RecordBatch)
@@ -17,7 +17,8 @@ struct AlignedInput {
         case time(Int64)
         /// The clock time up to which all channels have sent their data.
         case clock(Int64)
-        /// A channel's barrier or end, or a tick that yields no combined clock time.
+        /// A control element with no data: a barrier, the end of a channel, or a tick that yields no combined clock
+        /// time.
         case mark
     }
 
@@ -101,8 +102,8 @@ struct AlignedInput {
         return .time(watermark)
     }
 
-    /// Returns the elements that an unaligned checkpoint overtakes, or nil until its barrier has arrived on every
-    /// channel.
+    /// Returns the in-flight elements that an unaligned checkpoint overtakes, or nil until its barrier has arrived on
+    /// every channel.
     func waiting(before checkpoint: Int64) -> ChannelElements? {
         // A channel that is waiting at the barrier has no elements before it.
         let isAt = self.checkpoint == checkpoint

@@ -1,7 +1,7 @@
 internal import Platform
 internal import Synchronization
 
-/// A queue of the outcomes of checkpoints for which a subtask has frozen its state.
+/// A queue that reports to a subtask the outcomes of the checkpoints for which it has taken a snapshot.
 ///
 /// Isolation: any thread posts, and the subtask consumes. The queue holds only the checkpoints that end between two
 /// steps of the subtask.

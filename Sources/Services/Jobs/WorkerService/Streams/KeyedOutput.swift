@@ -10,10 +10,10 @@ protocol KeyedOutput: AnyObject {
     /// Processes some of the records, and returns false when all are done.
     func step() throws(EngineError) -> Bool
 
-    /// Passes on the watermark that follows all records emitted so far.
+    /// Forwards a watermark after all records emitted so far.
     func pass(_ watermark: Int64, isIdle: Bool)
 
-    /// Passes on the clock time, for windows that fire early.
+    /// Forwards the clock time, which windows need in order to fire early.
     func pass(clock now: Int64)
 
     /// Inserts the barrier of a checkpoint.
@@ -27,7 +27,8 @@ protocol KeyedOutput: AnyObject {
     /// Returns false if a channel is full, in which case the wakeup is signalled when it has space.
     func send() -> Bool
 
-    /// Sends the ready elements up to a checkpoint's barrier, if it is among them, even if the next stage is full.
+    /// If the given checkpoint's barrier is ready, sends all elements up to and including it, even if the next stage is
+    /// full.
     func push(throughBarrier checkpoint: Int64)
 
     /// Sends all ready elements, even if the next stage is full.
@@ -35,7 +36,7 @@ protocol KeyedOutput: AnyObject {
 
     var flow: StepFlow { get }
 
-    /// The number of records on which the output's functions failed.
+    /// The number of records that were rejected because one of the output's functions failed.
     var rejectedCount: Int { get }
     var rejectedExamples: [RejectedRecord] { get }
 }
@@ -87,7 +88,9 @@ final class StageOutput: KeyedOutput {
     var rejectedExamples: [RejectedRecord] { self.stage.rejectedExamples }
 }
 
-/// An output that writes records for the sink, at the end of a stream without a window.
+/// An output that writes records to the sink.
+///
+/// It is the last stage of a stream that has no window.
 final class SinkOutput: KeyedOutput {
     private var stage: SinkStage
 
@@ -157,7 +160,8 @@ struct OutgoingChannels {
         return true
     }
 
-    /// Sends the pending elements up to a checkpoint's barrier, if it is among them, even if the next stage is full.
+    /// If the given checkpoint's barrier is pending, sends all elements up to and including it, even if the next stage
+    /// is full.
     mutating func push(throughBarrier checkpoint: Int64) {
         let last = self.waiting.lastIndex { waiting in
             if case .barrier(checkpoint) = waiting.element { true } else { false }

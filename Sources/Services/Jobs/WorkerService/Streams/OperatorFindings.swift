@@ -1,11 +1,11 @@
 package import Engine
 internal import WireFormat
 
-/// The observations that an operator's subtasks have made about their records, for `weir why`.
+/// Diagnostic statistics that an operator's subtasks collect about their records, for `weir why`.
 package struct OperatorFindings: Hashable, Sendable {
     /// The number of records that a keyed stage has received.
     ///
-    /// `nilKeyCount` counts those with a nil key that should be reported.
+    /// `nilKeyCount` is the number of those records that had a nil key and should be reported.
     package var takenCount: Int64 = 0
     package var nilKeyCount: Int64 = 0
 

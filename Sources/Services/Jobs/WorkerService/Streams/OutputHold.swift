@@ -3,9 +3,9 @@ package import Engine
 internal import Storage
 internal import Synchronization
 
-/// A gate that withholds a stream's output from sinks that display it immediately, until all input has been read.
+/// A gate that delays a stream's output until all input has been read, for sinks that display output immediately.
 ///
-/// Until then, a record may reveal that the input is not in time order, which restarts the stream.
+/// Until then, an out-of-order record may still force the stream to restart.
 ///
 /// Isolation: any thread.
 package final class OutputHold: Sendable {
@@ -45,9 +45,9 @@ package final class HeldStreamSink: StreamSink {
     private let hold: OutputHold
     private let spill: (any SpillStore)?
 
-    /// Creates a sink that stores records that do not fit in memory in `spill`.
+    /// Creates a sink that spills to `spill` any records that do not fit in memory.
     ///
-    /// With nil, all records stay in memory.
+    /// If `spill` is nil, all records stay in memory.
     package init(_ base: any StreamSink, hold: OutputHold, spill: (any SpillStore)?) {
         self.base = base
         self.hold = hold
@@ -98,7 +98,8 @@ final class HeldStreamWriter: StreamWriter {
         return records.count - first
     }
 
-    /// Writes the buffered records once the hold has ended, and returns whether the sink has accepted all of them.
+    /// Writes the buffered records if the output has been released, and returns whether the sink has accepted all of
+    /// them.
     private func release() throws(ConnectorError) -> Bool {
         if !self.isReleased {
             guard self.hold.isOver else { return false }

@@ -1,7 +1,7 @@
 internal import Engine
 package import Storage
 
-/// A checkpoint to restore from, all pieces of which have been verified.
+/// A verified checkpoint to restore from.
 package struct RestoredState: Sendable {
     let manifest: CheckpointManifest
     private let store: any CheckpointStore
@@ -32,10 +32,9 @@ package struct RestoredState: Sendable {
     /// The manifest, if later checkpoints may refer to its pieces.
     package var base: CheckpointManifest? { self.keepsPieces ? self.manifest : nil }
 
-    /// Estimates the number of a subtask's keys in the pieces of each name, sorted by name.
+    /// Estimates a subtask's key count for each piece name, and returns the estimates sorted by name.
     ///
-    /// Each piece holds the additions since the previous ones, often for the same keys, so the largest piece gives the
-    /// estimate.
+    /// Pieces are incremental and often repeat the same keys, so the largest piece with each name gives the estimate.
     func expectedKeys(_ operatorID: String, subtask: Int, parallelism: Int) -> [(piece: String, keyCount: Int)] {
         guard !self.lost.contains(operatorID) else { return [] }
         let isOwn = self.manifest.parallelism == parallelism
@@ -63,8 +62,9 @@ package struct RestoredState: Sendable {
         )
     }
 
-    /// Passes each of these chunks to `take`, and returns the pieces that were read and that the subtask's later
-    /// checkpoints may refer to.
+    /// Reads a subtask's state and passes each chunk to `take`.
+    ///
+    /// Returns the pieces that the subtask's later checkpoints may refer to.
     func read(
         _ operatorID: String,
         subtask: Int,
@@ -76,7 +76,7 @@ package struct RestoredState: Sendable {
         return chunks.pieces
     }
 
-    /// Returns the pieces of a subtask that resumes unchanged, to be read lazily.
+    /// Returns a lazy reader for the state of a subtask that resumes with unchanged parallelism.
     ///
     /// The result is nil if other subtasks held part of its state, or if the files may be removed in the meantime.
     func awaited(_ operatorID: String, subtask: Int) -> AwaitedPieces? {
@@ -140,7 +140,7 @@ struct RestoringKeys {
     }
 }
 
-/// The pieces of one owner in a checkpoint that is read while the stage is already running.
+/// One subtask's state in a checkpoint, which is read lazily while the stage is already running.
 struct AwaitedPieces: LazilyRestoredState {
     /// The pieces in the order in which they are restored.
     let pieces: [StatePiece]

@@ -1,8 +1,8 @@
-/// A count of the splits that have had no records for a while, used to explain why no window closes.
+/// A count of the splits that have had no recent records, used to explain why no window closes.
 package struct SilentSplits: Hashable, Sendable {
     package private(set) var count: Int64 = 0
 
-    /// The time for which all of these splits have been silent.
+    /// The shortest time that any of the counted splits has been without records.
     package private(set) var milliseconds: Int64 = 0
 
     /// The minimum time without records after which a split is considered silent.

@@ -16,7 +16,7 @@ struct SinkWriters {
 
     private var entries: [Entry] = []
 
-    /// The blocks that have no sink.
+    /// The output blocks that have no sink and are therefore discarded.
     private var discarded: [OutputBlock] = []
 
     /// A signal that a writer can continue.
@@ -26,7 +26,7 @@ struct SinkWriters {
         self.wakeup = wakeup
     }
 
-    /// Creates a sink's writer for a block.
+    /// Creates a writer that passes the records of the given block to a sink.
     ///
     /// `number` identifies the writer, because several stages may write to one sink.
     mutating func add(
@@ -88,7 +88,7 @@ struct SinkWriters {
         return isDone
     }
 
-    /// Assigns all records accepted so far to this checkpoint.
+    /// Ends the writers' epoch, assigning all records accepted so far to the given checkpoint.
     func endEpoch(_ checkpoint: Int64) throws(EngineError) -> [WrittenOutput] {
         var outputs: [WrittenOutput] = []
         for entry in self.entries {

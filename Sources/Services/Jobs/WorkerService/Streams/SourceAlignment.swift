@@ -5,7 +5,7 @@ internal import Synchronization
 ///
 /// Isolation: any thread.
 final class SourceAlignment: Sendable {
-    /// The milliseconds by which a split may be ahead of the slowest split.
+    /// The maximum event time, in milliseconds, by which a split may be ahead of the slowest split.
     let limit: Int64
     private let minimumTimes: Mutex<[Int64]>
 
@@ -14,8 +14,9 @@ final class SourceAlignment: Sendable {
         self.minimumTimes = Mutex(Array(repeating: WatermarkTracker.end, count: subtaskCount))
     }
 
-    /// Records the lowest event time of a subtask's active splits, or nil if it has none, and returns the lowest time
-    /// of all subtasks.
+    /// Records the lowest event time of a subtask's active splits, and returns the lowest time across all subtasks.
+    ///
+    /// `least` is nil if the subtask has no active splits.
     func exchange(_ least: Int64?, of subtask: Int) -> Int64 {
         self.minimumTimes.withLock { minimumTimes in
             minimumTimes[subtask] = least ?? WatermarkTracker.end

@@ -1,6 +1,6 @@
 internal import CoreTypes
 
-/// Counts of the splits about which the external system has responded, and of those that have been read to their end at
+/// The number of splits for which the external system has responded, and the number that have been read to the end at
 /// least once.
 struct SplitAdvances: Hashable, Sendable {
     var replyCount = 0

@@ -1,6 +1,6 @@
 internal import Engine
 
-/// The stage-specific work of a stage downstream of the source.
+/// The processing logic of one kind of stage downstream of the source.
 ///
 /// ``StageSubtask`` implements the lifecycle that all such stages share.
 ///
@@ -27,8 +27,9 @@ protocol StageOperator: ~Copyable {
     /// Performs some low-priority work, and returns false if there is none.
     mutating func tidy() throws(EngineError) -> Bool
 
-    /// Works towards a point at which a checkpoint may overtake the accepted input, and returns whether that point has
-    /// been reached.
+    /// Advances towards a point at which an unaligned checkpoint can be taken.
+    ///
+    /// Returns true once that point has been reached.
     mutating func stepToBoundary() throws(EngineError) -> Bool
 
     /// The accepted but unprocessed records, encoded as elements of the first channel, or nil if there are none.
@@ -36,7 +37,7 @@ protocol StageOperator: ~Copyable {
 
     /// Returns a snapshot of the current state.
     ///
-    /// The previous checkpoint must have been settled.
+    /// `settle` must already have been called for the previous checkpoint.
     mutating func freeze(_ checkpoint: Int64) throws(EngineError) -> StageSnapshot
 
     /// Releases the snapshot of a checkpoint, which is no longer being read.
@@ -50,7 +51,9 @@ extension WindowStage: StageOperator {
     var next: (any KeyedOutput)? { nil }
     var waitingRecords: [UInt8]? { nil }
 
-    /// Returns false, because slices are restored individually before they are needed: see ``tidy()``.
+    /// Returns false, because window slices are restored lazily instead of up front.
+    ///
+    /// See ``tidy()``.
     func restoreSome() -> Bool { false }
 
     mutating func take(_ arrival: AlignedInput.Arrival, isIdle: Bool) throws(EngineError) {
@@ -64,7 +67,9 @@ extension WindowStage: StageOperator {
         }
     }
 
-    /// Finishes firing first, because a checkpoint cannot overtake a window that is being fired.
+    /// Continues firing windows, and returns true once no firing is in progress.
+    ///
+    /// A checkpoint cannot be taken while a window is firing.
     mutating func stepToBoundary() throws(EngineError) -> Bool { try !self.step() }
 
     var metrics: StageMetrics {
@@ -85,13 +90,13 @@ struct KeyedOperator: StageOperator, ~Copyable {
     private var stage: KeyedStage
     private let output: any KeyedOutput
 
-    /// The checkpointed state of the keys, until it has been restored completely.
+    /// The checkpointed keyed state that is being restored, or nil once the restore is complete.
     private var restoring: RestoringKeys?
 
     /// Whether ``output`` is processing records that the stage emitted.
     private var hasOpenRecords = false
 
-    /// Whether a watermark must be passed on once its timers have fired.
+    /// Whether a watermark is waiting to be forwarded once the timers that it triggered have fired.
     ///
     /// `isIdle` records whether all channels were idle when it arrived.
     private var isTimePending = false
@@ -107,7 +112,8 @@ struct KeyedOperator: StageOperator, ~Copyable {
 
     /// Restores one chunk.
     ///
-    /// All chunks are needed up front, because any incoming key may be in one that has not been read yet.
+    /// All chunks must be restored before processing starts, because the state of an incoming key could be in any of
+    /// them.
     mutating func restoreSome() throws(EngineError) -> Bool {
         guard var restoring = self.restoring.take() else { return false }
         guard try restoring.move(into: &self.stage) else { return false }
@@ -155,9 +161,9 @@ struct KeyedOperator: StageOperator, ~Copyable {
 
     func tidy() -> Bool { false }
 
-    /// Works up to a boundary between two records.
+    /// Advances to the next boundary between records, and returns true once it has been reached.
     ///
-    /// The output of a step goes to the next stage even if that is full.
+    /// Any output is sent to the next stage even if that stage is full.
     mutating func stepToBoundary() throws(EngineError) -> Bool {
         if self.hasOpenRecords {
             try self.stepRecords()

@@ -11,18 +11,18 @@ struct StageMetrics {
     var bytes: (memory: Int, disk: Int64) = (0, 0)
     var keyCount = 0
 
-    /// The end of the first open window.
+    /// The end time of the earliest open window.
     var nextOpenEnd: Int64?
 
-    /// The stage's findings, or nil for a window.
+    /// The stage's diagnostic findings, or nil for a window stage.
     var findings: OperatorFindings?
 }
 
-/// A publisher that adds to a stream's counters the work that a stage has done since the previous update.
+/// A publisher that adds a stage's progress since the previous update to the stream's counters.
 struct StageProgress {
     private var published = StageMetrics()
 
-    /// The slot for the stage's state metrics.
+    /// The index under which the stage's state metrics are published.
     private let slot: Int
 
     init(slot: Int) {

@@ -2,7 +2,7 @@ internal import Engine
 
 /// A subtask of a stage downstream of the source.
 ///
-/// It passes the input from its channels to the stage, writes the results to sinks, and freezes the state at
+/// It passes the input from its channels to the stage, writes the results to sinks, and snapshots the state at
 /// checkpoints.
 ///
 /// Isolation: one worker thread.
@@ -26,12 +26,12 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
     /// Whether the end of the output has been sent to the next stage.
     private var hasSentEnd = false
 
-    /// Whether a sink is rejecting the subtask's output.
+    /// Whether the subtask is blocked by backpressure from a sink.
     private var isBlocked = false
 
     /// The number of steps since the metrics were last published.
     ///
-    /// Publishing is batched because it may sum hundreds of slices.
+    /// Publishing is batched because it may have to sum over hundreds of window slices.
     private var unpublishedSteps = 0
     private static var stepsPerPublication: Int { 64 }
 
@@ -117,7 +117,7 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
         return try self.take(checkpoint, InFlightElements(elements))
     }
 
-    /// Flushes the written output, then freezes the state and reports the snapshot.
+    /// Flushes the written output, then takes a snapshot of the state and reports it.
     private func take(
         _ checkpoint: Int64,
         _ inFlight: InFlightElements? = nil

@@ -12,7 +12,7 @@ final class BatchReceiver: FrameReceiver {
     /// The channels that have not ended yet.
     private var channels: [Int: InputChannel]
 
-    /// Grants a flow-control window for each local subtask.
+    /// Creates a receiver and grants the sender a flow-control window for each local subtask.
     ///
     /// `inboxes` is keyed by subtask index.
     init(
@@ -76,7 +76,7 @@ private final class InputChannel: BatchOrigin {
         self.taken = taken
     }
 
-    /// Whether a batch fits in the window, calculated as the sender's ``Outlet`` does.
+    /// Returns whether a batch fits in the flow-control window, using the same calculation as the sender's ``Outlet``.
     func hasCapacity(for byteCount: Int) -> Bool {
         self.window.hasCapacity(for: byteCount, besides: self.waitingBytes.load(ordering: .acquiring))
     }

@@ -3,7 +3,9 @@ internal import CoreTypes
 internal import Synchronization
 internal import WireFormat
 
-/// The plan, sent to each worker of a region, that specifies which workers exchange records.
+/// A plan that specifies which workers exchange records.
+///
+/// It is sent to each worker of a region (a set of subtasks that start together).
 package struct ExchangePlan: Hashable, Sendable {
     package let region: RegionNumber
 
@@ -18,7 +20,7 @@ package struct ExchangePlan: Hashable, Sendable {
     /// The indexes of the workers that send records.
     package let producers: [Int]
 
-    /// The stored outputs of this worker's readers, which it sends.
+    /// The stored shuffle outputs that this worker must send.
     package let outputs: [ShuffleOutput.ID]
 
     /// The addresses on which the workers of the region listen.
@@ -58,7 +60,7 @@ final class Exchange: ExchangeEnd {
     private let outlets: [Outlet]
     private let inboxes: [Int: Inbox]
 
-    /// The limit on the data in flight from one other worker to one local subtask.
+    /// The flow-control window, which limits the data in flight from each remote worker to each local subtask.
     let window: ExchangeWindow
 
     /// The workers that have connected.
@@ -97,7 +99,7 @@ final class Exchange: ExchangeEnd {
 
     func add(_ connection: any ExchangeConnection) { self.connections.add(connection) }
 
-    /// Does nothing, because senders learn of a lost connection from their outlets.
+    /// Does nothing, because a lost connection is reported to senders through their outlets.
     func lose(_ peer: Int, _ reason: String) {}
 
     /// Accepts a connection from another worker.

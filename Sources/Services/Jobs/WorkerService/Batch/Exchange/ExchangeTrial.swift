@@ -6,7 +6,7 @@ internal import WireFormat
 
 /// A benchmark that measures the throughput of one exchange channel between two processes.
 ///
-/// `exchange` runs one end in each process.
+/// The `exchange` test program runs one end in each process.
 ///
 /// ## Order of calls
 /// Call either ``receive(clock:announce:)`` or ``send(byteCount:to:)``, once.

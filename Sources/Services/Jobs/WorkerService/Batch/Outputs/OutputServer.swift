@@ -35,7 +35,7 @@ final class OutputServer: Subtask {
     private let report: any WorkerReport
     private let isStopped: @Sendable () -> Bool
 
-    /// The position at which the next step starts.
+    /// The index of the route at which the next round-robin pass starts.
     private var turn: Int
 
     /// The number of batches to send before yielding to the thread's other subtasks.
@@ -129,7 +129,7 @@ final class OutputServer: Subtask {
 
     /// Reads the next block.
     ///
-    /// The file is reopened each time, because there may be more routes than a process may have open files.
+    /// The file is reopened each time, because the number of routes may exceed the limit on open files.
     private func readBlock(on route: Int) -> RecordBatch? {
         guard let block = self.routes[route].blocks.popFirst() else { return nil }
         let output = self.outputs[self.routes[route].next - 1]

@@ -6,11 +6,11 @@ internal import Storage
 internal import Synchronization
 internal import WireFormat
 
-/// A directory of the outputs that a job's readers have stored.
+/// A directory that holds the shuffle outputs stored by a job's readers.
 ///
 /// One worker writes an output, and later workers on the same node can find it.
 ///
-/// Each file name starts with the job's key, which identifies outputs of the same program on the same input.
+/// Each file name starts with the job's key, which is the same for all runs of the same program on the same input.
 ///
 /// Isolation: any thread.
 package final class OutputStore: Sendable {
@@ -19,13 +19,13 @@ package final class OutputStore: Sendable {
     private let key: String
     private let entropy: any Entropy
 
-    /// The time to wait for space on a full disk.
+    /// The timeout for waiting for space on a full disk.
     ///
     /// Other nodes continue in the meantime, and space may be freed.
     private let spaceMilliseconds: Int64
     private static let spacePollMilliseconds: Int64 = 200
 
-    /// The outputs that were written or found here.
+    /// The outputs that this store has written or discovered on disk.
     ///
     /// A value is nil until the file is opened.
     private let files = Mutex<[ShuffleOutput.ID: ShuffleFile?]>([:])
@@ -62,9 +62,9 @@ package final class OutputStore: Sendable {
         "\(self.directory)/\(self.key)-\(String(id.rawValue, radix: 16))\(Self.suffix)"
     }
 
-    /// Starts an output.
+    /// Creates a writer for a new output.
     ///
-    /// The writer stops waiting for a full disk once `isCancelled` returns true.
+    /// If the disk is full, the writer waits for space, but stops waiting once `isCancelled` returns true.
     func makeWriter(isCancelled: @escaping () -> Bool = { false }) throws(SpillError) -> OutputWriter {
         let id = ShuffleOutput.ID(rawValue: self.entropy.next())
         do throws(EnvironmentError) {
@@ -111,7 +111,7 @@ package final class OutputStore: Sendable {
         return file
     }
 
-    /// Removes all outputs that were written or found here.
+    /// Removes all outputs that this store has written or discovered on disk.
     package func removeAll() {
         let known = self.files.withLock { files in
             defer { files = [:] }

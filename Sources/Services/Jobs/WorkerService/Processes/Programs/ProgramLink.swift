@@ -2,7 +2,7 @@ package import SecureChannels
 internal import Synchronization
 internal import WireFormat
 
-/// The worker's end of the connection to the manager of the program that it runs.
+/// A worker's connection to the manager of its program.
 ///
 /// ## Order of calls
 /// Call ``connect()`` once. The closures are called on the transport's thread and must not block.

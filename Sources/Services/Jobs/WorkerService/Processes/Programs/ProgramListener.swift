@@ -16,7 +16,7 @@ package final class ProgramListener: Sendable {
     private let receive: @Sendable (ProgramEvent, _ reply: @escaping @Sendable (ProgramCommand) -> Void) -> Void
     private let link = Mutex<MessageLink?>(nil)
 
-    /// Creates a listener that accepts the worker that knows the token, and tells it what to run.
+    /// Creates a listener that accepts only the worker that presents the given token.
     ///
     /// `firstCommands` are sent when the worker has connected. `receive` is called with each of the worker's messages
     /// after the first, and with a function for replying.

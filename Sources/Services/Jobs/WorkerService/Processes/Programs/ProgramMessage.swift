@@ -5,9 +5,9 @@ package import WireFormat
 
 /// The description of the program that a worker runs.
 package struct ProgramDescription: Hashable, Sendable {
-    /// The name by which messages refer to the program.
+    /// The program name that appears in diagnostics.
     ///
-    /// `source` is its text.
+    /// `source` is the program text.
     package var sourceName = ""
     package var source: [UInt8] = []
     package var parameters: [String: String] = [:]
@@ -17,7 +17,7 @@ package struct ProgramDescription: Hashable, Sendable {
     /// The worker count is replaced by the actual number of processes, including the one that runs the program.
     package var settings = RunSettings()
 
-    /// The number of machines on which those processes run.
+    /// The number of machines on which the program's worker processes run.
     package var machineCount = 1
 
     /// The savepoint from which streams without a checkpoint start.
@@ -36,13 +36,13 @@ package struct ProgramDescription: Hashable, Sendable {
     package init() {}
 }
 
-/// A command from the manager of a program with streams to the worker that runs it.
+/// A command from the manager of a streaming program to the worker that runs the program.
 package enum ProgramCommand: Hashable, Sendable {
-    /// Report the program's spans as children of this context.
+    /// Report the program's spans as children of the given trace context.
     ///
     /// `place` is the worker's display name.
     ///
-    /// This command precedes all others. It is not sent to workers of older versions, which do not know it.
+    /// This command precedes all others. It is not sent to workers of older versions, which do not support it.
     case trace(TraceContext, place: String)
     /// Run the program.
     ///
@@ -54,13 +54,13 @@ package enum ProgramCommand: Hashable, Sendable {
     case stop
     /// The manager's heartbeat, sent every second.
     case alive
-    /// The additional worker that was requested under this number has ended.
+    /// The additional worker with the given request number has exited.
     ///
     /// `how` describes its exit.
     case workerEnded(UInt64, how: String)
     /// Start or cancel a stream.
     ///
-    /// This is sent only if the job of the description is ``StreamRequest/jobName``.
+    /// This is sent only if the job name in the program description is ``StreamRequest/jobName``.
     case stream(StreamRequest)
 
     private enum Tag: UInt8 {
@@ -119,7 +119,7 @@ package enum ProgramEvent: Hashable, Sendable {
     case published(stream: String, number: Int64, digest: UInt64)
     /// The ``StreamStatus`` of each stream as text, sent every second.
     case progress([String])
-    /// The program has ended completely.
+    /// The program has ended.
     ///
     /// `detail` is its result for display to users.
     case ended(JobState, detail: String)
@@ -127,7 +127,7 @@ package enum ProgramEvent: Hashable, Sendable {
     ///
     /// The number identifies the request.
     case request(UInt64, WorkerID, WorkerAddress, JobToken)
-    /// The worker that was requested under this number is no longer needed.
+    /// The worker with the given request number is no longer needed.
     case release(UInt64)
     /// A span has started or ended.
     ///

@@ -1,6 +1,8 @@
 internal import WireFormat
 
-/// A stream that the top level of a program has submitted on the manager, for the program's worker to run.
+/// A request for a program's worker to run a stream.
+///
+/// The program's top level, which runs on the manager, submitted the stream.
 package struct StreamRequest: Hashable, Sendable {
     /// The number that identifies the submission.
     ///
@@ -12,7 +14,9 @@ package struct StreamRequest: Hashable, Sendable {
     package let optionValues: [UInt8]
     package var isCancelled = false
 
-    /// The job name of a ``ProgramDescription`` whose worker runs only requested streams; no program can define it.
+    /// The reserved job name that makes a worker run only the streams that the manager requests.
+    ///
+    /// No program can define a job with this name.
     package static let jobName = "(streams)"
 
     package init(number: UInt64, name: String, optionValues: [UInt8]) {

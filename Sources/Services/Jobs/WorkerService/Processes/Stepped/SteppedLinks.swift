@@ -1,7 +1,7 @@
 internal import JobsCore
 internal import Synchronization
 
-/// One stepped worker's end of a region.
+/// A simulated worker's endpoint for the links of a region.
 struct SteppedLinks: RegionLinks {
     typealias Route = SteppedRoute
 
@@ -27,7 +27,7 @@ struct SteppedLinks: RegionLinks {
 
 extension SteppedRoute: RegionRoute {}
 
-/// A queue of a stepped worker's messages that have not been delivered to the job's manager yet.
+/// A queue of a simulated worker's messages that have not been delivered to the job's manager yet.
 final class SteppedMessageQueue: ManagerRoute {
     private let messages = Mutex<[WorkerMessage]>([])
 

@@ -3,7 +3,7 @@ internal import Platform
 internal import Synchronization
 internal import WireFormat
 
-/// The in-memory route from one stepped worker to a subtask of another.
+/// An in-memory route from one simulated worker to a subtask of another.
 final class SteppedRoute: BatchTarget {
     private struct State {
         /// The receiver's inbox, or nil before the route is connected and after the receiver is lost.

@@ -40,7 +40,7 @@ package final class SteppedWorker {
         region.step(subtask)
     }
 
-    /// Executes a message from the manager.
+    /// Handles a message from the manager.
     ///
     /// `others` holds the job's current workers by index.
     package func take(_ message: ManagerMessage, among others: [Int: SteppedWorker]) {

@@ -2,7 +2,7 @@ internal import Engine
 internal import Synchronization
 internal import WireFormat
 
-/// A report of the work that the subtasks of one process have done so far, for the counters of the stream's manager.
+/// A report of the metrics of one process's subtasks, which the stream's manager merges into its counters.
 package struct CounterReport: Hashable, Sendable {
     /// The totals, in the order of ``StreamCounters/sums``.
     var sums: [Int64]
@@ -10,17 +10,17 @@ package struct CounterReport: Hashable, Sendable {
     /// The source metrics of the subtasks in that process, by subtask number.
     var sources: [Int: StreamCounters.PerSubtask]
 
-    /// The state metrics, by slot.
+    /// The state size metrics, indexed by stage and subtask.
     var states: [Int: StreamCounters.State]
 
     /// The operator metrics, by the index of the subtask's meter.
     var meters: [Int: OperatorWork]
     var blocked: Set<StreamSubtaskID>
 
-    /// The lowest event time of each reading subtask, if some subtasks wait for others.
+    /// The lowest event time of each source subtask, or empty if source alignment is not used.
     var leastTimes: [Int: Int64]
 
-    /// The findings, by the index of the subtask's meter.
+    /// The diagnostic findings, by the index of the subtask's meter.
     ///
     /// They are the last part of the message, and earlier versions do not send them.
     var findings: [Int: OperatorFindings] = [:]
@@ -29,7 +29,7 @@ package struct CounterReport: Hashable, Sendable {
 }
 
 extension StreamCounters {
-    /// Returns a report for the local subtasks with these numbers.
+    /// Returns a report for the given range of local subtasks.
     func report(of subtasks: Range<Int>, leastTimes: [Int64]) -> CounterReport {
         let parallelism = self.perSubtask.withLock { $0.count }
         let sources = self.perSubtask.withLock { all in subtasks.map { ($0, all[$0]) } }

@@ -8,11 +8,11 @@ internal import Platform
 package import SecureChannels
 internal import Synchronization
 
-/// An execution that runs the subtasks of a stream in this process and in others, and forwards the commands of the
-/// stream's thread to them.
+/// The execution of a stream whose subtasks are distributed over this process and others.
 ///
-/// This process holds the state and the sinks, and the others send it their state and output. The loss of one process
-/// ends all of them, and the caller restarts the stream from its newest checkpoint.
+/// It forwards commands from the stream's thread to the subtasks. This process holds the state and the sinks, and the
+/// others send it their state and output. The loss of one process ends all of them, and the caller restarts the stream
+/// from its latest checkpoint.
 package final class DistributedStream: StreamExecution {
     /// The settings for distributing a stream over processes.
     package struct Settings: Sendable {
@@ -25,10 +25,10 @@ package final class DistributedStream: StreamExecution {
         /// The description from which the other processes build the stream.
         package var description = JobDescription()
 
-        /// The host at which the other processes reach this one.
+        /// The host name or address that the other processes use to connect to this one.
         package var host = "127.0.0.1"
 
-        /// The TLS configuration of the node that this process works for, or nil if the cluster has none.
+        /// The TLS configuration of this process's node, or nil if the cluster does not use TLS.
         package var security: NodeTLS?
 
         package init() {}
@@ -38,9 +38,9 @@ package final class DistributedStream: StreamExecution {
     ///
     /// They must not block.
     package struct Events: Sendable {
-        /// Starts a process that connects to the port with the token.
+        /// Starts a worker process that connects to the given port and authenticates with the given token.
         ///
-        /// The last argument is called with a description of its exit.
+        /// When the process exits, the last argument is called with a description of its exit.
         package let launch: Launch
         /// Reports the reason why the stream cannot continue until it is restarted.
         package let lose: @Sendable (String) -> Void
@@ -105,9 +105,9 @@ package final class DistributedStream: StreamExecution {
     private let state = Mutex(State())
     private let wakeup = Wakeup()
 
-    /// The time that the other processes may take to connect.
+    /// The timeout for the other processes to connect.
     ///
-    /// After that, the listener monitors them.
+    /// Once they are connected, the listener monitors them.
     private static let connectionLimit = Duration.seconds(60)
     private static let pollMilliseconds: Int64 = 1_000
 
@@ -375,7 +375,7 @@ package final class DistributedStream: StreamExecution {
         self.local.sourceAlignment?.note(metrics.leastTimes)
     }
 
-    /// Requests from a worker the state that one of its subtasks has frozen for a checkpoint.
+    /// Asks a worker for one piece of the state that the given subtask has snapshotted for a checkpoint.
     private func ask(_ place: Int, for subtask: StreamSubtaskID, checkpoint: Int64, piece: Int) -> ChunkQueue {
         let queue = ChunkQueue { self.send(.stateTaken($0), to: place) }
         let number: UInt64? = self.state.withLock { state in

@@ -4,7 +4,7 @@ internal import Platform
 internal import Storage
 internal import Synchronization
 
-/// A server in a stream's manager for the requests of one worker.
+/// A server that handles one worker's requests within a stream's manager.
 ///
 /// On a dedicated thread, it reads the files of the checkpoint being restored and writes the output of the worker's
 /// subtasks.

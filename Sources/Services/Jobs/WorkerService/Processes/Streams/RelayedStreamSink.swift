@@ -30,7 +30,7 @@ final class RelayedStreamSink: StreamSink {
     }
 }
 
-/// The registry of a process's writers whose counterparts are in the stream's manager.
+/// A registry of this process's proxy writers, which forward their output to the stream's manager.
 ///
 /// Isolation: any thread.
 final class SinkRelay: Sendable {
@@ -57,7 +57,7 @@ final class SinkRelay: Sendable {
 
 /// A writer that forwards each call to the manager.
 ///
-/// Its subtask blocks for the network round trip as it would for a disk.
+/// The calling subtask blocks during the network round trip, as it would during disk I/O.
 private final class RelayedStreamWriter: StreamWriter {
     private let number: Int
     private let requests: ManagerRequests

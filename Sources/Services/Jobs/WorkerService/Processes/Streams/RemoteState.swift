@@ -2,7 +2,9 @@ internal import Engine
 internal import Platform
 internal import Synchronization
 
-/// The frozen state of a subtask in another process, which is transferred while it is being written.
+/// The state snapshot of a subtask in another process.
+///
+/// It is streamed to this process while the checkpoint is written.
 struct RemoteState: FrozenState {
     /// A function that requests the state and returns the queue that receives it.
     let request: @Sendable () -> ChunkQueue
@@ -14,7 +16,7 @@ struct RemoteState: FrozenState {
     }
 }
 
-/// An error indicating that the state from another process arrived incomplete.
+/// An error indicating that the state transfer from another process did not complete.
 struct RemoteStateError: Error, CustomStringConvertible {
     let description: String
 }
@@ -35,7 +37,7 @@ final class ChunkQueue: Sendable {
     private let state = Mutex(State())
     private let wakeup = Wakeup()
 
-    /// A function that returns flow-control credit for bytes that no longer wait in the queue.
+    /// A function that returns flow-control credit to the sender for bytes that have left the queue.
     private let giveBack: @Sendable (Int) -> Void
 
     init(giveBack: @escaping @Sendable (Int) -> Void) {

@@ -3,9 +3,9 @@ internal import Environment
 internal import Platform
 internal import Synchronization
 
-/// A holder for the state that subtasks have frozen for a checkpoint.
+/// A sender that holds the subtasks' state snapshots for a checkpoint.
 ///
-/// On a dedicated thread, it sends that state when the stream's manager requests it.
+/// On a dedicated thread, it sends a snapshot when the stream's manager requests it.
 ///
 /// Isolation: any thread. Call `close` last.
 final class StateSender: Sendable {
@@ -20,7 +20,7 @@ final class StateSender: Sendable {
         var isClosed = false
     }
 
-    /// An error that cancels an encoding.
+    /// An error that aborts the encoding of state that is no longer needed.
     private struct Unwanted: Error {}
 
     private let send: @Sendable (StreamWorkerEvent) -> Void

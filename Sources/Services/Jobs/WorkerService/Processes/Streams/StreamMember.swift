@@ -34,8 +34,9 @@ package struct PreparedStream: Sendable {
     }
 }
 
-/// A worker that runs some subtasks of a stream for its manager, which is in another process and holds the state and
-/// the sinks.
+/// A worker that runs some of a stream's subtasks.
+///
+/// The stream's manager runs in another process and holds the state and the sinks.
 ///
 /// ## Order of calls
 /// Commands arrive on the transport's thread. Call ``finish()`` last, from another thread.

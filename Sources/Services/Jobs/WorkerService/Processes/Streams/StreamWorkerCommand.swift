@@ -7,16 +7,16 @@ package import Storage
 package enum StreamWorkerCommand: Hashable, Sendable {
     /// Create the subtasks, then reply with `opened`.
     case open(StreamOpening)
-    /// Connect to the other workers, which are all ready, and start.
+    /// Connect to the other workers, which are all ready, and start the subtasks.
     case begin([WorkerAddress])
     case post(StreamMessageToSource, to: Int)
     case settle(Int64, isStored: Bool)
     case unalign(Int64)
     /// The lowest event time of every reading subtask.
     case alignSources([Int64])
-    /// Send a piece of frozen state.
+    /// Send a piece of a subtask's state snapshot.
     case encode(StateRequest)
-    /// The manager has consumed this many bytes of state.
+    /// The manager has consumed the given number of bytes of state.
     case stateTaken(Int)
     case reply(UInt64, StreamWorkerReply)
     /// A writer may have space again, or a flush may have finished.
@@ -24,9 +24,9 @@ package enum StreamWorkerCommand: Hashable, Sendable {
     case cancel
 }
 
-/// The information from which a worker creates its subtasks of a stream.
+/// The information that a worker needs to create its share of a stream's subtasks.
 package struct StreamOpening: Hashable, Sendable {
-    /// The checkpoint that is restored.
+    /// The checkpoint to restore from.
     package struct State: Hashable, Sendable {
         /// The manifest of the checkpoint.
         package var manifest: [UInt8]
@@ -68,7 +68,7 @@ package struct StreamOpening: Hashable, Sendable {
     }
 }
 
-/// A request for one piece of a subtask's frozen state.
+/// A request for one piece of a subtask's state snapshot.
 package struct StateRequest: Hashable, Sendable {
     package var number: UInt64
     package var checkpoint: Int64
@@ -85,7 +85,7 @@ package struct StateRequest: Hashable, Sendable {
     }
 }
 
-/// A request from a worker to the manager of its stream, which has the state on its disk and owns the sinks.
+/// A request from a worker to its stream's manager, which stores the state and owns the sinks.
 package enum StreamWorkerRequest: Hashable, Sendable {
     case fileSize(String)
     case read(String, offset: Int64, count: Int)
@@ -121,7 +121,7 @@ package struct SentFailure: Error, Hashable, Sendable {
     var error: ConnectorError { ConnectorError(self.domain, retry: .never, self.message) }
 }
 
-/// The wire form of some records of an ``OutputBlock``, encoded as ``RecordEntries``.
+/// A range of records from an ``OutputBlock``, encoded as ``RecordEntries`` for transmission.
 package struct SentRecords: Hashable, Sendable {
     let count: Int
     let bytes: [UInt8]

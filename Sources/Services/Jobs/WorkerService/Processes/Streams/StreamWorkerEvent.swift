@@ -12,11 +12,13 @@ package enum StreamWorkerEvent: Hashable, Sendable {
     case failed(StreamSubtaskID, JobFailure)
     case cancelled(StreamSubtaskID)
     case metrics(CounterReport)
-    /// A part of the state that was requested under this number.
+    /// A part of the state for the request with the given number.
     ///
     /// `isLast` marks the end of a chunk.
     case state(UInt64, [UInt8], isLast: Bool)
-    /// The requested state is complete, or `problem` states why it cannot be read.
+    /// The state transfer has ended.
+    ///
+    /// `problem` is nil on success, and otherwise explains why the state could not be read.
     case stateEnd(UInt64, problem: String?)
     case ask(UInt64, StreamWorkerRequest)
     /// The connection to another worker was lost, so the stream cannot continue.
@@ -25,7 +27,7 @@ package enum StreamWorkerEvent: Hashable, Sendable {
 
 /// The wire form of a ``SubtaskSnapshot``.
 ///
-/// Its state is requested separately when it is needed.
+/// It does not include the state itself, which is requested separately when it is needed.
 package struct SentSnapshot: Hashable, Sendable {
     package struct Piece: Hashable, Sendable {
         package var name: String

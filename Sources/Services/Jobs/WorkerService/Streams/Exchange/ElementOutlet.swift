@@ -83,7 +83,7 @@ final class ElementOutlet: ElementTarget, ExchangeRoute {
 }
 
 extension StreamElement {
-    /// The number of bytes that the element takes from a window.
+    /// The number of bytes that the element occupies in the flow-control window.
     ///
     /// Elements without rows are charged for their header.
     var exchangedByteCount: Int { ExchangeFrame.byteCount + self.byteCount }

@@ -8,7 +8,7 @@ final class ElementReceiver: FrameReceiver {
     private let inputs: [Int: (inbox: StreamInbox, number: Int)]
     private let onLoss: @Sendable (String) -> Void
 
-    /// Grants a flow-control window for each channel.
+    /// Creates a receiver and grants the sender a flow-control window for each channel.
     init(
         _ inputs: [Int: (inbox: StreamInbox, number: Int)],
         _ window: ExchangeWindow,

@@ -1,7 +1,9 @@
 internal import Engine
 internal import Platform
 
-/// The destination of a subtask's elements for one subtask of the next stage, which may be in any process.
+/// The destination for elements sent to one subtask of the next stage.
+///
+/// That subtask may run in any process.
 ///
 /// Isolation: the producer's thread.
 protocol ElementTarget: Sendable {
@@ -16,7 +18,7 @@ protocol ElementTarget: Sendable {
     func push(_ elements: [StreamElement])
 }
 
-/// One channel of a subtask in this process.
+/// One input channel of a subtask in this process.
 struct InboxChannel: ElementTarget {
     let inbox: StreamInbox
     let number: Int
@@ -26,7 +28,7 @@ struct InboxChannel: ElementTarget {
     func push(_ elements: [StreamElement]) { self.inbox.push(elements, channel: self.number) }
 }
 
-/// The channels between the subtasks of a stream that have an end in this process.
+/// The channels between a stream's subtasks that start or end in this process.
 struct StreamChannels: Sendable {
     let share: StreamShare
 

@@ -6,9 +6,10 @@ internal import Synchronization
 ///
 /// Isolation: any thread. Connections report on their own threads.
 final class StreamExchange: ExchangeEnd {
-    /// The region number of all streams.
+    /// The region number that all streams use.
     ///
-    /// It can be constant because a restarted stream has a new token.
+    /// It can be constant because a restarted stream has a new token, which distinguishes its frames from those of
+    /// earlier runs.
     static let region = RegionNumber(rawValue: 1)
 
     private let channels: StreamChannels
