@@ -239,7 +239,7 @@ struct ClusterFiles: SpreadSource {
         let up = self.workers.candidates
         if let silent = nodes.first(where: { up.contains($0) }) { throw self.isSilent(silent) }
         if !nodes.isEmpty {
-            note("files that only node \(nodes.list) has are not read: it went down before it had listed them")
+            note("files that exist only on node \(nodes.list) are skipped: the node went down before listing them")
         }
     }
 

@@ -134,8 +134,9 @@ struct SpreadInspection {
                 )
                 guard let page = try self.ask(nodes.sorted(), order, isCancelled: local.isCancelled) else {
                     note(
-                        "types are inferred for each file separately and may differ, because node \(nodes.sorted().list) "
-                            + "runs an older version; name the types, as in :types {:price 'float}"
+                        "types are inferred for each file separately and may differ, because node "
+                            + "\(nodes.sorted().list) runs an older version; specify the types, as in :types {:price "
+                            + "'float}"
                     )
                     return nil
                 }

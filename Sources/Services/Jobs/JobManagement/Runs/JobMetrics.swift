@@ -112,7 +112,8 @@ extension NodeMetrics {
         [
             (
                 "records_total", \.records, .counter,
-                "Records received by a subtask. If there are many, only those that received most are listed."
+                "Records received by a subtask. If there are many subtasks, only those with the most records are "
+                    + "listed."
             ),
             ("bytes_total", \.bytes, .counter, "Bytes received by a subtask."),
             ("busy_percent", \.busyPercent, .gauge, "Percentage of time that a subtask was busy."),
