@@ -13,18 +13,18 @@ package enum Fault: Hashable, Sendable {
 
     case crash(Target, downTime: Int)
     case crashAll(downTime: Int)
-    /// The process is suspended and later resumes, unaware of the pause.
+    /// The process is suspended and later resumed, with no notification of the pause.
     case pause(Target, time: Int)
     /// The disk is lost, and the node returns with a new identity.
     case wipe(Target, downTime: Int)
     /// The nodes in the set are partitioned from the other nodes.
     case split(NodeSet)
-    /// The messages that the nodes in the set send to other nodes are lost, but they still receive messages.
+    /// A one-way partition: the nodes in the set can receive messages, but their messages to other nodes are lost.
     case mute(NodeSet)
     case isolate(Target)
     /// The leader and the nodes in the set are partitioned from the other nodes.
     case splitLeader(with: NodeSet)
-    /// The two sides are partitioned from each other, but both can communicate with the node between them.
+    /// The nodes in the set are partitioned from the others, but both sides can still reach one bridge node.
     case bridge(NodeSet, between: Int)
     /// Every node can communicate only with its two neighbours.
     case ring
@@ -37,9 +37,9 @@ package enum Fault: Hashable, Sendable {
     case stallDisk(Target, time: Int)
     /// The next sync fails, which terminates the process.
     case failDisk(Target)
-    /// Disk reads fail for a while.
+    /// Disk reads fail for the given time.
     ///
-    /// A process that needs to read terminates, and no process can start.
+    /// Any process that reads the disk terminates, and no process can start.
     case failReads(Target, time: Int)
     /// A bit of a stored entry flips.
     ///
@@ -64,7 +64,7 @@ package struct ScheduledFault: Hashable, Sendable {
     /// The time in milliseconds since the start of the run or since an election.
     package var time: Int
 
-    /// The election from which `time` is measured, numbered from 1, or nil for the start of the run.
+    /// The 1-based number of the election from which `time` is measured, or nil to measure from the start of the run.
     package var election: Int?
     package var fault: Fault
 
@@ -101,10 +101,10 @@ package struct FaultSchedule: Hashable, Sendable {
 
     package var seed: UInt64
 
-    /// The name of the ``SimulatedService`` that the group runs.
+    /// The name of the ``SimulatedService`` that the Raft group runs.
     package var service: String
 
-    /// The names of the planted bugs.
+    /// The names of the bugs that are deliberately injected in the run.
     package var bugs: [String]
     package var faults: [ScheduledFault]
 

@@ -1,6 +1,6 @@
-/// A client command for the replicated store.
+/// A client command for the simulated key-value store.
 ///
-/// Values are never 0, which means "absent".
+/// The value 0 is reserved to mean that a key is absent.
 package struct KeyValueCommand: Hashable, Sendable {
     package enum Operation: Hashable, Sendable {
         case write(UInt32)
@@ -92,7 +92,7 @@ package struct KeyValueMachine: Hashable, Sendable {
         return bytes
     }
 
-    /// Restores the `encoded` state of a machine of the same size.
+    /// Restores the state from the `encoded` output of a state machine with the same key and client counts.
     ///
     /// For any other input, it returns false and changes nothing.
     package mutating func restore(_ bytes: [UInt8]) -> Bool {

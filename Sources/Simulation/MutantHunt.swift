@@ -1,4 +1,6 @@
-/// The result of searching for a planted bug by random simulation alone, including the number of seeds needed.
+/// The result of a mutation test, which searches for a deliberately injected bug by random simulation alone.
+///
+/// It includes the number of seeds that were needed.
 package struct MutantHunt: Sendable {
     /// The name of the bug.
     package let name: String

@@ -30,7 +30,7 @@ package struct Violation: Hashable, Sendable, CustomStringConvertible {
     package var description: String { "at \(self.time) µs: \(self.invariant.rawValue): \(self.detail)" }
 }
 
-/// Checks the invariants of a whole group after every step, with access to all replicas and disks.
+/// A checker that verifies a Raft group's invariants after every step, with access to all replicas and disks.
 package struct RaftChecker {
     private struct EntryRecord {
         var previousTerm: Term
@@ -68,13 +68,14 @@ package struct RaftChecker {
     private var seen: [Seen]
     package private(set) var membership: Membership
 
-    /// The memberships that were written and may still be committed, even if they survive only in a message in flight.
+    /// The uncommitted memberships that may still be committed, including those that exist only in an in-flight
+    /// message.
     private var openMemberships: [(index: LogIndex, membership: Membership)] = []
     package private(set) var violation: Violation?
     package var now: Int64 = 0
 
     package init(founding: Membership, nodeCount: Int) {
-        // The founding membership applies from the start, and the first leader's first entry commits it.
+        // The initial membership applies from the start, and the first leader's first entry commits it.
         self.membership = founding
         self.seen = (0..<nodeCount).map { Seen(id: ReplicaID(node: UInt32($0))) }
     }
@@ -109,7 +110,7 @@ package struct RaftChecker {
 
     // MARK: Steps
 
-    /// Checks a process that has started.
+    /// Checks a replica that has just started.
     ///
     /// If its identity is unchanged, its term must not have decreased.
     ///
@@ -179,8 +180,10 @@ package struct RaftChecker {
         )
     }
 
-    /// Checks that entries with the same index and term have the same payload and predecessor, which by induction makes
-    /// the logs equal.
+    /// Checks the Raft log matching property for a write.
+    ///
+    /// Entries with the same index and term must have the same payload and predecessor, so by induction the logs are
+    /// identical up to that entry.
     package mutating func writing(_ write: LogWrite, of replica: RaftReplica) {
         for entry in write.entries {
             guard let previousTerm = replica.term(at: entry.index.previous()) else { continue }
@@ -210,7 +213,7 @@ package struct RaftChecker {
         }
     }
 
-    /// Checks that the state that a replica saves at an index matches that of the other replicas.
+    /// Checks that a replica's saved state matches the state of the other replicas at the same index.
     package mutating func saving(_ state: [UInt8], at index: LogIndex, of replica: ReplicaID) {
         let hash = state.stableHash
         let known = self.states[index, default: hash]
@@ -268,9 +271,9 @@ package struct RaftChecker {
         }
     }
 
-    /// Checks a leader that has processed a response.
+    /// Checks a leader's match index after it has processed a follower's response.
     ///
-    /// The follower's match index must be durable there, unless a newer leader has replaced the entry.
+    /// The entry at that index must be durable on the follower, unless a newer leader has replaced it.
     package mutating func counted(_ follower: ReplicaID, by leader: RaftReplica, _ disk: SimulatedLogDisk) {
         guard let match = leader.matchIndex(of: follower), let term = leader.term(at: match), match > .zero,
             leader.term == self.newestLeaderTerm, disk.hardState.term <= leader.term
@@ -285,7 +288,7 @@ package struct RaftChecker {
 
     // MARK: Messages
 
-    /// Checks that the state that an outgoing message reports is durable on the sender's disk.
+    /// Checks that any state reported in an outgoing message is already durable on the sender's disk.
     package mutating func sending(_ message: RaftMessage, of replica: RaftReplica, _ disk: SimulatedLogDisk) {
         let node = Int(replica.id.node)
         let hardState = disk.hardState

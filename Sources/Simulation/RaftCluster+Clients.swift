@@ -5,7 +5,7 @@ import RaftCore
 struct ClientRequest {
     var client: Int
 
-    /// The number of the client's attempt, which matches a reply to its request.
+    /// The client's attempt number, which is used to match a reply to its request.
     var attempt: Int
     var body: SimulatedRequest
 }
@@ -15,7 +15,7 @@ struct ClientReply {
         case reply([UInt8])
         /// The request was refused.
         ///
-        /// The value is the leader, if the node knows it.
+        /// The associated value is the current leader, if the node knows it.
         case refused(ReplicaID?)
         /// The outcome is unknown; the request may have taken effect.
         case unknown
@@ -42,8 +42,9 @@ struct Client {
 }
 
 extension RaftCluster {
-    /// The number of operations after which clients slow down, because more would only prolong the linearizability
-    /// check.
+    /// The number of operations after which clients slow down.
+    ///
+    /// Further operations would only make the linearizability check take longer.
     private static let operationLimit = 1_000
 
     func addClient(_ id: Int) {

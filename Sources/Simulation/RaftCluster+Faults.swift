@@ -3,7 +3,7 @@ import RaftCore
 
 /// Fault injection.
 ///
-/// It follows the schedule, but skips faults that no correct implementation could survive.
+/// Faults are injected according to the schedule, except those that no correct implementation could survive.
 extension RaftCluster {
     var isHealed: Bool { self.healing != nil }
 
@@ -31,7 +31,7 @@ extension RaftCluster {
         }
     }
 
-    /// Schedules the faults that are tied to the current election.
+    /// Schedules the faults that are timed relative to the election that has just completed.
     func elected() {
         self.coverage.elections += 1
         for (index, fault) in self.schedule.faults.enumerated() where fault.election == self.coverage.elections {
@@ -130,10 +130,10 @@ extension RaftCluster {
 
     // MARK: Limits on data loss
 
-    /// Returns whether a node's copy of the data may be destroyed.
+    /// Returns whether a fault may destroy the given node's data.
     ///
-    /// Another intact copy of all committed entries must remain, and the nodes that have lost their copies must remain
-    /// a minority in every membership in use.
+    /// Another intact copy of all committed entries must remain, and the nodes that have lost data must remain a
+    /// minority in every active membership.
     private func mayLoseCopy(of node: Int) -> Bool {
         let isElsewhere = self.nodes.indices.contains { other in
             other != node && !self.hasLostCopy(other) && self.checker.membership.isVoter(self.nodes[other].id)

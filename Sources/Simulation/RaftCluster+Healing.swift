@@ -1,7 +1,8 @@
 import CoreTypes
 import RaftCore
 
-/// The second phase of a run, in which no faults are injected and the group must make progress within a time limit.
+/// The state of a run's recovery phase, in which no faults are injected and the Raft group must make progress within a
+/// time limit.
 struct Healing {
     let startedAt: Int64
 
@@ -26,7 +27,9 @@ struct Healing {
 extension RaftCluster {
     private static let progressLimit: Int64 = 20_000_000
 
-    /// The time for which the leader must not change, which is several election timeouts.
+    /// The period during which the leader must remain unchanged.
+    ///
+    /// It spans several election timeouts.
     private static let stableTime: Int64 = 1_000_000
 
     func checkLiveness() {
@@ -82,8 +85,9 @@ extension RaftCluster {
         self.healing = Healing(startedAt: self.queue.now, committedIndex: self.checker.committedIndex)
     }
 
-    /// Returns the nodes to keep running: either all nodes, or a subset that holds all data and is a quorum of every
-    /// membership in use.
+    /// Returns the nodes to keep running during recovery.
+    ///
+    /// These are either all nodes, or a subset that holds all data and forms a quorum in every active membership.
     private func aliveNodes() -> [Int] {
         let all = Array(self.nodes.indices)
         let hasLost = all.contains { self.hasLostCopy($0) } || !self.wiped.isEmpty
@@ -127,8 +131,10 @@ extension RaftCluster {
 
     // MARK: Progress
 
-    /// Returns the leader if operations are completing and every replica that it can reach has applied the committed
-    /// entries.
+    /// Returns the leader if the group has converged, or otherwise nil.
+    ///
+    /// The group has converged if operations are completing and every replica that the leader can reach has applied the
+    /// committed entries.
     private func convergedLeader() -> (node: Int, term: Term)? {
         guard let healing = self.healing, healing.operationCount >= 3,
             self.checker.committedIndex > healing.committedIndex, let node = self.leaderNode,

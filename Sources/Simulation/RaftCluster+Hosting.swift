@@ -42,7 +42,7 @@ extension RaftCluster {
 
     /// Crashes a node.
     ///
-    /// `losesPower` selects whether the whole machine stops or only the process.
+    /// If `losesPower` is true, the whole machine stops. Otherwise only the process exits.
     func crash(_ node: Int, losesPower: Bool = true) {
         guard self.nodes[node].replica != nil else { return }
         self.log("node \(node) \(losesPower ? "crashes" : "exits")")
@@ -60,8 +60,9 @@ extension RaftCluster {
         self.coverage.partialWrites += self.disks[node].partialCount - before
     }
 
-    /// Notifies the peers of a process that their connections to it are lost, as its machine would: immediately, or
-    /// when it is running again.
+    /// Notifies the other nodes that their connections to the given node are lost.
+    ///
+    /// A real machine resets the connections immediately if only the process exits, or otherwise after it reboots.
     private func breakConnections(to node: Int) {
         for other in self.nodes.indices where other != node {
             self.queue.schedule(.connectionLost(node: other, member: self.nodes[node].id), at: self.queue.now)
@@ -101,7 +102,7 @@ extension RaftCluster {
         }
     }
 
-    /// Checks that the entries that a follower acknowledges are on its disk, unless a fault has corrupted them since.
+    /// Checks that the entries acknowledged by a follower are on its disk, unless a fault has since corrupted them.
     private func checkMatch(_ input: RaftReplica.Input, _ leader: RaftReplica) {
         guard leader.role == .leader, case .received(let message) = input, case .appendAccepted = message.body else {
             return

@@ -67,7 +67,7 @@ extension RaftCluster {
         return voters.isEmpty ? nil : Membership(voters: voters, learners: learners)
     }
 
-    /// Returns a membership with one voter more or fewer, keeping the number of voters near the goal.
+    /// Returns a membership with one voter added or removed, keeping the voter count near the target.
     private func oneVoterChange(from membership: Membership, _ outside: [ReplicaID]) -> Membership? {
         var voters = membership.voters
         let isMore =
@@ -83,9 +83,9 @@ extension RaftCluster {
         return Membership(voters: voters, learners: membership.learners)
     }
 
-    /// Erases a node that is in no membership still in use.
+    /// Erases the log of a node that no longer belongs to any active membership.
     ///
-    /// Its log is deleted, but its votes are kept.
+    /// The node's persisted vote is retained.
     private func eraseRemoved() {
         guard self.swarm.erasesRemoved else { return }
         let inUse = self.checker.membershipsInUse

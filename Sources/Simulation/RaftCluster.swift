@@ -1,13 +1,14 @@
 import CoreTypes
 import RaftCore
 
-/// A simulated group of Raft replicas, whose behaviour is fully determined by a swarm and a fault schedule.
+/// A simulated group of Raft replicas, whose behaviour is fully determined by its configuration (``Swarm``) and fault
+/// schedule.
 ///
-/// A single loop takes the next event, passes it to a replica, performs the effects, and checks all invariants.
+/// A single loop dequeues the next event, passes it to a replica, performs the effects, and checks all invariants.
 package final class RaftCluster {
-    /// A scheduled event.
+    /// A scheduled simulation event.
     ///
-    /// `epoch` is the incarnation of the process that it belongs to.
+    /// `epoch` identifies the incarnation of the node's process that the event is addressed to.
     enum Event {
         case tick(node: Int, epoch: Int)
         case connectionLost(node: Int, member: ReplicaID)
@@ -46,7 +47,9 @@ package final class RaftCluster {
         /// The events that arrived while the node was paused.
         var deferred: [Event] = []
 
-        /// The offset of the node's clock, which shows `offset + time · rate / 1,000` milliseconds.
+        /// The offset of the node's clock.
+        ///
+        /// The clock reads `offset + time · rate / 1,000` milliseconds.
         var clockOffset: Int64 = 0
         var clockRate: Int64 = 1_000
 
@@ -55,7 +58,7 @@ package final class RaftCluster {
         var slowUntil: Int64 = 0
         var incomingBytes: [UInt8] = []
 
-        /// Whether a fault has corrupted the node's storage, so that it may hold less than it acknowledged.
+        /// Whether a fault has corrupted the node's storage, in which case acknowledged entries may be missing.
         var wasDamaged = false
 
         /// Whether the node was permanently removed when healing started.
@@ -66,7 +69,7 @@ package final class RaftCluster {
     struct Waiting {
         enum Requester {
             case client(Int, attempt: Int)
-            /// The node's own service.
+            /// The request comes from the service running on the node itself.
             case service(node: Int, epoch: Int)
         }
 
@@ -105,7 +108,7 @@ package final class RaftCluster {
 
     /// The replica whose log was erased most recently.
     ///
-    /// It is often added again.
+    /// The simulated operator often adds it back to the group.
     var erased: ReplicaID?
     var digest: UInt64 = 0xCBF2_9CE4_8422_2325
     var coverage = Coverage()
@@ -208,7 +211,7 @@ package final class RaftCluster {
         }
     }
 
-    /// Returns the node that handles an event, or nil for an event of the environment.
+    /// Returns the node that handles an event, or nil if the event is not handled by a node.
     private func node(of event: Event) -> Int? {
         switch event {
         case .tick(let node, _), .connectionLost(let node, _), .synced(let node, _, _), .applied(let node, _, _),
@@ -231,7 +234,7 @@ package final class RaftCluster {
         self.digest ^= self.digest >> 29
     }
 
-    /// The running replica that is the leader of the newest term, or nil if no running replica is a leader.
+    /// The index of the running leader with the highest term, or nil if no running replica is a leader.
     var leaderNode: Int? {
         var best: Int?
         for (index, node) in self.nodes.enumerated() {

@@ -14,11 +14,11 @@ package struct RaftSimulationResult: Sendable {
     package var virtualMicroseconds: Int64
     package var coverage: Coverage
 
-    /// Whether the check of the clients' history was inconclusive.
+    /// Whether the consistency check of the client history was inconclusive.
     package var isUndecided: Bool
     package var eventLog: [String]
 
-    /// Runs the configuration and faults generated from a seed.
+    /// Runs a simulation with the configuration and faults generated from the given seed.
     package static func run(
         seed: UInt64,
         of service: SimulatedService = .registers,
@@ -46,7 +46,7 @@ package struct RaftSimulationResult: Sendable {
 }
 
 extension PlantedBugs {
-    /// Creates the set of Raft bugs among `names`, ignoring other names.
+    /// Creates the set of injected Raft bugs from their names, ignoring unrecognised names.
     fileprivate init(names: [String]) {
         self = []
         for (name, bug) in Self.catalogue where names.contains(name) { self.insert(bug) }

@@ -10,7 +10,9 @@ struct RegisterWorkload: SimulatedWorkload {
         /// The index in the history of the operation in progress.
         var operation = 0
 
-        /// The last value that the client saw for each key, which its compare-and-set expects.
+        /// The last value that the client observed for each key.
+        ///
+        /// It is the expected value in the next compare-and-set.
         var known: [UInt32]
     }
 

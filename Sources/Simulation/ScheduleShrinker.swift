@@ -1,9 +1,10 @@
 import Linearizability
 
-/// Shrinks a failing fault schedule by removing the faults that are not needed to violate the same invariant.
+/// A shrinker that minimises a failing fault schedule by removing the faults that are not needed to violate the same
+/// invariant.
 ///
-/// The configuration generated from the seed stays the same, but removing a fault changes the random choices after it.
-/// Each smaller schedule is therefore run to see whether it still fails.
+/// The configuration generated from the seed stays the same, but removing a fault changes all later random choices.
+/// Each smaller schedule is therefore rerun to check that it still fails.
 package struct ScheduleShrinker {
     /// The maximum number of runs.
     package var runLimit = 300

@@ -8,7 +8,9 @@ import Synchronization
 /// survives or is lost independently. Durable bytes may be corrupted. After a failed sync, the data stays readable
 /// until the power is lost, but no later sync writes it, because Linux marks its pages as clean.
 package final class SimulatedDisk: Disk {
-    /// The size of a sector, which is the unit in which writes survive a power loss.
+    /// The sector size.
+    ///
+    /// Each sector of an unsynced write independently survives a power loss or is lost.
     package static let sectorBytes = 512
 
     fileprivate struct File {
@@ -83,13 +85,13 @@ package final class SimulatedDisk: Disk {
         var changedNames: Set<String> = []
         var failure: EnvironmentError?
 
-        /// The number of calls until the power fails, or nil if it does not.
+        /// The number of calls remaining before a power failure, or nil if none is scheduled.
         var callsLeft: Int?
 
-        /// The number of reads after which all reads fail, or nil if none fails.
+        /// The number of reads remaining before all reads fail, or nil if no failure is scheduled.
         var readsLeft: Int?
 
-        /// The number of file syncs after which a single sync fails, or nil if none fails.
+        /// The number of file syncs remaining before one sync fails, or nil if no failure is scheduled.
         var syncsLeft: Int?
         static let directory = -1
 
@@ -110,13 +112,13 @@ package final class SimulatedDisk: Disk {
 
     package init() {}
 
-    /// The error that every call throws, until it is reset to nil.
+    /// An injected error that every disk operation throws until this property is reset to nil.
     package var failure: EnvironmentError? {
         get { self.state.withLock { $0.failure } }
         set { self.state.withLock { $0.failure = newValue } }
     }
 
-    /// Makes the power fail after `count` more calls, in the middle of the next operation.
+    /// Schedules a power failure that interrupts the disk operation following the next `count` calls.
     package func failPower(afterCalls count: Int) { self.state.withLock { $0.callsLeft = count } }
 
     /// Makes all reads fail after `count` more reads.

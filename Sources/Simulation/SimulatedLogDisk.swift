@@ -31,7 +31,7 @@ package struct SimulatedLogDisk {
     /// The log store, or nil while no process is running.
     private var store: RaftLogStore?
 
-    /// Whether a fault has modified the disk since the last recovery.
+    /// Whether a fault has corrupted the disk since the last recovery.
     private var isTouched = false
     private static let directory = "raft"
     private static let damageAttempts = 32
@@ -50,14 +50,14 @@ package struct SimulatedLogDisk {
     /// Whether reads are failing or about to fail.
     package private(set) var isUnreadable = false
 
-    /// The number of crashes that kept part of the writes in progress.
+    /// The number of crashes in which some of the in-progress writes survived.
     package private(set) var partialCount = 0
 
     package private(set) var failedSyncCount = 0
 
     /// Creates the disk of a replica.
     ///
-    /// `membership` is set if the replica founds a new group.
+    /// `membership` is set if the replica bootstraps a new group.
     package init(
         founding membership: Membership?,
         segmentBytes: Int,
@@ -88,9 +88,9 @@ package struct SimulatedLogDisk {
         }
     }
 
-    /// Runs an operation that reads.
+    /// Runs a storage operation that reads from the disk.
     ///
-    /// If a read fails, it returns nil and drops the store, whose state is then unknown.
+    /// If a read fails, this method returns nil and discards the log store, because its state is then unknown.
     private mutating func performReading<Result>(_ body: () throws -> Result) -> Result? {
         do {
             return try body()
@@ -227,9 +227,11 @@ package struct SimulatedLogDisk {
         self.disk.failReads(after: count)
     }
 
-    /// Flips a bit of the log, which goes unnoticed until it is read.
+    /// Flips a bit in the log.
     ///
-    /// Returns whether there was a bit to flip.
+    /// The corruption is not detected until the log is read.
+    ///
+    /// Returns false if there was no data to corrupt.
     package mutating func damageLog(_ random: inout SplitMix64) -> Bool {
         // Corruption of the newest batch can be distinguished from a torn write only if the batch is marked as
         // complete.
@@ -272,9 +274,9 @@ package struct SimulatedLogDisk {
 
     // MARK: Reading
 
-    /// Returns the state that a starting process recovers, or nil if the disk is unreadable.
+    /// Recovers the state that a process reads at startup, or returns nil if the disk is unreadable.
     ///
-    /// Everything that survived is durable from now on.
+    /// All recovered data is treated as durable from then on.
     package mutating func recover() -> RecoveredState? {
         let (disk, configuration) = (self.disk, self.configuration)
         let found = self.performReading {
@@ -307,7 +309,7 @@ package struct SimulatedLogDisk {
         try? self.store?.snapshot?.read(at: offset, count: count)
     }
 
-    /// Whether the disk has corruption, detected or not.
+    /// Whether the disk is corrupted, regardless of whether the corruption has been detected.
     package var isDamaged: Bool {
         self.isTouched || self.hardState.repairFloor != nil
     }

@@ -9,9 +9,9 @@ package struct SimulatedNetwork {
         package var delayMinimum: Int64 = 100
         package var delayMaximum: Int64 = 2_000
 
-        /// The percentage of packets that take up to `tailMaximum`.
+        /// The percentage of packets that are delayed by up to `tailMaximum`.
         ///
-        /// That can exceed an election timeout, so a message from one term can arrive in another.
+        /// This delay can exceed an election timeout, so a message sent in one term can arrive in a later term.
         package var tailPercent = 0
         package var tailMaximum: Int64 = 0
         package var lossPercent = 0
@@ -41,7 +41,9 @@ package struct SimulatedNetwork {
     /// Whether each directed link is cut, indexed by sender and receiver.
     private var cuts: [Bool]
 
-    /// The time until which each link holds back its packets, which then arrive in a burst.
+    /// The time until which each link buffers its packets.
+    ///
+    /// They are then delivered in a burst.
     private var cloggedUntil: [Int64]
     package private(set) var lostCount = 0
     package private(set) var duplicatedCount = 0
@@ -56,7 +58,7 @@ package struct SimulatedNetwork {
 
     /// Returns the arrival times of a packet sent now.
     ///
-    /// It may arrive never, once or twice.
+    /// The packet may be lost, delivered once, or duplicated.
     package mutating func arrivals(from sender: Int, to receiver: Int, now: Int64) -> (first: Int64?, second: Int64?) {
         let link = sender * self.nodeCount + receiver
         let isLost =
@@ -96,7 +98,7 @@ package struct SimulatedNetwork {
         self.cloggedUntil[sender * self.nodeCount + receiver] = time
     }
 
-    /// Cuts every link for which `isCut` holds, and restores all others.
+    /// Cuts every link for which `isCut` returns true, and restores all other links.
     package mutating func partition(_ isCut: (_ sender: Int, _ receiver: Int) -> Bool) {
         for sender in 0..<self.nodeCount {
             for receiver in 0..<self.nodeCount {

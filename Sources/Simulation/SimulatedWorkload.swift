@@ -1,8 +1,8 @@
 package import CoreTypes
 
-/// A client request to a simulated group.
+/// A client request to a simulated Raft group.
 package enum SimulatedRequest: Hashable, Sendable {
-    /// A read that sees everything committed before it.
+    /// A linearizable read, which observes all previously committed writes.
     case read([UInt8])
     /// A read of the receiving node's local state, which may be stale.
     case inspect([UInt8])
@@ -37,7 +37,7 @@ package protocol SimulatedMachine: Sendable {
     /// - Returns: A command for the log, if any. Its result is passed to ``ended(_:)``.
     mutating func tick(isLeader: Bool, now: Int64) -> [UInt8]?
 
-    /// Supplies the wall clocks of the voters before a tick, keyed by node.
+    /// Provides the voters' wall-clock readings, keyed by node, before a tick.
     ///
     /// A voter that is down has no entry.
     mutating func read(clocks: [UInt32: Int64], of voters: [UInt32], on node: UInt32)
@@ -52,11 +52,9 @@ extension SimulatedMachine {
     package mutating func ended(_ reply: [UInt8]?) {}
 }
 
-/// The clients of a simulated group.
+/// A workload that generates client requests for a simulated Raft group and checks the responses.
 ///
-/// It generates their requests and checks the responses.
-///
-/// A client runs one operation at a time, which consists of one or more requests.
+/// Each client runs one operation at a time. An operation consists of one or more requests.
 package protocol SimulatedWorkload: Sendable {
     func makeMachine() -> any SimulatedMachine
 
@@ -73,9 +71,9 @@ package protocol SimulatedWorkload: Sendable {
     /// The operation may have taken effect, or may still do so.
     mutating func giveUp(_ client: Int, at now: Int64)
 
-    /// Checks all responses.
+    /// Checks the consistency of all responses that the clients received.
     ///
-    /// `machine` has applied everything that was committed.
+    /// `machine` must have applied all committed entries.
     func verdict(_ machine: any SimulatedMachine) -> WorkloadVerdict
 
     /// The counts of rare events.
@@ -88,7 +86,7 @@ package protocol SimulatedWorkload: Sendable {
 package enum WorkloadVerdict: Hashable, Sendable {
     case right
     case wrong(String)
-    /// The search for a valid order was abandoned.
+    /// The check was inconclusive, because the search for a valid operation order was abandoned.
     case unknown
 }
 
@@ -96,7 +94,7 @@ package enum WorkloadVerdict: Hashable, Sendable {
 package struct SimulatedService: Sendable {
     package let name: String
 
-    /// The names of the bugs that can be planted in the service.
+    /// The names of the bugs that can be deliberately injected into the service.
     ///
     /// They are distinct from the names of Raft bugs.
     package let bugs: [String]
@@ -112,7 +110,7 @@ package struct SimulatedService: Sendable {
         self.makeWorkload = makeWorkload
     }
 
-    /// The service of registers that support read, write and compare-and-set.
+    /// A service that provides registers with read, write and compare-and-set operations.
     package static let registers = SimulatedService(name: "registers", bugs: []) { swarm, _ in
         RegisterWorkload(swarm)
     }

@@ -14,7 +14,8 @@ package struct Swarm: Sendable {
     package var spareCount = 0
     package var raft = RaftConfiguration()
 
-    /// The extra time in milliseconds that replicas wait for members that are still connected.
+    /// The additional grace period in milliseconds that a replica allows for a silent member whose connection is still
+    /// open.
     package var silenceGrace: Int64 = 0
     package var network = SimulatedNetwork.Configuration()
     package var syncTimeMaximum: Int64 = 2_000
@@ -23,7 +24,7 @@ package struct Swarm: Sendable {
     /// The size of a log segment.
     package var segmentBytes = 1 << 20
 
-    /// The number of zero bytes by which a segment is extended at a time.
+    /// The preallocation size: the number of zero bytes by which a log segment is extended at a time.
     package var preparedBytes = 0
 
     /// The maximum percentage by which a node's clock runs fast or slow.
@@ -42,9 +43,9 @@ package struct Swarm: Sendable {
     /// The average interval between membership changes, or nil for no changes.
     package var membershipInterval: Int64?
 
-    /// The number of voters that membership changes tend towards.
+    /// The target number of voters for membership changes.
     ///
-    /// Some group sizes are more fragile than others.
+    /// Some group sizes are more likely to expose bugs than others.
     package var voterGoal = 3
     package var transferInterval: Int64?
 
@@ -54,9 +55,9 @@ package struct Swarm: Sendable {
     /// Whether every change adds or removes a single voter.
     package var changesOneVoter = false
 
-    /// Whether each leader is partitioned into its own group soon after its election, until the next leader is.
+    /// Whether each leader is partitioned away soon after its election, until the next leader is partitioned in turn.
     ///
-    /// The unfinished work of several leaders then meets again in any order.
+    /// This makes the uncommitted entries of several leaders conflict in arbitrary order.
     package var contestsLeaders = false
 
     /// Whether removed nodes have their logs deleted.
@@ -64,15 +65,15 @@ package struct Swarm: Sendable {
     /// They may be added again.
     package var erasesRemoved = false
 
-    /// The time at which healing starts, in milliseconds.
+    /// The time in milliseconds at which fault injection ends and the recovery phase starts.
     package var safetyTime = 6_000
 
-    /// The time in milliseconds until which timed faults are injected.
+    /// The time in milliseconds after which no more timed faults are injected.
     ///
-    /// The network is not healed at that time.
+    /// Existing network partitions are not healed at that time.
     package var faultTime = 6_000
 
-    /// Whether only a quorum is running after healing, provided that the other nodes are not needed.
+    /// Whether to run only a quorum of nodes in the recovery phase, provided that the other nodes are not needed.
     package var healsOnlyQuorum = false
 
     /// Whether the link between the leader and one other voter is cut once the group has recovered.
@@ -108,7 +109,7 @@ package struct Swarm: Sendable {
         self.raft.plantedBugs = plantedBugs
     }
 
-    /// Regenerates the parameters that make the entries or memberships of several leaders compete.
+    /// Regenerates parameters so that the log entries or membership changes of several leaders are likely to conflict.
     private mutating func drawContest(_ random: inout SplitMix64) {
         self.contestsLeaders = true
         self.faultTime = random.pick([0, 0, self.safetyTime])
@@ -183,8 +184,9 @@ package struct Swarm: Sendable {
         self.changesOneVoter = random.chance(percent: 30)
     }
 
-    /// An upper bound on how long anything stays in flight, such as a packet on a link with the longest clog, or two
-    /// syncs of a slow disk.
+    /// An upper bound on how long any message or write can remain in flight.
+    ///
+    /// It covers, for example, a packet on a maximally congested link, or two syncs on a slow disk.
     var settlingTime: Int64 {
         let factor = self.network.slowNode == nil ? 1 : SimulatedNetwork.slowFactor
         return 2_000_000 + 10 * self.syncTimeMaximum + factor * max(self.network.delayMaximum, self.slowestPacket)
@@ -211,7 +213,9 @@ extension FaultSchedule {
         case damageLog, damageSnapshot, jumpClock
     }
 
-    /// Generates the faults for a swarm from a seed, which determines their kinds, frequency and targets.
+    /// Generates a fault schedule for the given configuration.
+    ///
+    /// The seed determines the kinds, frequency and targets of the faults.
     package init(
         drawnFrom seed: UInt64,
         for swarm: Swarm,
@@ -229,8 +233,8 @@ extension FaultSchedule {
             .map(\.element)
     }
 
-    /// Adds faults that keep replacing the leader, because histories diverge through the unfinished work of several
-    /// leaders.
+    /// Adds faults that force frequent leader changes, because logs diverge when several leaders leave uncommitted
+    /// entries.
     private mutating func addLeaderChurn(_ swarm: Swarm, _ random: inout SplitMix64) {
         guard let interval = random.pick([nil, nil, 250, 400, 700]) else { return }
         let isCrashing = random.chance(percent: 60)
@@ -250,7 +254,7 @@ extension FaultSchedule {
         }
     }
 
-    /// Adds faults that hit new leaders while their first entries are in flight.
+    /// Adds faults that target newly elected leaders while their first entries are in flight.
     private mutating func addStrikes(_ swarm: Swarm, _ random: inout SplitMix64) {
         guard swarm.contestsLeaders || random.chance(percent: 50) else { return }
         let durationLimit = random.pick([100, 500, 1_500])

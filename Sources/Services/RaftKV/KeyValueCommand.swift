@@ -30,15 +30,15 @@ package struct KeyValueCommand: Hashable, Sendable {
     package var value: [UInt8]?
     package var condition: Condition
 
-    /// The idempotency key, which makes a request take effect once even if it is delivered twice.
+    /// The idempotency key, which ensures that the request takes effect only once even if it is delivered twice.
     package var request: IdempotencyKey?
 
-    /// The fingerprint with which the store rejects a different request that uses the same idempotency key.
+    /// The request's fingerprint, which lets the store reject a different request that reuses the idempotency key.
     ///
     /// It is encoded only if ``request`` is set.
     package var fingerprint: RequestFingerprint?
 
-    /// The version of the service that reads commands with a fingerprint.
+    /// The first service version that can decode commands with a fingerprint.
     package static let fingerprintVersion = 2
 
     package init(key: [UInt8], value: [UInt8]?, condition: Condition = .none, request: IdempotencyKey? = nil) {
@@ -152,7 +152,7 @@ package enum KeyValueOutcome: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// The encoding for a command that created its key.
+    /// The encoded outcome of a command that created a new key.
     ///
     /// It has one extra byte, which older nodes ignore.
     var encodedOfNewKey: [UInt8] { self.encoded + [1] }

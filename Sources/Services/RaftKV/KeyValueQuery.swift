@@ -4,9 +4,9 @@ import WireFormat
 package enum KeyValueQuery: Hashable, Sendable {
     case value(of: [UInt8])
 
-    /// Requests the items after the given key, or the first items if it is nil.
+    /// Requests the items after the given key, or the first page if the key is nil.
     ///
-    /// A page holds as many items as ``pageBytes`` allows, and at least one.
+    /// A page contains as many items as ``pageBytes`` allows, and at least one.
     case items(after: [UInt8]?)
 
     /// The maximum size of the keys and values in a page, excluding its last item.
@@ -37,7 +37,7 @@ package enum KeyValueQuery: Hashable, Sendable {
     }
 }
 
-/// A page of items of a ``KeyValueStore``, in an order that is internal to the store.
+/// A page of items from a ``KeyValueStore``, in the store's internal order.
 package struct KeyValuePage: Hashable, Sendable {
     package struct Entry: Hashable, Sendable {
         package let key: [UInt8]

@@ -24,7 +24,7 @@ package struct KeyValueStore: StateMachine {
     /// A write that would exceed it is refused.
     package static let storeBytesLimit = 8 << 30
 
-    /// The maximum number of outcomes that are kept for retried requests.
+    /// The maximum number of outcomes that are retained to deduplicate retried requests.
     package static let rememberedLimit = 16_384
 
     /// The number of shards.
@@ -115,9 +115,9 @@ package struct KeyValueStore: StateMachine {
         return writer.bytes
     }
 
-    /// Returns the page after a key.
+    /// Returns the page of items that follows the given key.
     ///
-    /// Items are ordered by shard and then by key, so a page does not sort the whole store.
+    /// Items are ordered by shard and then by key, so building a page does not require sorting the whole store.
     private func page(after last: [UInt8]?) -> KeyValuePage {
         var page = KeyValuePage()
         var byteCount = 0

@@ -1,7 +1,7 @@
 internal import ClusterCore
 internal import WireFormat
 
-/// The outcomes of the newest requests that may be retried.
+/// The outcomes of recent requests, retained so that retries are not executed again.
 struct RememberedOutcomes: Sendable {
     private struct Entry {
         let outcome: KeyValueOutcome
@@ -10,7 +10,7 @@ struct RememberedOutcomes: Sendable {
 
     private var entries: [IdempotencyKey: Entry] = [:]
 
-    /// The request that used the key of each fingerprint.
+    /// A map from each fingerprint's idempotency key to the request that used that key.
     private var owners: [IdempotencyKey: IdempotencyKey] = [:]
 
     /// The requests in order of arrival.
@@ -24,7 +24,7 @@ struct RememberedOutcomes: Sendable {
     /// Earlier releases cannot read a snapshot with fingerprints.
     var hasFingerprints: Bool { !self.owners.isEmpty }
 
-    /// Returns the outcome of a request that must not be executed again, or nil if the request is new.
+    /// Returns the stored outcome of a duplicate request, or nil if the request is new.
     subscript(request: IdempotencyKey, fingerprint: RequestFingerprint? = nil) -> KeyValueOutcome? {
         guard let fingerprint, let entry = self.owners[fingerprint.key].flatMap({ self.entries[$0] }) else {
             return self.entries[request]?.outcome

@@ -1,7 +1,9 @@
 package import ClusterCore
 internal import WireFormat
 
-/// The idempotency key of an HTTP request, with a digest of the content that a retry must repeat.
+/// An HTTP request's idempotency key and a digest of its content.
+///
+/// A retry must have the same digest.
 package struct RequestFingerprint: Hashable, Sendable {
     let key: IdempotencyKey
     let digest: [UInt8]

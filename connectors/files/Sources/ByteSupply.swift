@@ -1,6 +1,6 @@
 internal import ConnectorKit
 
-/// A sequential reader of the bytes of one resource.
+/// A sequential reader of the bytes of a file or other input.
 protocol ByteSupply: ~Copyable {
     /// The position of the next byte in the (decompressed) resource.
     var position: Int64 { get }
@@ -26,7 +26,9 @@ extension ByteSupply where Self: ~Copyable {
         return unsafe Array(buffer[..<filled])
     }
 
-    /// Reads up to a position that is at most ``ZeroHole/minimum`` bytes ahead, and counts the zeros directly before it.
+    /// Reads up to the given position and returns the number of zero bytes immediately before it.
+    ///
+    /// The position must be at most ``ZeroHole/minimum`` bytes ahead.
     mutating func countZeros(before position: Int64) throws(ConnectorError) -> Int {
         guard self.position < position else { return 0 }
         return try self.read(count: Int(position - self.position)).reversed().prefix { $0 == 0 }.count

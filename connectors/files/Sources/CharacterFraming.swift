@@ -1,4 +1,6 @@
-/// The rules for character lengths in an encoding, so that a character that cannot be converted is skipped as a whole.
+/// The rules that determine the byte length of a character in an encoding.
+///
+/// They allow a character that cannot be converted to be skipped as a whole.
 enum CharacterFraming {
     case singleByte
     case shiftJIS
@@ -9,7 +11,7 @@ enum CharacterFraming {
     case eucTW
     case iso2022
 
-    /// Creates the framing of an encoding from its name in the C library.
+    /// Selects the rules for an encoding, given its C library name.
     init(_ name: String) {
         self =
             switch name {
@@ -23,7 +25,7 @@ enum CharacterFraming {
             }
     }
 
-    /// The length of the longest character.
+    /// The maximum length of a character in bytes.
     static let lengthLimit = 4
 
     /// Returns the length of the invalid character at the start of `bytes`, which must not be empty.

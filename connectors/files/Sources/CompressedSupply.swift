@@ -9,7 +9,7 @@ struct CompressedSupply: ByteSupply, ~Copyable {
 
     private let file: OpenFile
 
-    /// The status of the file when it was opened, or nil for a pipe, which has no status to compare.
+    /// The file's metadata at the time it was opened, or nil for a pipe, which is not checked for changes.
     private let status: FileStatus?
     private var decompressor: StreamDecompressor
     private let input: UnsafeMutableRawBufferPointer

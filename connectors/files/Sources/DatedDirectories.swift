@@ -21,8 +21,9 @@ enum DatedDirectories: String, CaseIterable, Sendable {
         return remainder < 0 ? quotient - 1 : quotient
     }
 
-    /// Returns the name of a directory, which is its start time without the constant suffix: `:00:00Z`, and also the
-    /// hour for daily directories.
+    /// Returns the name of the directory with the given number.
+    ///
+    /// The name is the directory's start timestamp, truncated to the hour or the day.
     func name(_ number: Int64) -> String {
         String(Timestamp.text(number * self.size).dropLast(self == .hourly ? 7 : 10))
     }
@@ -40,10 +41,11 @@ extension OutputDirectory {
     /// subdirectories.
     private static let separator: Character = "@"
 
-    /// Returns the name in a run's staging directory of a part that belongs in `directory`.
+    /// Returns the staging file name of a part file whose destination is `directory`.
     static func stagedName(_ name: String, in directory: String) -> String { "\(directory)\(Self.separator)\(name)" }
 
-    /// Returns the destination of a part from its staged name, or nil if the name is not that of a part.
+    /// Returns the destination of a part file from its staging file name, or nil if the name does not denote a part
+    /// file.
     static func place(of stagedName: String) -> (directory: String?, name: String)? {
         let fields = stagedName.split(separator: Self.separator, omittingEmptySubsequences: false).map(String.init)
         guard let name = fields.last, Self.isOutput(name), fields.count <= 2 else { return nil }
@@ -81,9 +83,9 @@ extension OutputDirectory {
     }
 }
 
-/// Writes the part files of one subtask.
+/// A stream writer that writes one subtask's part files into dated directories.
 ///
-/// In each epoch it writes one or more parts for every directory that receives records.
+/// In each epoch it writes one or more part files for every directory that receives records.
 final class DatedStreamWriter: StreamWriter {
     private struct Draft {
         let path: String
@@ -103,9 +105,9 @@ final class DatedStreamWriter: StreamWriter {
     private var draftCount = 0
     private var useCount = 0
 
-    /// The maximum number of open parts.
+    /// The maximum number of open part files.
     ///
-    /// At the limit, the least recently used part is finished.
+    /// At the limit, the least recently used file is closed.
     private static let openLimit = 64
 
     init(root: String, stageName: String, subtask: Int, options: PathSinkOptions, directories: DatedDirectories) {

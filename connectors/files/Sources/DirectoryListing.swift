@@ -1,12 +1,12 @@
 private import Glibc
 internal import PathCalls
 
-/// The names in one directory.
+/// The entry names in a directory.
 struct DirectoryListing {
     /// The sorted names, excluding `.` and `..`.
     let names: [String]
 
-    /// The names that are not valid UTF-8, which a program cannot express.
+    /// The names that are not valid UTF-8 and therefore cannot be specified in a program.
     ///
     /// Invalid bytes are shown as the replacement character.
     let nonUTF8Names: Set<String>

@@ -1,14 +1,14 @@
 internal import ConnectorKit
 
-/// Samples files for invalid UTF-8, so that a wrong encoding is reported before it garbles the results.
+/// A check that samples files for invalid UTF-8, so that a wrong encoding is reported before it garbles the results.
 ///
-/// Only a few ranges are checked. Normal reading does not validate bytes, so it has no overhead.
+/// Only a few ranges are checked. Normal reads do not validate bytes and therefore incur no overhead.
 enum EncodingSample {
     /// The maximum number of files to sample, and the size of each sample.
     private static let fileLimit = 32
     private static let sampleBytes = 64 * 1_024
 
-    /// The number of samples of a large file, evenly spaced from its start.
+    /// The number of evenly spaced samples taken from a large file.
     private static let sampleCount: Int64 = 4
 
     struct Finding: Equatable {

@@ -5,16 +5,16 @@ internal import ConnectorKit
 ///
 /// The file name is generally ignored, except for truncated files.
 enum FileContent {
-    /// Bytes in which each line ends with a newline byte.
+    /// Uncompressed text that needs no conversion and whose lines end with a newline byte.
     case plain
     case compressed(CompressionFormat)
-    /// Text that must be converted.
+    /// Text that must be converted to UTF-8.
     case encoded(TextEncoding)
     case foreign(ForeignFormat)
 
     /// The number of leading bytes needed to detect a format.
     ///
-    /// The signature of a tar archive follows the name of its first file.
+    /// It is this large because a tar archive's signature comes after the name of its first file.
     static let headLength = 512
 
     /// Detects the kind of content.
@@ -54,9 +54,9 @@ enum FileContent {
 }
 
 extension FileContent {
-    /// Returns whether the head is plain ASCII and cannot be the signature of a format.
+    /// Returns whether the first bytes of a file are plain ASCII and cannot be a format signature.
     ///
-    /// This fast path covers most files, of which there may be very many.
+    /// This fast path covers most files, which matters for sources with many files.
     private static func isSurelyText(_ head: UnsafeRawBufferPointer) -> Bool {
         // A shorter head may be the remainder of a compressed file.
         guard head.count > 3 else { return false }

@@ -1,11 +1,11 @@
 internal import ConnectorKit
 
-/// Finds the files that match patterns.
+/// A search for the files that match a list of glob patterns.
 ///
 /// A directory that a pattern names literally expands to its files and, unless `isRecursive` is false, to those of its
-/// subdirectories. Hidden names and names that start with `_` are skipped. A directory that only a wildcard matches is
-/// skipped unless `isRecursive` is true. Symbolic links to files are followed. Links to directories are followed only
-/// if a pattern names them, so that a cycle of links terminates.
+/// subdirectories. Hidden names and names that start with `_` are skipped. A directory that is matched only by a
+/// wildcard is skipped unless `isRecursive` is true. Symbolic links to files are followed. Links to directories are
+/// followed only if a pattern names them, so that a cycle of links cannot cause an infinite loop.
 ///
 /// Files are deduplicated by identity. A file that is found under several names, through symbolic links, indirect paths
 /// or overlapping patterns, is read once, under the first name found. Hard links are treated as separate files.
@@ -33,7 +33,9 @@ struct FileFinder {
     /// Whether files may appear and disappear during the search.
     private var isFollowing = false
 
-    /// Whether a pipe that is named without wildcards is listed; otherwise it is an error.
+    /// Whether a pattern without wildcards may refer to a pipe.
+    ///
+    /// If false, such a pattern is an error.
     private var readsPipes = false
     private var files: [File] = []
     private var names: [FileIdentity: String] = [:]
@@ -54,7 +56,7 @@ struct FileFinder {
         self.isRecursive = isRecursive
     }
 
-    /// Returns the files of all patterns, sorted by path and without duplicates.
+    /// Returns the files that match the given patterns, sorted by path and without duplicates.
     ///
     /// Throws if a pattern matches nothing or a path cannot be read.
     static func files(of patterns: [String], isRecursive: Bool?) throws(ConnectorError) -> [File] {
@@ -85,7 +87,7 @@ struct FileFinder {
         return (unique, finder.remarks + IncompleteOutput.warnings(about: unique.lazy.map(\.path)))
     }
 
-    /// Returns the reason why a pattern matches no file, or nil if every pattern matches one.
+    /// Returns an explanation if any pattern matches no files, or nil if all patterns match.
     ///
     /// The search stops at each pattern's first file.
     static func missing(_ patterns: [String], isRecursive: Bool?) throws(ConnectorError) -> String? {
@@ -137,9 +139,9 @@ struct FileFinder {
         self.warnAboutSkippedDirectories(text)
     }
 
-    /// Finds the files of one pattern.
+    /// Finds the files that match one pattern.
     ///
-    /// Returns the reason if there are none, or nil otherwise.
+    /// Returns an explanation if no files match, or nil otherwise.
     private mutating func search(for text: String) throws(ConnectorError) -> String? {
         self.foundCount = 0
         self.skippedDirectories = []
@@ -226,7 +228,7 @@ struct FileFinder {
         }
     }
 
-    /// Throws an error that explains why an existing file cannot be read.
+    /// Throws a descriptive error if the file exists but cannot be read.
     static func checkReadable(_ path: String) throws(ConnectorError) {
         do {
             try FileStatus.checkReadable(path)

@@ -8,13 +8,15 @@ public struct FilesSource: Source {
     /// Whether directories are read recursively, or nil if the program does not specify it.
     let isRecursive: Bool?
 
-    /// The character encoding, or nil if the program does not specify one.
+    /// The character encoding, or nil if the program does not specify it.
     var encoding: TextEncoding?
 
-    /// Whether records receive fields from directory names such as `day=2024-03-05/`.
+    /// Whether fields are added to records from Hive-style directory names such as `day=2024-03-05/`.
     var readsFolders = false
 
-    /// Whether paths may name pipes, and how a stream finds the ends of records in one.
+    /// Whether paths may refer to pipes.
+    ///
+    /// `ends` determines how a stream finds record boundaries in a pipe.
     var readsPipes = false
     var ends = RecordEnds.lines
 
@@ -105,7 +107,7 @@ public struct FilesSource: Source {
     }
 }
 
-/// A reader for a split in which no line starts.
+/// A reader that returns no records, for a split that does not contain the start of any line.
 final class EmptyReader: SourceReader {
     private var uncounted: Int64
 

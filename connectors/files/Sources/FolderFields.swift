@@ -5,9 +5,9 @@ enum FolderFields {
     /// The placeholder for a missing value.
     private static let nothing = "__HIVE_DEFAULT_PARTITION__"
 
-    /// Returns the fields of a file, outermost first.
+    /// Returns the fields encoded in a file's path, outermost directory first.
     ///
-    /// If several have the same name, the innermost is used.
+    /// If several fields have the same name, the innermost is used.
     static func place(of path: String) -> SplitPlace {
         var fields: [SplitPlace.Field] = []
         for folder in path.utf8.split(separator: UInt8(ascii: "/")).dropLast() {

@@ -53,9 +53,9 @@ enum ForeignFormat: CaseIterable {
 
     private static func has(_ bytes: [UInt8], in head: [UInt8]) -> Bool { head.starts(with: bytes) }
 
-    /// Returns whether the head contains a byte that never occurs in text.
+    /// Returns whether the first bytes of a file include a control byte that never occurs in text.
     ///
-    /// A signature of letters alone could also be the start of a text file.
+    /// This check is needed because a purely alphabetic signature could also be the start of a text file.
     private static func hasControlByte(_ head: [UInt8]) -> Bool {
         head.contains { $0 < 0x09 }
     }
@@ -123,9 +123,9 @@ enum ForeignFormat: CaseIterable {
         }
     }
 
-    /// Returns the error that explains why a file cannot be read.
+    /// Returns an error that explains why the file cannot be read.
     ///
-    /// `compression` is the format that it is compressed with, if any.
+    /// `compression` is the file's compression format, if any.
     func error(_ path: String, in compression: String?) -> ConnectorError {
         let packed = compression.map { " (within \($0))" } ?? ""
         let name = "'" + path.split(separator: "'", omittingEmptySubsequences: false).joined(separator: #"'\''"#) + "'"

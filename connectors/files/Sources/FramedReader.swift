@@ -1,7 +1,7 @@
 internal import ConnectorKit
 private import Glibc
 
-/// Divides the bytes of one split into blocks according to the framing.
+/// A reader that divides the bytes of one split into blocks, according to the source's record framing.
 @safe
 final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
     private var supply: Supply
@@ -18,22 +18,23 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
     /// Whether the next bytes are the rest of a line that was delivered as oversized.
     private var isInOversizedLine = false
 
-    /// Whether the last block had a hole.
+    /// Whether the last block contained a hole (a long run of zero bytes).
     ///
-    /// Each hole ends a block, so reading far ahead would only fill the carry.
+    /// Each hole ends a block, so reading far ahead would only move more bytes into `carry`.
     private var isNearHole = false
     private static var nearHoleBytes: Int { 4 << 10 }
 
-    /// The maximum capacity of `carry` that is kept between blocks.
+    /// The maximum capacity that `carry` retains between blocks.
     ///
-    /// Extra memory needed for a long line is released.
+    /// Any extra memory allocated for a long line is released.
     private static var keptCarryBytes: Int { 1 << 20 }
 
     private var blanker: HoleBlanker
 
     /// Creates a reader.
     ///
-    /// The supply must be positioned at the first byte to deliver, directly after `precedingZeros` zeros.
+    /// `supply` must be positioned at the first byte to deliver. `precedingZeros` is the number of zero bytes
+    /// immediately before that byte.
     init(_ supply: consuming Supply, path: String, framing: Framing, end: Int64, precedingZeros: Int = 0) {
         self.blanker = HoleBlanker(precedingZeros: precedingZeros)
         self.supply = supply
@@ -153,7 +154,9 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
         return unsafe ZeroHole.first(in: block.base, from: from, to: to)
     }
 
-    /// Removes the hole at the start of a block, reading to its end, and returns the number of bytes that remain.
+    /// Skips the run of zero bytes at the start of a block, reading more input if necessary.
+    ///
+    /// Returns the number of bytes that remain in the block.
     private func skipHole(in block: SourceBlock, filled: Int) throws(ConnectorError) -> Int {
         var filled = filled
         var usableBytes = filled
@@ -179,7 +182,7 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
         self.saveCarry(of: block, max(filled - ZeroHole.minimum, 1)..<filled)
     }
 
-    /// Reads past the newline or up to the hole that ends an oversized line.
+    /// Skips the rest of an oversized line, up to and including its newline, or up to the next run of zero bytes.
     private func skipRestOfLine(using block: SourceBlock) throws(ConnectorError) {
         self.isInOversizedLine = false
         block.grow(to: 2 * ZeroHole.minimum, preserving: 0)
@@ -198,7 +201,7 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
         }
     }
 
-    /// The UTF-8 byte order mark, which some programs write and which is not part of the first line.
+    /// The UTF-8 byte order mark, which is not treated as part of the first line.
     private static var mark: [UInt8] { [0xEF, 0xBB, 0xBF] }
 
     /// Removes a byte order mark at the beginning of a resource.
@@ -222,7 +225,8 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
         return Int(min(Int64(usableBytes), max(self.end - position, 0) + overhang))
     }
 
-    /// Returns how many of the first `to` bytes form complete lines of the split, or nil if no line is complete.
+    /// Returns the length of the complete lines in the first `to` bytes that belong to this split, or nil if no line is
+    /// complete.
     private func cut(_ block: SourceBlock, start: Int64, from: Int, to: Int, isAtEnd: Bool) -> Int? {
         let memory = unsafe UnsafeRawPointer(block.base)
         if start + Int64(to) >= self.end {

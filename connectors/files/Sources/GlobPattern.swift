@@ -1,4 +1,4 @@
-/// A path with wildcards, split at its slashes.
+/// A path with wildcards, split into components.
 ///
 /// | pattern  | matches                                                                    |
 /// | -------- | -------------------------------------------------------------------------- |
@@ -8,9 +8,8 @@
 /// | `**`     | zero or more directories, if it is a whole component                       |
 /// | `\x`     | the literal character x                                                    |
 ///
-/// A wildcard at the start of a name matches neither `.` nor `_`, which excludes hidden files and the marker files of
-/// jobs
-/// (`_SUCCESS`). To match such a name, start the pattern with that character.
+/// A wildcard at the start of a name matches neither `.` nor `_`, which excludes hidden files and job marker files
+/// such as `_SUCCESS`. To match such a name, start the pattern with that character.
 struct GlobPattern: Hashable, Sendable {
     enum Component: Hashable, Sendable {
         case literal(String)
@@ -99,7 +98,9 @@ struct GlobPattern: Hashable, Sendable {
 }
 
 extension GlobPattern {
-    /// Returns whether a name is hidden, so that only a pattern with its literal first character matches it.
+    /// Returns whether a name is hidden, that is, starts with `.` or `_`.
+    ///
+    /// A pattern matches a hidden name only if it starts with the same literal character.
     static func isHidden(_ name: String) -> Bool {
         name.hasPrefix(".") || name.hasPrefix("_")
     }

@@ -1,8 +1,8 @@
 private import Glibc
 
-/// Replaces the holes in consecutive blocks with newlines, which CSV and JSON ignore.
+/// A filter that overwrites holes (long runs of zero bytes) with newlines, which CSV and JSON parsers ignore.
 ///
-/// Positions stay valid, and the result does not depend on the boundaries of blocks or splits.
+/// Byte offsets are preserved, and the result does not depend on block or split boundaries.
 struct HoleBlanker {
     /// The number of zeros directly before the next block.
     private var precedingZeros: Int64
@@ -11,9 +11,9 @@ struct HoleBlanker {
         self.precedingZeros = Int64(precedingZeros)
     }
 
-    /// Replaces the holes in one block.
+    /// Overwrites the holes in one block with newlines.
     ///
-    /// `followingZeros` is the number of zeros directly after it, counted up to ``ZeroHole/minimum``.
+    /// `followingZeros` is the number of zero bytes immediately after the block, capped at ``ZeroHole/minimum``.
     mutating func blank(_ memory: UnsafeMutableRawPointer, count: Int, at position: Int64, followingZeros: Int) {
         let leading = unsafe ZeroHole.end(in: memory, from: 0, to: count)
         let firstRun = self.precedingZeros + Int64(leading) + Int64(leading == count ? followingZeros : 0)

@@ -1,6 +1,6 @@
-/// Finds the directories among the input of a job that hold incomplete output of another job.
+/// A check for input directories that contain the incomplete output of another job.
 enum IncompleteOutput {
-    /// The maximum number of directories that get their own warning.
+    /// The maximum number of directories for which a warning is reported.
     private static let warningLimit = 5
 
     /// The number of bytes to read from `_SUCCESS`, in which the part count precedes the part names.
@@ -41,7 +41,7 @@ enum IncompleteOutput {
         }
     }
 
-    /// Returns the start of the file; nil if it does not exist.
+    /// Returns the first bytes of the file, or nil if the file does not exist.
     private static func summary(at path: String) -> Substring? {
         do throws(SystemFailure) {
             let file = try OpenFile(reading: path)

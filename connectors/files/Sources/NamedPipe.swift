@@ -4,11 +4,11 @@ private import Glibc
 internal import PathCalls
 private import Synchronization
 
-/// A pipe that a program names by a path: a FIFO, `/dev/stdin`, or the `/dev/fd/63` of a process substitution.
+/// A pipe that is accessed by path: a FIFO, `/dev/stdin`, or a process substitution such as `/dev/fd/63`.
 enum NamedPipe {
-    /// The pipes that have been opened.
+    /// The pipes that this process has opened.
     ///
-    /// A second reader would silently receive only what the first one left.
+    /// Opening a pipe twice is an error, because the second reader would silently miss the data consumed by the first.
     private static let opened = Mutex<Set<FileIdentity>>([])
 
     static func exists(at path: String) -> Bool { (try? FileStatus(of: path))?.kind == .pipe }
@@ -46,9 +46,9 @@ enum NamedPipe {
     }
 }
 
-/// The source of a stream whose only path is a pipe.
+/// A stream source that reads a single named pipe.
 ///
-/// Its records are delivered as they arrive.
+/// Records are delivered as they arrive.
 struct NamedPipeStream: StreamSource {
     let path: String
     let encoding: TextEncoding?

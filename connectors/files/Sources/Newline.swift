@@ -1,6 +1,6 @@
 private import Glibc
 
-/// Finds line ends in memory.
+/// Functions that find newline characters in memory.
 enum Newline {
     private static let byte = UInt8(ascii: "\n")
 

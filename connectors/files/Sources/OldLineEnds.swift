@@ -1,13 +1,14 @@
 internal import ConnectorKit
 
-/// Converts text with classic Mac line endings, which are lone carriage returns, to text with newlines.
+/// A converter that replaces classic Mac line endings (lone carriage returns) with newlines.
 final class OldLineEnds: TextConverter {
     static var outputBytesNeeded: Int { 1 }
 
     private static let carriageReturn = UInt8(ascii: "\r")
     private static let newline = UInt8(ascii: "\n")
 
-    /// The number of bytes without a newline that confirm this format.
+    /// The number of leading bytes that must contain no newline for a file to be treated as having classic Mac line
+    /// endings.
     private static let sampleBytes = 64 << 10
 
     func convert(
@@ -23,8 +24,9 @@ final class OldLineEnds: TextConverter {
         return (count, count)
     }
 
-    /// Returns whether a text file has such line endings: a carriage return near its start, and no newline for a long
-    /// stretch.
+    /// Returns whether a text file has classic Mac line endings.
+    ///
+    /// Such a file has a carriage return near its start and no newline in its first `sampleBytes` bytes.
     static func end(linesOf file: borrowing OpenFile) throws(SystemFailure) -> Bool {
         // Most files are ruled out within a few bytes.
         guard try self.seem(toEnd: file, within: FileContent.headLength) else { return false }

@@ -32,7 +32,7 @@ struct OpenFile: ~Copyable {
         try self.init(path, O_RDONLY | O_DIRECTORY, 0)
     }
 
-    /// Duplicates an open file, which may no longer have a name.
+    /// Duplicates the descriptor of an open file, which may have been unlinked.
     init(duplicating file: borrowing OpenFile, path: String) throws(SystemFailure) {
         self.path = path
         self.head = nil
@@ -71,7 +71,7 @@ struct OpenFile: ~Copyable {
         if self.descriptor >= 0 { close(self.descriptor) }
     }
 
-    /// Returns whether the file has not been removed since it was opened.
+    /// Returns whether the file still has a directory entry, that is, has not been unlinked.
     func hasName() throws(SystemFailure) -> Bool {
         var status = stat()
         guard unsafe fstat(self.descriptor, &status) == 0 else { throw SystemFailure.last }
@@ -84,7 +84,9 @@ struct OpenFile: ~Copyable {
         return FileStatus(status)
     }
 
-    /// Reads at most `buffer.count` bytes from `offset`; 0 means the end of the file.
+    /// Reads at most `buffer.count` bytes from `offset`.
+    ///
+    /// Returns the number of bytes read, or 0 at the end of the file.
     func read(at offset: Int64, into buffer: UnsafeMutableRawBufferPointer) throws(SystemFailure) -> Int {
         if let head = self.head {
             guard offset < head.count else { return try unsafe Self.read(self.descriptor, into: buffer) }

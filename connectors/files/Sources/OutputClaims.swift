@@ -1,9 +1,9 @@
 private import Synchronization
 
-/// A registry of the output directories that sinks of this process write or have written, so that error messages can
-/// distinguish them from those of other runs.
+/// A registry of the output directories that sinks in this process are writing or have written.
 ///
-/// Only messages depend on it; mutual exclusion of writers relies on locks.
+/// It lets error messages distinguish these directories from the output of other runs. It is used only for error
+/// messages; writers rely on locks for mutual exclusion.
 enum OutputClaims {
     /// The maximum number of directories that are tracked.
     ///

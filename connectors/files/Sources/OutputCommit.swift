@@ -1,7 +1,7 @@
 internal import ConnectorKit
 private import Glibc
 
-/// The commit of a ``PathSink``, which renames finished parts to their final names.
+/// The commit operation of a ``PathSink``, which renames finished part files to their final names.
 ///
 /// Every step is idempotent, so an interrupted commit is completed by running it again.
 struct OutputCommit {
@@ -14,7 +14,7 @@ struct OutputCommit {
 
     /// Runs the commit.
     ///
-    /// Returns the name of the staging directory, which is no longer needed, or nil if it is already gone.
+    /// Returns the name of the staging directory for the caller to remove, or nil if it has already been removed.
     func run() throws(ConnectorError) -> String? {
         guard let stageName = self.parts.first?.token.split(separator: "/").first.map(String.init) else { return nil }
         let stage = self.directory.file(stageName)
@@ -41,7 +41,8 @@ struct OutputCommit {
         return stageName
     }
 
-    /// Checks that no file with a final name has appeared since the run started, because renaming would overwrite it.
+    /// Checks that none of the final file names has been taken since the run started, because renaming would overwrite
+    /// that file.
     private func checkNamesAreFree() throws(ConnectorError) {
         for name in self.parts.map(self.finalName) where try OutputDirectory.status(self.directory.file(name)) != nil {
             let message =
@@ -51,7 +52,8 @@ struct OutputCommit {
         }
     }
 
-    /// Returns whether every part has its final name, in which case a success marker belongs to this commit.
+    /// Returns whether every part file has been renamed, in which case an existing `_SUCCESS` file belongs to this
+    /// commit.
     private func hasNamedAll() throws(ConnectorError) -> Bool {
         for part in self.parts where try OutputDirectory.status(self.directory.file(part.token)) != nil { return false }
         return true
@@ -89,9 +91,9 @@ struct OutputCommit {
         try self.directory.move(from, to: to)
     }
 
-    /// Returns the content of the success marker.
+    /// Returns the content of the `_SUCCESS` file.
     ///
-    /// It starts with the run's name, by which the job manager recognises it.
+    /// It starts with the run's name, which the job manager uses to identify the file.
     private func summaryText(_ stageName: String) -> String {
         let files = self.parts.map { #"{"name":"\#(self.finalName($0))","bytes":\#($0.bytes)}"# }
         let bytes = self.parts.reduce(0) { $0 + $1.bytes }
@@ -118,9 +120,9 @@ struct OutputCommit {
     }
 }
 
-/// The list of names that a commit assigns.
+/// The manifest of a commit, which lists the files to rename.
 ///
-/// Each line holds a final name and the part's name in the staging directory.
+/// Each line contains a part file's final name and its name in the staging directory.
 enum CommitList {
     struct Entry {
         let name: String
@@ -129,7 +131,7 @@ enum CommitList {
         let draft: String?
     }
 
-    /// The maximum size of a list, which names one file per partition.
+    /// The maximum size of a commit manifest, which lists one file per partition.
     private static let bytesLimit = 64 * 1_024 * 1_024
 
     static func text(_ entries: [Entry]) -> String {
@@ -143,7 +145,7 @@ enum CommitList {
         }
     }
 
-    /// Returns the entries that look like part files, or none if the list does not exist.
+    /// Reads a commit manifest and returns its part file entries, or an empty array if the manifest does not exist.
     static func read(_ path: String) throws(ConnectorError) -> [Entry] {
         guard let status = try OutputDirectory.status(path) else { return [] }
         let buffer = UnsafeMutableRawBufferPointer.allocate(

@@ -3,9 +3,10 @@ private import Glibc
 internal import PathCalls
 
 extension OutputDirectory {
-    /// Checks that none of these input files is in or below the directory, where overwriting would destroy it.
+    /// Checks that none of the given input files is inside this directory, where overwriting the output would destroy
+    /// it.
     ///
-    /// Paths are compared after resolving links. Names that are not files are ignored.
+    /// Paths are compared after resolving symbolic links. Names that do not refer to files are ignored.
     func checkHoldsNone(of files: [String]) throws(ConnectorError) {
         guard let own = Self.realPath(self.path) else { return }
         let prefix = own.hasSuffix("/") ? own : own + "/"
@@ -25,7 +26,7 @@ extension OutputDirectory {
         }
     }
 
-    /// Checks that the directory has no running or interrupted commit, in which case some part files would be missing.
+    /// Throws if the directory has a running or interrupted commit, because some part files would then be missing.
     func checkIsNoOpenCommit() throws(ConnectorError) {
         guard try Self.status(self.file(Self.successName)) == nil else { return }
         for stage in try self.names() where stage.hasPrefix(Self.stagePrefix) {

@@ -13,13 +13,14 @@ struct OutputDirectory {
     static let partPrefix = "part-"
     static let successName = "_SUCCESS"
 
-    /// The directory that exists while a run prepares to write.
+    /// The name of the directory that exists while a run prepares to write.
     ///
-    /// Earlier versions treat it as the leftover of a killed run.
+    /// Earlier releases treat it as a leftover from a killed run.
     private static let preparationName = "\(Self.stagePrefix)preparing"
 
-    /// The number of attempts to lock the preparation directory, which another run may remove while this one waits for
-    /// the lock.
+    /// The maximum number of attempts to lock the preparation directory.
+    ///
+    /// Another run may remove the directory while this run waits for the lock.
     private static let preparationAttempts = 16
 
     let path: String
@@ -89,7 +90,7 @@ struct OutputDirectory {
         return slash == path.startIndex ? "/" : String(path[..<slash])
     }
 
-    /// Makes the names in a directory durable.
+    /// Syncs a directory to disk, so that its entries are durable.
     static func synchronize(_ directory: String) throws(ConnectorError) {
         do {
             try OpenFile(directory: directory).synchronize()
@@ -118,11 +119,11 @@ struct OutputDirectory {
         }
     }
 
-    /// Prepares to write here, under a lock that excludes runs on all machines.
+    /// Prepares this directory for writing, under a lock that excludes other runs on any machine.
     ///
-    /// Returns nil if another run is preparing.
+    /// Returns nil if another run is already preparing it.
     ///
-    /// `makeStage` must check that the directory is free and then create the staging directory.
+    /// `makeStage` must check that the directory is available and then create the staging directory.
     func prepare(_ makeStage: () throws(ConnectorError) -> RunLock) throws(ConnectorError) -> RunLock? {
         guard let lock = try self.lockForPreparation() else { return nil }
         var stage: RunLock?
@@ -138,7 +139,9 @@ struct OutputDirectory {
     }
 
     private struct PreparationLock: ~Copyable {
-        /// The lock on the directory, which is the only one that earlier versions check.
+        /// The lock on the directory itself.
+        ///
+        /// Earlier releases check only this lock.
         let directory: OpenFile
         let run: RunLock
     }
@@ -157,7 +160,7 @@ struct OutputDirectory {
         let path = self.file(Self.preparationName)
         // Unlink the file while it is locked, so that a waiting run sees that it was removed and creates a new one.
         _ = PathCalls.unlink(FileFinder.join(path, RunLock.fileName))
-        // Close the file first, because network file systems keep an open file, and therefore its directory.
+        // Close the file first, because a network file system cannot remove a directory that contains an open file.
         _ = consume lock
         _ = PathCalls.removeDirectory(path)
     }
@@ -175,10 +178,10 @@ struct OutputDirectory {
         return nil
     }
 
-    /// Returns the error for a directory that another run or sink is writing to.
+    /// Returns the error to report if another run or sink is writing to this directory.
     ///
-    /// `stageName` is the staging directory of that run, if known. `isOurs` is true if another sink of this process is
-    /// known to write here.
+    /// `stageName` is the staging directory of that run, if known. `isOurs` is true if the other writer is known to be
+    /// a sink in this process.
     func isTaken(by stageName: String?, isOurs: Bool = false) -> ConnectorError {
         let isOurs = isOurs || stageName?.hasPrefix("\(Self.stagePrefix)\(getpid())-") == true
         let message =
@@ -217,9 +220,11 @@ struct OutputDirectory {
         try self.removeStage(stageName)
     }
 
-    /// Removes the part files that a commit has renamed, but no other files with those names.
+    /// Rolls back a commit by removing the part files that it renamed.
     ///
-    /// The list is then renamed to record that the old files may be restored.
+    /// Unrelated files with the same names are not removed.
+    ///
+    /// The commit manifest is then renamed, to record that the old files may be restored.
     private func undo(_ stage: String) throws(ConnectorError) {
         let list = FileFinder.join(stage, Self.commitName)
         guard try Self.status(list) != nil else { return }
@@ -253,7 +258,8 @@ struct OutputDirectory {
 
     /// Removes a staging directory.
     ///
-    /// Its lock must already be released, because network file systems keep an open file, and therefore its directory.
+    /// Its lock must already be released, because a network file system cannot remove a directory that contains an open
+    /// file.
     func removeStage(_ stageName: String) throws(ConnectorError) {
         let stage = self.file(stageName)
         // Remove the commit list late, because it identifies the part files that may still have to be removed.
@@ -267,7 +273,7 @@ struct OutputDirectory {
         }
     }
 
-    /// Checks that the directory is free for the output.
+    /// Checks that the directory contains no files that conflict with the new output.
     ///
     /// - Parameters:
     ///   - replacesOutput: Whether the output of earlier jobs may be present.
@@ -298,7 +304,7 @@ struct OutputDirectory {
         }
     }
 
-    /// Returns whether a file name is one that jobs write.
+    /// Returns whether a file name has the form of job output.
     ///
     /// Other files, such as the job's own input, are never removed.
     static func isOutput(_ name: String) -> Bool {

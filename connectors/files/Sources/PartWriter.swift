@@ -3,7 +3,7 @@ internal import ConnectorKit
 private import Glibc
 internal import PathCalls
 
-/// Writes one part file of a ``PathSink``.
+/// A writer for one part file of a ``PathSink``.
 @safe
 final class PartWriter: SinkWriter {
     /// The number of bytes that are buffered before writing.
@@ -88,7 +88,7 @@ final class PartWriter: SinkWriter {
     }
 }
 
-/// Compresses the content of a part file.
+/// A zstd compressor for the content of a part file.
 @safe
 private final class PartCompressor {
     private let path: String

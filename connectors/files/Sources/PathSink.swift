@@ -7,7 +7,7 @@ struct PathSinkOptions: Hashable, Sendable {
     /// Whether existing files are replaced when the job commits.
     var replacesOutput = false
 
-    /// Whether part files are zstd frames.
+    /// Whether part files are compressed with zstd.
     var compresses = false
 
     /// Whether each file is synced to disk before the output is complete, so that it survives a power failure.
@@ -15,16 +15,16 @@ struct PathSinkOptions: Hashable, Sendable {
     /// This is not needed to survive a killed process.
     var isDurable = false
 
-    /// The scheme of event-time directories for a stream, or nil for none.
+    /// The scheme for partitioning a stream's output into directories by event time, or nil if it is not partitioned.
     var directories: DatedDirectories?
 }
 
-/// The `distributed-path` sink, a directory of part files that is committed atomically.
+/// The `distributed-path` sink, which writes a directory of part files and commits it atomically.
 ///
 /// | name                        | purpose                                                                     |
 /// | --------------------------- | --------------------------------------------------------------------------- |
-/// | `.weir-tmp-RUN/`            | the staging directory of run RUN, locked (`flock`) while its process lives  |
-/// | `.weir-tmp-RUN/lock`        | the lock file, which other machines can see                                 |
+/// | `.weir-tmp-RUN/`            | the staging directory of run RUN, locked (`flock`) while its process runs   |
+/// | `.weir-tmp-RUN/lock`        | the lock file, whose lock is visible to other machines                      |
 /// | `.weir-tmp-RUN/part-N.aM`   | partition N as written by attempt M                                         |
 /// | `.weir-tmp-RUN/commit`      | the names that the commit assigns, one per line; a commit has started       |
 /// | `.weir-tmp-RUN/undone`      | the same list, after the commit's files with these names were removed       |
@@ -33,9 +33,8 @@ struct PathSinkOptions: Hashable, Sendable {
 /// | `_SUCCESS`                  | JSON with the run and the sizes, written last; the output is complete       |
 /// | `.weir-tmp-preparing/`      | exists while one run checks whether it can write here                       |
 ///
-/// A killed run leaves its staging directory unlocked. The next `prepare` removes it, together with the part files of
-/// an
-/// incomplete commit, and restores the files that they replaced. `abort` does the same if a commit fails.
+/// A killed run leaves its staging directory unlocked. The next `prepare` removes it, together with the part files
+/// of an incomplete commit, and restores the files that they replaced. `abort` does the same if a commit fails.
 public final class PathSink: Sink {
     private struct State: ~Copyable {
         var lock: RunLock?
@@ -46,7 +45,8 @@ public final class PathSink: Sink {
         /// The files that this run's commit published.
         var committedNames: [String] = []
 
-        /// The claim on the directory, held as long as this process is known to write or to have written there.
+        /// The directory's ``OutputClaims`` token, which is held while this sink is writing or has written to the
+        /// directory.
         var claim: String?
     }
 
@@ -74,7 +74,7 @@ public final class PathSink: Sink {
         self.stageName = OutputDirectory.newStageName()
     }
 
-    /// Creates a sink that writes parts for a run that another process prepared.
+    /// Creates a sink that writes part files for a run that was prepared by another process.
     private init(path: String, options: PathSinkOptions, stageName: String) {
         self.path = path
         self.options = options

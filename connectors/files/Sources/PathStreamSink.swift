@@ -3,20 +3,19 @@ private import Glibc
 internal import PathCalls
 private import Synchronization
 
-/// The `distributed-path` sink of a stream, a directory to which complete part files are added.
+/// The streaming `distributed-path` sink, which adds completed part files to a directory.
 ///
 /// | name                          | purpose                                                                        |
 /// | ----------------------------- | ------------------------------------------------------------------------------ |
-/// | `.weir-tmp-RUN/`              | the staging directory of run RUN, locked (`flock`) while its process lives     |
-/// | `.weir-tmp-RUN/lock`          | the lock file, which other machines can see                                    |
-/// | `.weir-tmp-RUN/part-S-E`      | the output of subtask S in the epoch that checkpoint E ends                    |
+/// | `.weir-tmp-RUN/`              | the staging directory of run RUN, locked (`flock`) while its process runs      |
+/// | `.weir-tmp-RUN/lock`          | the lock file, whose lock is visible to other machines                         |
+/// | `.weir-tmp-RUN/part-S-E`      | the output of subtask S in the epoch that ends with checkpoint E               |
 /// | `part-S-E`                    | the same file once that checkpoint is stored; it never changes afterwards      |
 /// | `DATE/part-S-E`               | the same with `:directories`, per hour or day; staged as `DATE@part-S-E`       |
 /// | `_SUCCESS`                    | the marker that the stream has ended                                           |
 ///
-/// A file is renamed after its checkpoint is stored. The rename is repeated after a crash, and a final name that
-/// already
-/// exists is taken to be that file.
+/// A file is renamed after its checkpoint is stored. The rename is retried after a crash. If the final name already
+/// exists, the rename is assumed to have succeeded.
 public final class PathStreamSink: StreamSink {
     private struct State: ~Copyable {
         var lock: RunLock?
@@ -167,22 +166,24 @@ public final class PathStreamSink: StreamSink {
 }
 
 extension OutputDirectory {
-    /// Removes a staging directory if it contains no parts.
+    /// Removes a staging directory if it contains no part files.
     func removeEmptyStage(_ stageName: String) throws(ConnectorError) {
         let names = try OutputDirectory(path: self.file(stageName)).names()
         if names.allSatisfy({ $0 == RunLock.fileName }) { try self.removeStage(stageName) }
     }
 
-    /// Returns the epoch in the name of a stream's part.
+    /// Parses the epoch from the name of a stream's part file.
     ///
-    /// A part written after all checkpoints has the maximum epoch.
+    /// A file written after the last checkpoint has the maximum epoch.
     static func streamPartEpoch(_ name: String) -> Int64? {
         let fields = name.prefix { $0 != "." }.split(separator: "-")
         guard fields.count == 3, fields[0] == "part" else { return nil }
         return fields[2] == "end" ? .max : Int64(fields[2])
     }
 
-    /// Returns the name of a stream's part, which consists of its subtask and epoch and sorts in that order.
+    /// Returns the name of a stream's part file.
+    ///
+    /// Names sort by subtask and then by epoch.
     static func streamPartName(subtask: Int, epoch: Int64) -> String {
         guard epoch < .max else { return "\(self.partName(subtask))-end" }
         let digits = String(epoch)
@@ -190,7 +191,7 @@ extension OutputDirectory {
     }
 }
 
-/// Writes the parts of one subtask, one for each epoch that has output.
+/// A stream writer that writes one part file for each epoch in which its subtask has output.
 final class PathStreamWriter: StreamWriter {
     private let directory: String
     private let stageName: String

@@ -3,7 +3,7 @@ internal import ConnectorKit
 internal import CoreTypes
 private import Glibc
 
-/// Reads a pipe for a stream, delivering each record as soon as it is complete.
+/// A stream reader for a pipe, which delivers each record as soon as it is complete.
 final class PipeReader: StreamReader {
     typealias Opening = () throws(ConnectorError) -> Int32
 
@@ -19,9 +19,9 @@ final class PipeReader: StreamReader {
     /// A warning about invalid bytes in the input.
     private(set) var warning: String?
 
-    /// The time for which a poll waits.
+    /// The poll timeout.
     ///
-    /// The writer needs a moment to produce more bytes, and no wakeup signals their arrival.
+    /// A poll waits briefly, because the reader is not woken when more bytes are written to the pipe.
     private static let waitMilliseconds: Int32 = 10
 
     /// Creates a reader.
@@ -33,7 +33,7 @@ final class PipeReader: StreamReader {
         self.opening = opening
     }
 
-    /// Throws if the program names an encoding that would have to be converted.
+    /// Throws if the program specifies an encoding that requires conversion to UTF-8.
     static func checkIsPlain(_ encoding: TextEncoding?, of name: String) throws(ConnectorError) {
         guard encoding?.isPlain == false else { return }
         let message =
@@ -90,8 +90,9 @@ final class PipeReader: StreamReader {
         self.end = block[block.count - 1].position + 1
     }
 
-    /// Sets a warning for the first byte that is not valid UTF-8, matching the check that files get before they are
-    /// read.
+    /// Records a warning if the bytes are not valid UTF-8.
+    ///
+    /// Files are checked in the same way before they are read.
     private func checkEncoding(_ bytes: UnsafeRawBufferPointer) {
         guard let index = unsafe EncodingSample.firstInvalid(in: bytes, isCutBefore: true) else { return }
         let digits = String(unsafe bytes[index], radix: 16, uppercase: true)

@@ -7,14 +7,14 @@ struct PlainSupply: ByteSupply, ~Copyable {
     private(set) var position: Int64
     private var reported: Int64
 
-    /// The end of the bytes that this supply reports as consumed.
+    /// The offset up to which this reader reports bytes as consumed.
     ///
-    /// Bytes beyond it are reported by the split that starts there.
+    /// Later bytes are reported by the next split.
     private let countedEnd: Int64
 
-    /// Creates a supply for a split, from `start` to the end of the line that reaches `end`.
+    /// Creates a reader for a split that extends from `start` to the end of the line that reaches `end`.
     ///
-    /// `status` is the status of the file when it was opened. Bytes appended later are not read.
+    /// `status` is the file's metadata at the time it was opened. Bytes appended later are not read.
     init(_ file: consuming OpenFile, status: FileStatus, start: Int64, end: Int64) {
         self.file = file
         self.status = status
@@ -23,9 +23,9 @@ struct PlainSupply: ByteSupply, ~Copyable {
         self.countedEnd = end
     }
 
-    /// Moves to the first line start at or after the current position and before `end`.
+    /// Advances to the first line that starts at or after the current position and before `end`.
     ///
-    /// Returns false if there is none.
+    /// Returns false if there is no such line.
     mutating func skipToLineStart(before end: Int64) throws(ConnectorError) -> Bool {
         guard self.position > 0 else { return true }
         // Check the previous byte: if it is a newline, the line that starts here belongs to this split.
@@ -53,7 +53,7 @@ struct PlainSupply: ByteSupply, ~Copyable {
         return false
     }
 
-    /// Counts the zeros directly before the position, up to ``ZeroHole/minimum``.
+    /// Counts the zero bytes immediately before the current position, up to ``ZeroHole/minimum``.
     mutating func countPrecedingZeros() throws(ConnectorError) -> Int {
         let start = self.position
         defer { self.position = start }

@@ -1,9 +1,9 @@
 private import Glibc
 
-/// A lock that keeps other runs out of a staging directory for the lifetime of the value.
+/// An exclusive lock on a staging directory, held for the lifetime of this value.
 ///
-/// Machines that share a file system see each other's locks on files that are open for writing, but not locks on
-/// directories. The directory is locked as well, because earlier versions check only that lock.
+/// On a shared file system, locks on files that are open for writing are visible to other machines, but locks on
+/// directories are not. The directory is locked as well, because earlier releases check only that lock.
 ///
 /// Source: flock(2), "NFS details".
 struct RunLock: ~Copyable {
@@ -12,7 +12,7 @@ struct RunLock: ~Copyable {
 
     private let directory: OpenFile
 
-    /// The lock file, or nil if an earlier version created the directory.
+    /// The lock file, or nil if the directory was created by an earlier release.
     private let file: OpenFile?
 
     private init(directory: consuming OpenFile, file: consuming OpenFile?) {
@@ -20,10 +20,10 @@ struct RunLock: ~Copyable {
         self.file = file
     }
 
-    /// The time to wait for a process that has locked the file but not the directory, and so is on another machine.
+    /// The timeout for acquiring a lock that is held from another machine.
     ///
-    /// If that machine has failed, its lock lasts until the server's lease expires, which takes 90 seconds on Linux
-    /// with NFS 4.
+    /// This case is detected because the file is locked but the directory is not. If that machine has failed, its lock
+    /// lasts until the server's lease expires, which takes 90 seconds on Linux with NFS 4.
     private static let otherMachineMilliseconds = 100_000
 
     /// Locks the staging directory of a run.
@@ -61,7 +61,7 @@ struct RunLock: ~Copyable {
 
     /// Locks the file.
     ///
-    /// If the file system does not support file locks, the directory lock has to suffice.
+    /// If the file system does not support file locks, this succeeds and only the directory lock applies.
     private static func lock(_ file: borrowing OpenFile, _ milliseconds: Int) throws(SystemFailure) -> Bool {
         do throws(SystemFailure) {
             return try file.lock(waiting: milliseconds)

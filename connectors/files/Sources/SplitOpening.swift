@@ -1,7 +1,7 @@
 internal import Compression
 internal import ConnectorKit
 
-/// Opens a split of a file with the reader that the file's content requires.
+/// A factory that opens a file split with the appropriate reader for the file's content.
 struct SplitOpening {
     let split: Split
     let framing: Framing
@@ -41,7 +41,9 @@ struct SplitOpening {
         return try self.makeReader(file, isUnsized ? nil : status, content)
     }
 
-    /// Takes ownership of the descriptor of a pipe, and waits for its first bytes.
+    /// Creates a reader for a pipe.
+    ///
+    /// It takes ownership of the descriptor and blocks until the first bytes arrive.
     func makeReader(pipe descriptor: Int32) throws(ConnectorError) -> any SourceReader {
         let pipe = try self.open(pipe: descriptor)
         let content: FileContent
@@ -89,7 +91,7 @@ struct SplitOpening {
 
     /// Creates a reader that starts at the split's position.
     ///
-    /// Positions refer to the delivered bytes, so the earlier bytes must be produced again and skipped.
+    /// Positions refer to the decoded content, so all earlier bytes must be decoded and skipped.
     private func reader<Supply: ByteSupply & ~Copyable>(
         _ supply: consuming Supply
     ) throws(ConnectorError) -> any SourceReader {
@@ -101,7 +103,7 @@ struct SplitOpening {
         return FramedReader(supply, path: self.path, framing: self.framing, end: Int64.max, precedingZeros: zeros)
     }
 
-    /// Creates the reader for a compressed file, detecting the format of its content as for any other file.
+    /// Creates the reader for a compressed file, detecting the format of the decompressed content.
     private func compressedReader(
         _ supply: consuming CompressedSupply,
         _ format: CompressionFormat

@@ -9,9 +9,9 @@ public enum StandardInput {
     /// The name of standard input in messages.
     static let name = "standard input"
 
-    /// Claims standard input for a reader, which `taker` describes in messages.
+    /// Claims standard input for one reader, and throws if it has already been claimed.
     ///
-    /// Throws if it is already claimed.
+    /// `taker` describes the reader in error messages.
     public static func take(for taker: String) throws(ConnectorError) {
         let holder = self.reader.withLock { reader in
             defer { reader = reader ?? taker }

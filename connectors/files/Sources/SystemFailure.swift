@@ -18,7 +18,8 @@ struct SystemFailure: Error {
         return unsafe "\(String(cString: text)) (\(name))"
     }
 
-    /// The error domain, which indicates whether the job's author or the machine's operator can fix the problem.
+    /// The error domain, which indicates whether the problem must be fixed by the job's author or by the system
+    /// operator.
     var domain: ConnectorError.Domain {
         [EIO, ENOSPC, EDQUOT, EROFS, EMFILE, ENFILE, ENOMEM, ESTALE].contains(self.code) ? .external : .user
     }

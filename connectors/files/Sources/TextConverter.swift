@@ -3,7 +3,7 @@ private import Glibc
 
 /// A converter from another text encoding to UTF-8, which works one buffer at a time.
 protocol TextConverter: AnyObject {
-    /// The number of output bytes that is enough for any character.
+    /// The output buffer size that is sufficient for any single character.
     static var outputBytesNeeded: Int { get }
 
     /// Converts as many whole characters from the start of `input` as fit in `output`.
@@ -36,7 +36,9 @@ extension TextEncoding {
     }
 }
 
-/// Converts UTF-16 and UTF-32, dropping a leading byte order mark.
+/// A converter from UTF-16 or UTF-32 to UTF-8.
+///
+/// A leading byte order mark is dropped.
 final class UnicodeConverter: TextConverter {
     static var outputBytesNeeded: Int { 4 }
 
@@ -103,24 +105,26 @@ final class UnicodeConverter: TextConverter {
     }
 }
 
-/// Converts the encodings that the C library supports.
+/// A converter that uses the C library's `iconv`.
 ///
 /// The library loads a separate module for each encoding.
 @safe
 final class LibraryConverter: TextConverter {
-    /// The output space for one input character, which may convert to several.
+    /// The output buffer size needed for one input character, which may convert to several characters.
     static var outputBytesNeeded: Int { 16 }
 
     private static let replacement: [UInt8] = [0xEF, 0xBF, 0xBD]
 
-    /// The fallback variant of each encoding, which has characters that files often contain but the encoding lacks.
+    /// The fallback variant of each encoding.
+    ///
+    /// A variant covers characters that are common in real files but missing from the encoding itself.
     private static let variants = ["BIG5-HKSCS": "CP950", "GB18030": "CP936", "EUC-JP": "EUC-JP-MS", "CP949": "EUC-KR"]
 
     private let name: String
     private let framing: CharacterFraming
     private let descriptor: iconv_t
 
-    /// The converter for the variant, which is loaded at the first character that the encoding lacks.
+    /// The converter for the fallback encoding, which is loaded when the first unconvertible character is found.
     private lazy var variant = Self.variants[self.name].flatMap { LibraryConverter($0) }
 
     /// Creates a converter, or returns nil if the library does not support the encoding.
@@ -171,7 +175,9 @@ final class LibraryConverter: TextConverter {
         return (consumed, produced)
     }
 
-    /// Converts as much as possible, and returns the error code if that is not the whole input.
+    /// Converts as much input as possible.
+    ///
+    /// Returns the error code if conversion stopped early, or otherwise nil.
     private func step(
         _ input: UnsafeRawBufferPointer,
         _ consumed: inout Int,
@@ -187,7 +193,7 @@ final class LibraryConverter: TextConverter {
         return code
     }
 
-    /// Writes a character that was held back in case a combining mark follows.
+    /// Writes any character that `iconv` has buffered while waiting for a possible combining mark.
     private func flush(_ output: UnsafeMutableRawBufferPointer, _ produced: inout Int) {
         var to = unsafe output.baseAddress?.advanced(by: produced).assumingMemoryBound(to: CChar.self)
         var freeBytes = output.count - produced
@@ -195,7 +201,9 @@ final class LibraryConverter: TextConverter {
         produced = output.count - freeBytes
     }
 
-    /// Returns the UTF-8 of one character, or nil if this encoding lacks it or reads it as a control code.
+    /// Converts one character to UTF-8.
+    ///
+    /// Returns nil if it is invalid in this encoding or maps to a control character.
     private func character(_ bytes: [UInt8]) -> [UInt8]? {
         let output = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.outputBytesNeeded, alignment: 1)
         defer { unsafe output.deallocate() }

@@ -5,7 +5,7 @@ enum TextEncoding: Hashable, Sendable {
     case utf8
     case utf16(isBigEndian: Bool)
     case utf32(isBigEndian: Bool)
-    /// An encoding that the C library supports under this name.
+    /// An encoding that the C library supports, identified by its `iconv` name.
     case library(String)
 
     /// Whether the text needs no conversion.
@@ -49,9 +49,10 @@ enum TextEncoding: Hashable, Sendable {
         "932", "936", "949", "950", "1250", "1251", "1252", "1253", "1254", "1255", "1256", "1257", "1258",
     ]
 
-    /// The C library's name for each common name.
+    /// A map from common encoding names to C library names.
     ///
-    /// If Windows extends a standard encoding, the extended one is used, because files contain its characters.
+    /// If Windows extends a standard encoding, the extended encoding is used, because real files contain the additional
+    /// characters.
     private static let libraryNames = [
         "latin1": "ISO-8859-1", "latin2": "ISO-8859-2", "latin9": "ISO-8859-15", "ansi": "CP1252",
         "macroman": "MACINTOSH",
@@ -61,14 +62,16 @@ enum TextEncoding: Hashable, Sendable {
         "euckr": "CP949", "uhc": "CP949", "johab": "JOHAB", "tis620": "TIS-620", "viscii": "VISCII",
     ]
 
-    /// The names that messages suggest.
+    /// The encoding names that are suggested in error messages.
     static let usualNames = [
         "utf-8", "utf-16le", "utf-16be", "utf-32le", "windows-1250", "windows-1251", "windows-1252", "iso-8859-1",
         "iso-8859-2", "iso-8859-15", "cp437", "cp850", "koi8-r", "shift_jis", "euc-jp", "gb18030", "gbk", "big5",
         "euc-kr",
     ]
 
-    /// Returns the problem with an encoding name in a program, phrased as a predicate, or nil if the name is valid.
+    /// Returns an error message fragment if the encoding name is unknown, or nil if it is valid.
+    ///
+    /// The fragment starts with a verb, and the caller supplies the subject.
     static func problem(withName name: String) -> String? {
         guard TextEncoding(name: name) == nil else { return nil }
         let nearest = NearestName.of(name.lowercased(), among: self.usualNames).map { "did you mean \"\($0)\"? " } ?? ""
@@ -92,7 +95,7 @@ enum TextEncoding: Hashable, Sendable {
         }
     }
 
-    /// The minimum number of bytes from which the pattern of zeros is meaningful.
+    /// The minimum number of bytes needed to detect UTF-16 from the pattern of zero bytes.
     private static let guessLength = 16
 
     /// Detects UTF-16 without a byte order mark.

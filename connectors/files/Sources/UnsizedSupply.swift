@@ -1,7 +1,8 @@
 internal import ConnectorKit
 
-/// A reader that reads until the end of a file whose size is unknown, such as a file under `/proc` or one that may
-/// still be being written.
+/// A reader for a file of unknown size, such as a file under `/proc` or a file that is still being written.
+///
+/// It reads until the end of the file.
 struct UnsizedSupply: ByteSupply, ~Copyable {
     private let file: OpenFile
     private(set) var position: Int64
@@ -40,9 +41,9 @@ struct UnsizedSupply: ByteSupply, ~Copyable {
 }
 
 extension OpenFile {
-    /// Returns whether the file has content although its size is 0.
+    /// Returns whether the file has content even though its reported size is 0.
     ///
-    /// A regular file that has just been written to is excluded, because it then has a size.
+    /// The result is false for a regular file that has just been written to, because its size is then non-zero.
     func hidesContent(_ status: FileStatus) throws(SystemFailure) -> Bool {
         guard status.size == 0 else { return false }
         var byte: UInt8 = 0

@@ -8,7 +8,9 @@ enum GeneratedKind: String, CaseIterable, Sendable {
     case words
 }
 
-/// A generator of records that depend only on their number and a seed, and are the same on every machine.
+/// A deterministic record generator.
+///
+/// Each record depends only on its number and the seed, and is the same on every machine.
 struct GeneratedRecords: Hashable, Sendable {
     /// The time of record 0: 2024-01-01T00:00:00Z.
     private static let firstTime: Int64 = 1_704_067_200_000

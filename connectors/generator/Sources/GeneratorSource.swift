@@ -3,13 +3,13 @@ internal import CoreTypes
 
 /// A source of synthetic records.
 ///
-/// A position holds a record number in its upper bits and a byte offset from the start of that record in its lower
-/// bits. The consumer of a block adds byte counts to the block's position, and the total length of the earlier records
-/// is unknown.
+/// A position stores a record number in its upper bits and a byte offset from the start of that record in its lower
+/// bits. A plain byte offset cannot be used, because the total length of the earlier records is unknown. The lower bits
+/// allow a block's consumer to add byte counts to the block's position.
 public struct GeneratorSource: Source {
-    /// The number of bits for the byte offset.
+    /// The number of position bits used for the byte offset.
     ///
-    /// The remaining bits can number a trillion records.
+    /// The remaining bits are sufficient for a trillion records.
     private static let offsetBits: Int64 = 22
 
     /// The maximum size of a block, which is the largest offset that a position can hold.
@@ -63,7 +63,7 @@ public struct GeneratorSource: Source {
     }
 }
 
-/// Generates the records of one split.
+/// A reader that generates the records of one split.
 @safe
 final class GeneratorReader: SourceReader {
     private let records: GeneratedRecords

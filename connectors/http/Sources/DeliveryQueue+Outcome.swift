@@ -3,9 +3,9 @@ internal import HTTPCore
 extension DeliveryQueue.Outcome {
     private static let excerptLength = 200
 
-    /// The minimum length of a masked part of a request.
+    /// The minimum length of a request value that is redacted from error messages.
     ///
-    /// Shorter parts would match ordinary words.
+    /// Shorter values would match ordinary words.
     private static let secretLengthMinimum = 4
 
     /// Classifies the result of a request.
@@ -32,7 +32,7 @@ extension DeliveryQueue.Outcome {
         }
     }
 
-    /// Returns the start of a body on one line, with the header values and the parts of the URL masked.
+    /// Returns a single-line excerpt of a response body, with the request's header values and URL components redacted.
     private static func excerpt(of body: [UInt8], masking request: OutboundRequest) -> String {
         let sent = request.sentHeaders.filter { $0.name == "authorization" || request.headers.contains($0) }
         var secrets = sent.flatMap { $0.value.split { " ;,".contains($0) } }.map { Array($0.utf8) }

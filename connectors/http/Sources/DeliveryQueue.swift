@@ -1,9 +1,9 @@
 internal import CoreTypes
 
-/// Decides how the records of one writer are batched, and when a batch is sent or retried.
+/// A state machine that batches one writer's records and decides when to send or retry a batch.
 ///
-/// One request is in progress at a time, and a batch leaves the queue only after the server has accepted it. Records
-/// therefore arrive in order and at least once.
+/// Only one request is in flight at a time, and a batch is dequeued only after the server has accepted it. Records are
+/// therefore delivered in order and at least once.
 struct DeliveryQueue {
     enum Framing: String {
         /// A JSON array of records.
@@ -23,7 +23,7 @@ struct DeliveryQueue {
         var lingerMilliseconds: Int64 = 0
         var backoffMilliseconds: Int64 = 30_000
 
-        /// The time for which a batch is retried before the stream fails.
+        /// The maximum time to keep retrying a batch before the stream fails.
         var retryMilliseconds: Int64 = 300_000
     }
 
@@ -39,7 +39,7 @@ struct DeliveryQueue {
         case flush
         case lingerElapsed
         case backoffElapsed
-        /// A request has completed, at the given time of a monotonic clock.
+        /// A request has completed at the given monotonic time.
         case completed(Outcome, milliseconds: Int64)
     }
 
@@ -51,21 +51,21 @@ struct DeliveryQueue {
         case linger(milliseconds: Int64)
         case backOff(milliseconds: Int64, reason: String)
         case fail(String, isPermanent: Bool)
-        /// The queue has more capacity, or a flush has finished.
+        /// Wakes the writer, because the queue has free capacity or a flush has finished.
         case wake
     }
 
     private enum Phase { case idle, sending, backingOff, failed }
 
-    /// The maximum number of sealed batches.
+    /// The maximum number of completed batches in the queue.
     ///
-    /// A full queue refuses records, which applies backpressure to the stream.
+    /// A full queue rejects records, which applies backpressure to the stream.
     static let sealedLimit = 4
     private static let firstBackoffMilliseconds: Int64 = 100
 
-    /// The longest `Retry-After` that is honoured.
+    /// The maximum `Retry-After` delay that is honoured.
     ///
-    /// Longer delays are reduced to it.
+    /// Longer delays are capped at this value.
     static let retryAfterMillisecondsLimit: Int64 = 3_600_000
 
     private let framing: Framing
@@ -98,7 +98,9 @@ struct DeliveryQueue {
     /// Whether the server has accepted every record that was added to the queue.
     var isEmpty: Bool { self.openCount == 0 && self.sealed.isEmpty }
 
-    /// Adds a record that ends with a line break, unless the queue is full.
+    /// Adds a newline-terminated record.
+    ///
+    /// Returns false if the queue is full.
     mutating func append(_ line: UnsafeRawBufferPointer) -> Bool {
         // An array replaces each line break with a separator, and needs one more byte for its closing bracket.
         let bytes = self.open.count + line.count + (self.framing == .array ? 1 : 0)

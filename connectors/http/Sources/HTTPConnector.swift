@@ -10,7 +10,7 @@ package struct HTTPConnector: ConnectorFactory {
 
     /// Creates the connector.
     ///
-    /// The sinks of a submitted program obey the allow-list in every process.
+    /// For a submitted program, the sinks enforce the host allow-list regardless of which process they run in.
     package init(isForSubmittedProgram: Bool) { self.isForSubmittedProgram = isForSubmittedProgram }
 
     package func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> (any Source)? { nil }

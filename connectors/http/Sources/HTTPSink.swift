@@ -4,9 +4,10 @@ internal import HTTPCalls
 internal import HTTPCore
 internal import Synchronization
 
-/// Sends the records of a stream to a URL, at least once.
+/// A sink that sends a stream's records to a URL with at-least-once delivery.
 ///
-/// A checkpoint completes only after every writer has flushed, so it never covers a record that the server has not accepted.
+/// A checkpoint completes only after every writer has flushed, so it never covers a record that the server has not
+/// accepted.
 final class HTTPSink: StreamSink {
     /// The minimum interval between log messages about retries.
     private static let logIntervalMilliseconds: Int64 = 10_000
@@ -27,7 +28,7 @@ final class HTTPSink: StreamSink {
 
     var recordForm: OutputForm { .lines }
 
-    /// Refuses a host that is not allowed before the stream reads anything.
+    /// Checks the host against the allow-list before the stream starts reading, and throws if it is not allowed.
     func prepareStream() throws(ConnectorError) {
         let origin = self.configuration.request.url.origin
         guard !self.client.policy.allows(origin) else { return }
@@ -61,14 +62,14 @@ final class HTTPSink: StreamSink {
     }
 }
 
-/// Performs the effects of a ``DeliveryQueue``.
+/// A stream writer that sends the requests and runs the timers that a ``DeliveryQueue`` asks for.
 ///
-/// Isolation: the subtask and the client's event loop share the state under a lock, which is taken once for each block.
+/// Isolation: the subtask and the client's event loop share the state under a lock, which is acquired once per block.
 private final class HTTPWriter: StreamWriter, Sendable {
     private struct State {
         var queue: DeliveryQueue
 
-        /// The request in progress, or the backoff before it.
+        /// The in-flight request, or the backoff timer that precedes the next attempt.
         var attempt: OutboundCall?
         var linger: OutboundCall?
         var warning: String?
@@ -145,7 +146,10 @@ private final class HTTPWriter: StreamWriter, Sendable {
         }
     }
 
-    /// Runs under the lock, which is safe because the client never calls back from within `send` or `schedule`.
+    /// Performs one effect of the delivery queue.
+    ///
+    /// It runs under the lock, which is safe because the client never calls back synchronously from `send` or
+    /// `schedule`.
     private func perform(_ effect: DeliveryQueue.Effect, _ state: inout State) {
         let client = self.sink.client
         switch effect {

@@ -5,7 +5,7 @@ internal import HTTPCore
 
 /// The settings of an `http-sink`.
 struct SinkConfiguration: Sendable {
-    /// The template that is copied and given a body for each request.
+    /// The request template, which is copied and given a body for each batch.
     private(set) var request: OutboundRequest
     private(set) var limits = DeliveryQueue.Limits()
 
@@ -42,7 +42,7 @@ struct SinkConfiguration: Sendable {
         ]
     )
 
-    /// Reads a call that ``declaration`` has accepted.
+    /// Creates the configuration from settings that have already been validated against ``declaration``.
     init(_ call: ConnectorSettings) throws(ConnectorError) {
         do throws(InvalidRequest) {
             let url = try OutboundURL(call.texts.first ?? "")
@@ -83,7 +83,7 @@ struct SinkConfiguration: Sendable {
         if let timeout = time("timeout") { self.request.timeoutMilliseconds = timeout }
     }
 
-    /// Returns the layout and the content type of the requests of a writer.
+    /// Returns the request body framing and content type for the given kind of output.
     func layout(for content: SinkContent) -> (framing: DeliveryQueue.Framing, contentType: String) {
         let framing = self.framing ?? (content == .json ? .array : .lines)
         return switch content {

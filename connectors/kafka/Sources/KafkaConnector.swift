@@ -11,8 +11,8 @@ public struct KafkaConnector: ConnectorFactory {
 
     /// Creates the connector.
     ///
-    /// `defaults` holds the settings that apply if a call omits them: `kafka.brokers`, and librdkafka properties with
-    /// the prefix `kafka.`. Names without that prefix are ignored.
+    /// `defaults` holds the settings that apply if the program omits them: `kafka.brokers`, and librdkafka properties
+    /// with the prefix `kafka.`. Names without that prefix are ignored.
     public init(defaults: [String: String]) {
         self.defaults = KafkaDefaults(defaults)
     }

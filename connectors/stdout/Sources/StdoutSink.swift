@@ -2,10 +2,10 @@ public import ConnectorKit
 private import Glibc
 private import Synchronization
 
-/// Writes records to standard output as they arrive.
+/// A batch sink that writes records to standard output as they arrive.
 ///
 /// Output cannot be rolled back: the output of a failed job remains, and a retried attempt writes its records again.
-/// The records of different partitions may alternate, but a record is never split.
+/// Records from different partitions may be interleaved, but a record is never split.
 public final class StdoutSink: Sink {
     /// The file descriptor to write to.
     private let descriptor: Int32
@@ -90,7 +90,7 @@ public final class StdoutSink: Sink {
     }
 }
 
-/// Buffers the records of one partition and writes them in batches.
+/// A writer that buffers one partition's records and writes them to standard output in batches.
 final class StdoutWriter: SinkWriter {
     private static let bufferLimit = 64 * 1_024
 

@@ -1,6 +1,6 @@
 public import ConnectorKit
 
-/// Writes the results of a stream to standard output as they arrive, at least once.
+/// A sink that writes a stream's results to standard output as they arrive, with at-least-once delivery.
 public final class StdoutStreamSink: StreamSink {
     private let sink: StdoutSink
 
@@ -23,7 +23,7 @@ public final class StdoutStreamSink: StreamSink {
     }
 }
 
-/// Writes records immediately, because a user may be watching the output.
+/// A stream writer that flushes records immediately, because a user may be watching the output.
 final class StdoutStreamWriter: StreamWriter {
     private let writer: StdoutWriter
 

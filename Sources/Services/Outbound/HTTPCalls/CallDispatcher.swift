@@ -2,9 +2,9 @@ internal import HTTPCore
 internal import NIOCore
 internal import SecureChannels
 
-/// Runs the calls of one client.
+/// The dispatcher that runs the calls of one HTTP client.
 ///
-/// It performs the effects of the connection pool and follows redirects.
+/// It carries out the connection pool's decisions and follows redirects.
 ///
 /// SAFETY: all state is accessed on the event loop only.
 final class CallDispatcher: @unchecked Sendable {
@@ -14,7 +14,7 @@ final class CallDispatcher: @unchecked Sendable {
         let completion: OutboundClient.Completion
         var deadline: Scheduled<Void>?
 
-        /// The connection in use, or nil while the call waits in the pool and between its requests.
+        /// The connection in use, or nil while the call is waiting for a connection or is between requests.
         var connection: ConnectionPool.ConnectionID?
         var wasSent = false
         var redirectCount = 0
@@ -27,7 +27,7 @@ final class CallDispatcher: @unchecked Sendable {
         }
     }
 
-    /// The number of times that a call is retried because a server has closed a reused connection.
+    /// The maximum number of times that a call is retried after the server closes a reused connection.
     private static let retryLimit = 2
 
     let configuration: OutboundClient.Configuration
@@ -143,9 +143,9 @@ final class CallDispatcher: @unchecked Sendable {
         }
     }
 
-    /// Fails or retries a call.
+    /// Handles a connection failure by failing or retrying the call.
     ///
-    /// `isStale` means that a reused connection closed before a response started.
+    /// `isStale` means that a reused connection was closed before the response started.
     func receive(_ reason: OutboundError.Reason, for id: ConnectionPool.CallID, isStale: Bool) {
         guard isStale, let call = self.calls[id], call.retryCount < Self.retryLimit, let connection = call.connection,
             let hasSent = self.connections[connection]?.hasSent, call.request.isIdempotent || !hasSent

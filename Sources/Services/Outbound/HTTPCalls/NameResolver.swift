@@ -3,17 +3,17 @@ internal import Glibc
 package import HTTPCore
 internal import Synchronization
 
-/// Finds the addresses of a host name without blocking the caller.
+/// A resolver that looks up the addresses of a host name without blocking the caller.
 package protocol NameResolver: Sendable {
     typealias Completion = @Sendable (Result<[IPAddress], OutboundError.Reason>) -> Void
 
-    /// Calls `completion` exactly once, on any thread.
+    /// Resolves a host name and calls `completion` exactly once, on any thread.
     func resolve(_ name: String, completion: @escaping Completion)
 }
 
-/// Calls `getaddrinfo`, which blocks, on a bounded number of threads.
+/// A resolver that runs the blocking `getaddrinfo` function on a bounded number of threads.
 ///
-/// Concurrent lookups of one name share one call, so a name whose server does not respond occupies only one thread.
+/// Concurrent lookups of the same name share one call, so an unresponsive DNS lookup occupies only one thread.
 final class SystemResolver: NameResolver {
     private struct State {
         var completions: [String: [Completion]] = [:]

@@ -1,18 +1,20 @@
 internal import Glibc
 internal import HTTPCore
 
-/// The clients of this process and their allow-list.
+/// The process-wide HTTP clients and their host allow-list.
 ///
-/// A node stores its list in an environment variable, which its worker processes inherit.
+/// A node stores the list in an environment variable, which its worker processes inherit.
 extension OutboundClient {
     private static let variable = "WEIR_ALLOWED_HOSTS"
 
-    /// The client for programs that this process runs.
+    /// The HTTP client for programs that run in this process.
     ///
-    /// It is restricted on a node and in its workers, and unrestricted elsewhere.
+    /// The host allow-list applies in a node and its worker processes. Other processes may call any host.
     package static var shared: OutboundClient { self.allowList == nil ? self.unrestricted : self.restricted }
 
-    /// The client for submitted programs, which is restricted even in a program that has called `cluster:join`.
+    /// The HTTP client for submitted programs.
+    ///
+    /// It always enforces the host allow-list, even if this process joined the cluster through `cluster:join`.
     package static let restricted = OutboundClient(Configuration(policy: OutboundClient.allowList ?? .closed))
 
     private static let unrestricted = OutboundClient(Configuration(policy: .unrestricted))
@@ -25,9 +27,10 @@ extension OutboundClient {
         return (try? HostPolicy(unsafe String(cString: text))) ?? .closed
     }()
 
-    /// Restricts this process, and those that it starts, to a comma-separated list of hosts.
+    /// Restricts outbound calls from this process and its child processes to the given comma-separated list of hosts.
     ///
-    /// Call it before the first use of a client and before other threads start, because they may read the environment.
+    /// Call this function before any client is used and before other threads start, because they may read the
+    /// environment.
     package static func restrictProcess(to list: String) {
         let code = unsafe setenv(self.variable, list, 1)
         precondition(code == 0 && self.allowList != nil, "the allow-list must be set before any client is used")

@@ -16,7 +16,7 @@ package final class OutboundClient: Sendable {
         package var resolver: any NameResolver = SystemResolver.shared
         package var limits = ConnectionPool.Limits()
 
-        /// A PEM file of certificate authorities; nil selects those of the system.
+        /// The path of a PEM file with trusted CA certificates, or nil to use the system's trust store.
         package var authoritiesPath: String?
 
         package init(policy: HostPolicy) { self.policy = policy }
@@ -33,7 +33,9 @@ package final class OutboundClient: Sendable {
         self.dispatcher = CallDispatcher(configuration, loop: Self.loop)
     }
 
-    /// Starts a call, and calls `completion` exactly once, never from within this function.
+    /// Starts an HTTP call.
+    ///
+    /// `completion` is called exactly once, and never synchronously.
     @discardableResult
     package func send(_ request: OutboundRequest, completion: @escaping Completion) -> OutboundCall {
         let id = self.lastID.add(1, ordering: .relaxed).newValue
@@ -42,7 +44,7 @@ package final class OutboundClient: Sendable {
         return OutboundCall { Self.loop.execute { dispatcher.cancel(id) } }
     }
 
-    /// Calls `body` after a delay, so that a caller can back off without a thread of its own.
+    /// Calls `body` after a delay, so that the caller can back off without needing its own thread.
     package func schedule(afterMilliseconds delay: Int64, _ body: @escaping @Sendable () -> Void) -> OutboundCall {
         let task = Self.loop.scheduleTask(in: .milliseconds(delay), body)
         return OutboundCall { task.cancel() }

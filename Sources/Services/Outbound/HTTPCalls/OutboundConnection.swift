@@ -5,7 +5,7 @@ internal import NIOHTTP1
 internal import NIOPosix
 internal import SecureChannels
 
-/// One connection to an origin, which carries one request and its response at a time.
+/// A connection to an origin that carries one request and response at a time.
 ///
 /// It never calls its dispatcher from within ``send(_:for:)``, so a queue of failing calls causes no recursion.
 ///
@@ -21,15 +21,16 @@ final class OutboundConnection: ChannelInboundHandler, @unchecked Sendable {
         var isWritten = false
     }
 
-    /// The time after which an idle connection is closed.
+    /// The idle timeout of a connection.
     ///
-    /// Many servers close theirs after 5 s, and a request that races with that close is lost.
+    /// Many servers close idle connections after 5 s, and a request that is sent while the server is closing the
+    /// connection is lost.
     private static let idleTimeout = TimeAmount.seconds(4)
 
-    /// The connect timeout for one address if the name has more addresses to try.
+    /// The connect timeout that applies while the host has other addresses left to try.
     private static let fallbackTimeout = TimeAmount.seconds(2)
 
-    /// The maximum number of addresses of a name that are tried.
+    /// The maximum number of addresses to try for one host name.
     private static let addressLimit = 8
 
     private let id: ConnectionPool.ConnectionID
@@ -94,7 +95,10 @@ final class OutboundConnection: ChannelInboundHandler, @unchecked Sendable {
         }
     }
 
-    /// Connects by address, because a second lookup of the name could return an address that was not checked.
+    /// Connects to the given IP addresses in turn.
+    ///
+    /// The host name is not used, because a second lookup could return an address that has not been checked against the
+    /// allow-list.
     private func connect(to addresses: ArraySlice<IPAddress>, firstError: String?) {
         guard let request = self.exchange?.request else { return }
         guard let address = addresses.first,
@@ -155,7 +159,7 @@ final class OutboundConnection: ChannelInboundHandler, @unchecked Sendable {
         channel.writeAndFlush(HTTPClientRequestPart.end(nil)).whenComplete { result in
             switch result {
             case .success: self.exchange?.isWritten = true
-            // A response that the server has sent before it closed the connection is read first.
+            // Defer the failure, so that any response that the server sent before closing the connection is read first.
             case .failure: self.dispatcher.loop.execute { self.fail(.disconnected) }
             }
         }

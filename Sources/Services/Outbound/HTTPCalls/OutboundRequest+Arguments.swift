@@ -3,9 +3,9 @@ package import FluentSyntax
 package import HTTPCore
 
 extension OutboundRequest {
-    /// Creates the request of a call of `http-get`, `http-post` or `http-request`.
+    /// Creates a request from the arguments of `http-get`, `http-post` or `http-request`.
     ///
-    /// The request copies everything that it needs, so it outlives the arena of the arguments.
+    /// The request copies all data that it needs, so it can outlive the arena that holds the arguments.
     package init(_ builtin: Builtin, _ arguments: [Value], at range: SourceRange) throws(EvaluationError) {
         do {
             self = try RequestArguments(builtin, arguments).request()
@@ -119,7 +119,9 @@ private struct RequestArguments {
             .joined(separator: "&")
     }
 
-    /// Returns the fields of a query, a form or a header map; a list repeats its name.
+    /// Returns the fields of a query, form or header map.
+    ///
+    /// A list value produces one field per element.
     private static func fields(of map: Value, _ role: String) throws(InvalidRequest) -> [(String, [UInt8])] {
         var fields: [(String, [UInt8])] = []
         var byteCount = 0
@@ -137,7 +139,7 @@ private struct RequestArguments {
         return fields
     }
 
-    /// Returns the entries of a map whose values are not nil.
+    /// Returns the entries of a map, omitting those with nil values.
     private static func entries(of map: Value, _ role: String) throws(InvalidRequest) -> [(String, Value)] {
         if map.has(.nil) { return [] }
         guard map.has(.map) else { throw InvalidRequest("\(role) must be a map, found \(map.typeName)") }

@@ -52,9 +52,9 @@ extension OutboundResponse {
         }
     }
 
-    /// Returns an undecodable body as a string, or throws if the status is a success.
+    /// Returns an undecodable body as a string, or throws if the status is 2xx.
     ///
-    /// Error pages often have a wrong content type, and the program needs their status more than their body.
+    /// Error pages often have the wrong content type, and their status matters more to the program than their body.
     private func undecoded(_ reason: String, in arena: inout Arena) throws(EvaluationError.Code) -> Value {
         guard self.isSuccess else { return try arena.string(self.body) }
         throw .host(
@@ -63,7 +63,9 @@ extension OutboundResponse {
         )
     }
 
-    /// The body without a byte order mark, converted if its character set is ISO 8859-1.
+    /// The body as UTF-8, without a byte order mark.
+    ///
+    /// An ISO 8859-1 body is transcoded.
     private var utf8Body: [UInt8] {
         let parameters = (self.headers[name: "content-type"] ?? "").lowercased().split { "; =\"".contains($0) }
         guard parameters.contains("iso-8859-1") || parameters.contains("latin1") else {
@@ -108,7 +110,7 @@ extension OutboundResponse {
 }
 
 extension OutboundError {
-    /// The error that a program sees.
+    /// The error code that is reported to the calling program.
     package var code: EvaluationError.Code { self.reason == .cancelled ? .cancelled : .host(message: self.description) }
 }
 

@@ -1,6 +1,6 @@
-/// Decides which connection each call uses, and when connections are opened and closed.
+/// A state machine that assigns connections to calls and decides when to open and close them.
 ///
-/// A connection serves one call at a time. Calls that find no connection wait in the order of their arrival.
+/// A connection serves one call at a time. If none is available, calls wait in FIFO order.
 package struct ConnectionPool: Sendable {
     package typealias CallID = UInt64
     package typealias ConnectionID = UInt64
@@ -9,9 +9,9 @@ package struct ConnectionPool: Sendable {
         package var connectionCount = 512
         package var connectionCountPerOrigin = 128
 
-        /// The maximum numbers of waiting calls, in total and per origin.
+        /// The maximum number of waiting calls, in total and per origin.
         ///
-        /// Further calls are refused.
+        /// Further calls are rejected.
         package var waitingCount = 16_384
         package var waitingCountPerOrigin = 4_096
 
@@ -20,18 +20,18 @@ package struct ConnectionPool: Sendable {
 
     package enum Input: Hashable, Sendable {
         case acquire(CallID, Origin)
-        /// A call has stopped waiting.
+        /// A call that was waiting for a connection has been cancelled.
         case cancel(CallID, Origin)
         /// A connection has finished its call and can serve another one.
         case release(ConnectionID)
-        /// A connection is closed, or could not be opened.
+        /// A connection has been closed or could not be opened.
         case remove(ConnectionID)
     }
 
     package enum Effect: Hashable, Sendable {
         case open(ConnectionID, for: CallID)
         case reuse(ConnectionID, for: CallID)
-        /// An idle connection is closed so that a connection to another origin can be opened.
+        /// Closes an idle connection to make room for a connection to another origin.
         case evict(ConnectionID)
         case refuse(CallID)
     }
@@ -49,7 +49,7 @@ package struct ConnectionPool: Sendable {
     private var idle: [(id: ConnectionID, origin: Origin)] = []
     private var waitingCount = 0
 
-    /// The counter that numbers both connections and tickets.
+    /// The counter that generates both connection IDs and the sequence numbers of waiting calls.
     private var serial: UInt64 = 0
 
     package init(limits: Limits) { self.limits = limits }
@@ -125,9 +125,9 @@ package struct ConnectionPool: Sendable {
         }
     }
 
-    /// Admits the oldest waiting call that can proceed.
+    /// Assigns a connection to the oldest waiting call that can proceed.
     ///
-    /// One input frees at most one connection, so at most one call is admitted.
+    /// Each pool event frees at most one connection, so at most one call is admitted.
     private mutating func admitWaitingCall() -> [Effect] {
         guard self.waitingCount > 0 else { return [] }
         var oldest: (ticket: UInt64, call: CallID, origin: Origin)?

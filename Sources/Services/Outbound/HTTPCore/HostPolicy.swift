@@ -1,7 +1,7 @@
-/// The hosts that programs may call.
+/// An allow-list of the hosts that programs may call.
 ///
-/// A call passes two checks. The host of its URL must match an entry, before any name is resolved. Then the address that
-/// a name resolves to must be one that the entry permits, so the owner of a name cannot redirect calls to the node itself.
+/// A call must pass two checks. First, the host in its URL must match an entry, before any name is resolved. Second,
+/// the entry must permit the resolved address, so that the owner of a domain cannot direct calls to the node itself.
 package struct HostPolicy: Hashable, Sendable {
     private enum Pattern: Hashable {
         case name(String)

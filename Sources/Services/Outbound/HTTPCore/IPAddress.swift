@@ -8,7 +8,7 @@ package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
         /// RFC 1918, shared address space (RFC 6598) and unique local addresses.
         case privateNetwork
         case loopback
-        /// Link-local, unspecified, multicast and reserved addresses, and the metadata services of clouds.
+        /// Link-local, unspecified, multicast and reserved addresses, and cloud metadata services.
         case special
     }
 
@@ -20,7 +20,7 @@ package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
 
     var bits: UInt128 { UInt128(self.high) << 64 | UInt128(self.low) }
 
-    /// The length of the longest IPv6 address.
+    /// The maximum length of an IPv6 address in text form.
     private static let textBytesLimit = 45
 
     package init(version4 bits: UInt32) { (self.high, self.low) = (0, 0xFFFF << 32 | UInt64(bits)) }
@@ -30,7 +30,7 @@ package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
         self.low = UInt64(truncatingIfNeeded: bits)
     }
 
-    /// Parses four decimal numbers, or an IPv6 address without brackets and without a zone.
+    /// Parses a dotted-decimal IPv4 address, or an IPv6 address without brackets or a zone ID.
     package init?(_ text: some StringProtocol) {
         guard text.utf8.count <= Self.textBytesLimit else { return nil }
         let bytes = ArraySlice(text.utf8)
@@ -60,7 +60,7 @@ package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
     }
 
     package var scope: Scope {
-        // NAT64 and 6to4 addresses lead to the IPv4 address that they contain.
+        // NAT64 and 6to4 addresses are routed to their embedded IPv4 address.
         if self.bits >> 32 == 0x64_FF9B << 64 { return Self.embedded(self.bits) }
         if self.bits >> 112 == 0x2002 { return Self.embedded(self.bits >> 80) }
         return Self.scopes.first { $0.network.contains(self) }?.scope ?? .special
@@ -152,7 +152,9 @@ struct IPNetwork: Hashable, Sendable {
 }
 
 extension FixedWidthInteger {
-    /// Parses digits without a sign.
+    /// Parses a string of digits.
+    ///
+    /// A leading sign is rejected.
     init?(digits: some Collection<UInt8>, radix: Int = 10) {
         guard digits.first != UInt8(ascii: "+"), digits.first != UInt8(ascii: "-") else { return nil }
         self.init(String(decoding: digits, as: UTF8.self), radix: radix)

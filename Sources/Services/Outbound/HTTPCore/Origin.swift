@@ -1,13 +1,13 @@
 /// The scheme, host and port of a URL.
 ///
-/// Messages name a server by its origin alone, because the path and the query of a URL may contain secrets.
+/// Error messages identify a server only by its origin, because a URL's path and query may contain secrets.
 package struct Origin: Hashable, Sendable, CustomStringConvertible {
     package enum Host: Hashable, Sendable, CustomStringConvertible {
-        /// A name in lower case, which may end with a dot.
+        /// A lowercase host name, which may have a trailing dot.
         case name(String)
         case address(IPAddress)
 
-        /// The maximum length of a name, including a final dot (RFC 1035).
+        /// The maximum length of a host name, including a trailing dot (RFC 1035).
         private static let nameBytesLimit = 254
 
         /// Parses a name, an IPv4 address, or an IPv6 address in brackets.
@@ -34,7 +34,7 @@ package struct Origin: Hashable, Sendable, CustomStringConvertible {
             return !isNumber && labels.allSatisfy { !$0.isEmpty && $0.allSatisfy { $0.isAlphanumeric(or: "-_") } }
         }
 
-        /// The name without a final dot, or the address without brackets.
+        /// The host name without a trailing dot, or the IP address without brackets.
         package var identity: String {
             switch self {
             case .name(let name): name.hasSuffix(".") ? String(name.dropLast()) : name

@@ -29,13 +29,13 @@ package struct OutboundError: Error, Hashable, Sendable, CustomStringConvertible
 
     package let reason: Reason
 
-    /// The server that the call was addressing when it failed.
+    /// The server that was being contacted when the call failed.
     package let origin: Origin
 
-    /// The server of the first request, if a redirect has led to another one.
+    /// The server that received the original request, if the call was redirected to a different server.
     package let redirectedFrom: Origin?
 
-    /// Whether a request of the call may have reached a server.
+    /// Whether any of the call's requests may have reached a server.
     package let wasSent: Bool
 
     package init(_ reason: Reason, origin: Origin, redirectedFrom: Origin? = nil, wasSent: Bool = false) {
@@ -45,7 +45,7 @@ package struct OutboundError: Error, Hashable, Sendable, CustomStringConvertible
         self.wasSent = wasSent
     }
 
-    /// Whether the same call may succeed later without a change of the configuration.
+    /// Whether retrying the call may succeed without a configuration change.
     package var isTransient: Bool {
         switch self.reason {
         case .unresolved, .unreachable, .tls, .disconnected, .invalidResponse, .timeout, .overloaded: true

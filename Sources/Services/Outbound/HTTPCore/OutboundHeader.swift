@@ -8,15 +8,17 @@ package struct OutboundHeader: Hashable, Sendable {
         "host", "content-length", "transfer-encoding", "connection", "upgrade", "expect", "te", "trailer",
     ]
 
-    /// Creates a header without validation, for one that the response parser has validated or that the client sets.
+    /// Creates a header without validating it.
+    ///
+    /// Use this for headers that the response parser has validated or that the client generates.
     package init(unchecked name: String, _ value: String) {
         self.name = name.lowercased()
         self.value = value
     }
 
-    /// Validates a header of a request.
+    /// Creates a request header and validates it.
     ///
-    /// An error never quotes the value, which may be a secret.
+    /// Errors never include the value, because it may be a secret.
     package init(_ name: String, _ value: String) throws(InvalidRequest) {
         guard Self.isToken(name) else {
             throw InvalidRequest("a header name is empty or contains a space, a colon or another invalid character")
@@ -37,7 +39,7 @@ package struct OutboundHeader: Hashable, Sendable {
 }
 
 extension [OutboundHeader] {
-    /// The value of the first header with this name, which is in lower case.
+    /// The value of the first header with the given name, which must be lowercase.
     package subscript(name name: String) -> String? { self.first { $0.name == name }?.value }
 
     /// The `Content-Type` in lower case, without parameters.

@@ -1,18 +1,18 @@
-/// An HTTP request with the limits of its call.
+/// An outbound HTTP request, together with its timeout, size and redirect limits.
 package struct OutboundRequest: Hashable, Sendable {
     package private(set) var method: String
     package var url: OutboundURL
     package var headers: [OutboundHeader] = []
     package var body: [UInt8]?
 
-    /// The W3C trace context, which is sent unless `headers` has one.
+    /// The W3C trace context, which is sent unless `headers` already contains `traceparent`.
     package var traceparent: String?
 
     /// The timeout of the whole call, including the wait for a connection and all redirects.
     package var timeoutMilliseconds: Int64 = 30_000
     package var responseBytesLimit = 16 << 20
 
-    /// Whether a body beyond the limit is truncated instead of failing the call.
+    /// Whether a response body that exceeds the size limit is truncated instead of causing the call to fail.
     package var truncatesResponse = false
 
     /// The maximum number of redirects to follow.
@@ -20,18 +20,19 @@ package struct OutboundRequest: Hashable, Sendable {
     /// If it is 0, a redirect is returned as the response.
     package var redirectLimit = 5
 
-    /// Whether a redirect that would turn the request into a `GET` is returned as the response.
+    /// Whether to return a redirect response, instead of following it, if following it would change the method to
+    /// `GET`.
     package var preservesMethod = false
 
-    /// Whether the program receives the body decoded by its content type.
+    /// Whether the response body is decoded according to its content type before the program receives it.
     package var decodesResponse = true
 
     package static let bodyBytesLimit = 64 << 20
     package static let headerBytesLimit = 64 << 10
 
-    /// The headers that are kept in a redirect to another origin.
+    /// The headers that are forwarded on a cross-origin redirect.
     ///
-    /// Any other header may be a credential, such as `x-api-key`.
+    /// Any other header, such as `x-api-key`, may contain a credential.
     private static let crossOriginHeaders: Set<String> = [
         "accept", "accept-language", "content-type", "range", "traceparent", "user-agent",
     ]
@@ -41,7 +42,7 @@ package struct OutboundRequest: Hashable, Sendable {
         self.url = url
     }
 
-    /// Checks the method and the sizes.
+    /// Validates the method and the sizes of the URL, headers and body.
     package func validate() throws(InvalidRequest) {
         guard OutboundHeader.isToken(self.method), self.method != "CONNECT" else {
             throw InvalidRequest("the method must be a word such as GET, POST, PUT, PATCH or DELETE")
@@ -58,10 +59,10 @@ package struct OutboundRequest: Hashable, Sendable {
         if let traceparent { _ = try OutboundHeader("traceparent", traceparent) }
     }
 
-    /// Whether sending the request twice has the effect of sending it once (RFC 9110, section 9.2.2).
+    /// Whether sending the request twice has the same effect as sending it once (RFC 9110, section 9.2.2).
     package var isIdempotent: Bool { ["GET", "HEAD", "OPTIONS", "PUT", "DELETE"].contains(self.method) }
 
-    /// The headers that are sent: those of the caller, and those that the client adds.
+    /// The headers to send: the caller's headers plus the client's defaults.
     package var sentHeaders: [OutboundHeader] {
         let hasContent = self.body != nil || ["POST", "PUT", "PATCH"].contains(self.method)
         let defaults: [(String, String?)] = [
@@ -79,7 +80,7 @@ package struct OutboundRequest: Hashable, Sendable {
         return added + self.headers
     }
 
-    /// Returns the request that follows a redirect, or nil if the response is the result of the call.
+    /// Returns the next request if the response is a redirect to follow, or nil if the response is final.
     ///
     /// `count` is the number of redirects that the call has already followed.
     package func redirected(

@@ -20,9 +20,10 @@ package struct OutboundResponse: Hashable, Sendable {
 
     package var isSuccess: Bool { (200..<300).contains(self.status) }
 
-    /// Returns the delay that `Retry-After` requests, or nil if the header is missing or malformed.
+    /// Returns the delay specified by `Retry-After`, or nil if the header is missing or malformed.
     ///
-    /// A date is compared with the `Date` of the response if there is one, because the two clocks may differ.
+    /// A date is interpreted relative to the response's `Date` header, if present, because the client and server clocks
+    /// may differ.
     package func retryAfterMilliseconds(millisecondsSince1970 now: Int64) -> Int64? {
         guard let text = self.headers[name: "retry-after"] else { return nil }
         if let seconds = UInt32(digits: text.utf8) { return Int64(seconds) * 1_000 }
@@ -30,7 +31,7 @@ package struct OutboundResponse: Hashable, Sendable {
         return Self.time(of: text).map { max($0 - serverNow, 0) }
     }
 
-    /// Parses `Sun, 06 Nov 1994 08:49:37 GMT` into milliseconds since 1970.
+    /// Parses an HTTP date, such as `Sun, 06 Nov 1994 08:49:37 GMT`, into milliseconds since 1970.
     private static func time(of text: String) -> Int64? {
         let words = text.split { $0 == " " || $0 == ":" }
         guard words.count == 8, words[7] == "GMT", let month = self.months.firstIndex(of: String(words[2])) else {

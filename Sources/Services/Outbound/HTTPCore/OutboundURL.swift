@@ -10,9 +10,9 @@ package struct OutboundURL: Hashable, Sendable {
 
     package static let bytesLimit = 16 << 10
 
-    /// Parses a URL, and percent-encodes spaces and characters outside ASCII in its path and query.
+    /// Parses a URL, and percent-encodes spaces and non-ASCII characters in its path and query.
     ///
-    /// An error never quotes the text, which may contain a password.
+    /// Errors never include the URL, because it may contain a password.
     package init(_ text: String) throws(InvalidRequest) {
         var rest = try Self.checked(text)
         let scheme = rest.prefix { $0 != UInt8(ascii: ":") }
@@ -56,7 +56,7 @@ package struct OutboundURL: Hashable, Sendable {
         return ArraySlice(text.utf8.prefix { $0 != UInt8(ascii: "#") })
     }
 
-    /// Appends fields that are already encoded to the query.
+    /// Appends percent-encoded fields to the query string.
     package mutating func appendQuery(_ fields: String) {
         guard !fields.isEmpty else { return }
         let separator = !self.target.contains("?") ? "?" : self.target.hasSuffix("?") ? "" : "&"
@@ -100,7 +100,7 @@ package struct OutboundURL: Hashable, Sendable {
 
 /// Percent-encoding and Base64.
 package enum URLEncoding {
-    /// Encodes the name or the value of a field of a query or a form.
+    /// Percent-encodes the name or value of a query or form field.
     package static func encodeField(_ bytes: some Sequence<UInt8>) -> String {
         self.encode(bytes) { $0.isAlphanumeric(or: "-._~") }
     }
@@ -123,7 +123,9 @@ package enum URLEncoding {
         return String(decoding: text, as: UTF8.self)
     }
 
-    /// Decodes escapes, and keeps a `%` that does not start one.
+    /// Decodes percent escapes.
+    ///
+    /// A `%` that does not start a valid escape is left unchanged.
     package static func decode(_ text: ArraySlice<UInt8>) -> [UInt8] {
         var bytes: [UInt8] = []
         var rest = text

@@ -1,20 +1,22 @@
 internal import CoreTypes
 package import FluentSyntax
 
-/// Decides which instance receives a call, and whether a call is retried; times are monotonic milliseconds.
+/// A state machine that selects a service instance for each call and decides whether to retry.
 ///
-/// A call is retried only if it provably never started, or if its operation is idempotent.
+/// A call is retried only if it is known not to have started, or if its operation is idempotent. Times are in
+/// milliseconds on a monotonic clock.
 package struct CallRouter: Sendable {
     package enum Input: Sendable {
         /// A new call.
         ///
-        /// It waits for an unknown service until `graceEnd`. A call with an empty operation only waits for the service.
+        /// If the service is unknown, the call waits until `graceEnd` for it to appear. A call with an empty operation
+        /// name only waits for the service and invokes nothing.
         case call(id: UInt64, RemoteCall, deadline: Int64, graceEnd: Int64)
         case announced(Announcement, by: UInt32)
         case replied(attempt: UInt64, CallReply)
         /// A node was lost.
         ///
-        /// `wereSent` is false if the pending messages certainly did not reach it.
+        /// `wereSent` is false if the pending messages are known not to have reached the node.
         case lost(UInt32, wereSent: Bool)
         case tick
     }
@@ -36,7 +38,7 @@ package struct CallRouter: Sendable {
         let deadline: Int64
         let graceEnd: Int64
 
-        /// The nodes that have refused the call since it last waited.
+        /// The nodes that have refused the call since it last left the wait queue.
         var refusers: [UInt32] = []
         var overloadCount = 0
         var lossCount = 0
@@ -51,13 +53,17 @@ package struct CallRouter: Sendable {
     /// Calls for which no instance is ready.
     private var waiting: [Pending] = []
 
-    /// The services of lost nodes, each with the time until which it remains defined.
+    /// The services that ran only on lost nodes, each mapped to the end of its grace period.
+    ///
+    /// Until then, calls wait instead of failing.
     private var orphans: [String: Int64] = [:]
 
     package static let depthLimit = 16
     package static let pendingLimit = 65_536
 
-    /// The time without an announcement after which a node is considered lost.
+    /// The announcement timeout.
+    ///
+    /// A node that sends no announcement for this long is considered lost.
     package static let silenceMilliseconds: Int64 = 4_000
     private static let orphanMilliseconds: Int64 = 10_000
     package static let retryMilliseconds: Int64 = 20
@@ -69,7 +75,7 @@ package struct CallRouter: Sendable {
         self.lastAttempt = self.random.next() >> 2
     }
 
-    /// The announcements of all nodes that are not lost, this one included.
+    /// The latest announcement from each live node, including this node.
     package var announcements: [(node: UInt32, announcement: Announcement)] {
         self.peers.map { ($0.key, $0.value.announcement) }.sorted { $0.node < $1.node }
     }
@@ -161,7 +167,7 @@ package struct CallRouter: Sendable {
         return [.send(attempt: self.lastAttempt, call, to: chosen.node, timeoutMilliseconds: pending.deadline - now)]
     }
 
-    /// Returns the less busy of two random instances.
+    /// Picks two instances at random and returns the one with fewer calls in flight.
     private mutating func choose(
         among candidates: [(node: UInt32, rank: Int, isIdempotent: Bool)]
     ) -> (node: UInt32, rank: Int, isIdempotent: Bool) {
@@ -245,9 +251,9 @@ extension CallRouter.Pending {
 }
 
 extension AnnouncedInstance {
-    /// Returns the rank of this instance, or nil if it accepts no calls from the job.
+    /// Returns the routing rank of this instance, or nil if it does not accept calls from the given job.
     ///
-    /// Calls go to the instances with the lowest rank.
+    /// Calls are routed to the instances with the lowest rank.
     fileprivate func rank(forCallerOf job: UInt64) -> Int? {
         switch self.state {
         case .healthy: 0

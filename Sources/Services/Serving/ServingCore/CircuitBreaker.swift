@@ -1,7 +1,9 @@
 package import Engine
 package import FluentSyntax
 
-/// The state machine of one circuit breaker; times are milliseconds of a monotonic clock.
+/// The state machine of a circuit breaker.
+///
+/// Times are in milliseconds on a monotonic clock.
 package struct CircuitBreaker: Sendable {
     package enum State: String, Sendable {
         case closed
@@ -27,7 +29,7 @@ package struct CircuitBreaker: Sendable {
 
     /// The number of the last permit issued before the most recent state change.
     ///
-    /// Results of permits up to it are ignored.
+    /// Results for this permit and earlier ones are ignored.
     private var staleNumber: Int64
 
     /// Creates a closed breaker.
@@ -44,7 +46,7 @@ package struct CircuitBreaker: Sendable {
         return now < opening + self.settings.halfOpenMilliseconds ? .open : .halfOpen
     }
 
-    /// Returns the time until a call may be admitted, or 0 if one is admitted now.
+    /// Returns the time until the next call can be admitted, or 0 if a call can be admitted now.
     package mutating func millisecondsUntilTrial(at now: Int64) -> Int64 {
         guard self.state(at: now) != .closed, let opening = self.lastOpening else { return 0 }
         return max(0, (self.trial?.deadline ?? opening + self.settings.halfOpenMilliseconds) - now)

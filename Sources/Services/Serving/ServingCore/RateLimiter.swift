@@ -1,22 +1,26 @@
-/// Limits requests per key in fixed windows; the window of a key starts with its first request.
+/// A fixed-window rate limiter that counts requests per key.
+///
+/// A key's window starts with its first request.
 package struct RateLimiter: Sendable {
     private struct Window {
         let end: Int64
         var count: Int64
     }
 
-    /// The windows, in two generations.
+    /// The rate-limit windows by key, stored in two generations to bound memory.
     ///
-    /// When the newer generation is full, the keys that it does not contain are dropped.
+    /// When the newer generation is full, it replaces the older one.
     private var (newer, older): ([[UInt8]: Window], [[UInt8]: Window]) = ([:], [:])
     private let generationLimit: Int
 
-    /// The key length above which a key is truncated and a hash is appended.
+    /// The maximum key length.
+    ///
+    /// A longer key is truncated and its hash is appended.
     private static let keyBytesLimit = 128
 
     package init(generationLimit: Int = 100_000) { self.generationLimit = generationLimit }
 
-    /// Admits a request, or returns the milliseconds until the key's window ends.
+    /// Returns nil if the request is admitted, or otherwise the milliseconds until the key's window ends.
     package mutating func delay(forKey given: [UInt8], limit: Int64, perMilliseconds: Int64, at now: Int64) -> Int64? {
         let key = Self.shortened(given)
         let known = self.newer[key] ?? self.older.removeValue(forKey: key)

@@ -1,16 +1,17 @@
 package import Engine
 internal import FluentSyntax
 
-/// Selects the route of a request.
+/// A table that matches HTTP requests to routes.
 ///
-/// The most specific route wins, segment by segment: a literal before a parameter, and a parameter before `*`.
+/// The most specific route wins, segment by segment: a literal takes precedence over a parameter, and a parameter over
+/// `*`.
 package struct RouteTable: Sendable {
     package enum Match: Sendable {
-        /// The index of the route in its definition, and its decoded parameters.
+        /// The matching route's index in the service definition, and its decoded parameters.
         ///
         /// The wildcard parameter is named `*`.
         case route(Int, parameters: [(name: String, value: [UInt8])])
-        /// The path exists, but only for these methods.
+        /// The path matches a route, but only for the given methods.
         case otherMethods([String])
         case notFound
         /// The path has an invalid percent-encoding.

@@ -1,7 +1,7 @@
 package import FluentSyntax
 internal import WireFormat
 
-/// One instance of a service, as its node announces it.
+/// A service instance, as announced by its node.
 package struct AnnouncedInstance: Hashable, Sendable {
     package enum State: String, Codable, Sendable {
         /// The instance is binding its port or waiting for the first results of its health checks.
@@ -17,17 +17,17 @@ package struct AnnouncedInstance: Hashable, Sendable {
     package var service: String
     package var job: UInt64
 
-    /// A number that increases as the program's top level adds definitions.
+    /// A revision number that increases as the program's top-level code adds definitions.
     package var revision: Int64 = 0
     package var state: State
 
-    /// The reason for the state `failed`, or empty.
+    /// The reason why the instance is in the `failed` state, or an empty string.
     package var problem = ""
 
-    /// Whether each operation is idempotent.
+    /// A map from each operation's name to whether the operation is idempotent.
     package var operations: [String: Bool] = [:]
 
-    /// The URL of its listener, or empty.
+    /// The URL of the instance's listener, or an empty string if it has none.
     package var address = ""
 
     package init(service: String, job: UInt64, state: State) {
@@ -35,16 +35,16 @@ package struct AnnouncedInstance: Hashable, Sendable {
     }
 }
 
-/// The list of everything that one node serves.
+/// A node's list of the service instances that it hosts.
 ///
 /// It is sent after every change and once a second.
 package struct Announcement: Hashable, Sendable {
     /// A value that changes whenever the node's process restarts.
     package var incarnation: UInt64
 
-    /// The identifier of the node's network.
+    /// The identifier of the node's machine and network namespace.
     ///
-    /// Nodes with the same value share their ports.
+    /// Nodes with the same value share one port space.
     package var network = ""
     package var ports: [UInt16] = []
     package var instances: [AnnouncedInstance]
@@ -54,7 +54,7 @@ package struct Announcement: Hashable, Sendable {
     }
 }
 
-/// A call of an operation.
+/// A remote call to a service operation.
 package struct RemoteCall: Hashable, Sendable {
     package var service: String
     package var operation: String
@@ -62,10 +62,12 @@ package struct RemoteCall: Hashable, Sendable {
     /// The arguments, as an encoded list.
     package var arguments: [UInt8]
 
-    /// The job of the caller, whose calls a draining instance of the same job still accepts.
+    /// The caller's job ID.
+    ///
+    /// A draining instance still accepts calls from its own job.
     package var job: UInt64 = 0
 
-    /// The number of calls that have led to this one.
+    /// The nesting depth, that is, the number of calls in the chain that led to this call.
     package var depth: UInt8 = 0
     package var traceparent = ""
 
@@ -90,9 +92,9 @@ package enum ServiceMessage: Hashable, Sendable {
     case announcement(Announcement)
     /// A request from a newly started node for the announcements of the other nodes.
     case greeting
-    /// A call of an operation.
+    /// A call to a service operation.
     ///
-    /// The timeout is relative, because the clocks of nodes differ.
+    /// The timeout is a duration instead of a deadline, because node clocks differ.
     case call(id: UInt64, RemoteCall, timeoutMilliseconds: Int64)
     case reply(id: UInt64, CallReply)
 

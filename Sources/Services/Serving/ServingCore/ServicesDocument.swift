@@ -5,7 +5,7 @@ package struct ServicesDocument: Codable, Hashable, Sendable {
         package let name: String
         package let requests: Int
 
-        /// The number of responses with a status of 500 or above, and of failed operations.
+        /// The number of failed operations plus the number of responses with a status of 500 or above.
         package let errors: Int
 
         /// The latency percentiles, as upper bounds of histogram buckets.

@@ -19,13 +19,15 @@ package struct SimpleRequest: Sendable {
     package private(set) var headers: [(String, String)] = []
     package private(set) var body: [UInt8] = []
 
-    /// The length of the head and the body.
+    /// The total length of the request head and body in bytes.
     package private(set) var byteCount: Int = 0
 
     package static let bytesLimit: Int = 16 << 10
     private static let headerCountLimit: Int = 64
 
-    /// Reads the first request of `input`; returns nil if it is not simple, or is longer than `limit`.
+    /// Parses the first request in `input`.
+    ///
+    /// Returns nil if the request is outside the supported HTTP subset or is longer than `limit`.
     package init?(_ input: Bytes, limit: Int) {
         var scanner = Scanner(bytes: input.slice(0, min(input.count, limit, Self.bytesLimit)))
         guard let method = scanner.method() else { return nil }
@@ -86,7 +88,9 @@ private struct Scanner {
         return self.skip("HEAD ") ? .head : nil
     }
 
-    /// Reads `Name: value` and its line end, if the value is printable ASCII without spaces around it.
+    /// Parses a `Name: value` header line.
+    ///
+    /// Returns nil unless the value is printable ASCII without leading or trailing spaces.
     mutating func header() -> (name: Bytes, value: Bytes)? {
         let name = self.take {
             ($0 | 0x20) &- UInt8(ascii: "a") < 26 || $0 &- UInt8(ascii: "0") < 10 || $0 == UInt8(ascii: "-")
@@ -109,7 +113,7 @@ extension Bytes {
             && (0..<self.count).allSatisfy { unsafe self[$0] | 0x20 == text.utf8Start[$0] }
     }
 
-    /// The value of at most five decimal digits.
+    /// The bytes parsed as a decimal number, or nil if they contain a non-digit or more than five digits.
     fileprivate var smallNumber: Int? {
         guard self.count <= 5, (0..<self.count).allSatisfy({ self[$0] &- UInt8(ascii: "0") < 10 }) else { return nil }
         return (0..<self.count).reduce(0) { 10 * $0 + Int(self[$1] - UInt8(ascii: "0")) }

@@ -4,13 +4,16 @@ internal import Platform
 internal import ServingCore
 internal import Synchronization
 
-/// Performs the effects of a ``CallRouter``, and runs the calls that arrive for this node's instances.
+/// A dispatcher that carries out the decisions of a ``CallRouter`` and runs incoming calls on this node's service
+/// instances.
 ///
 /// Isolation: any thread.
 final class CallDispatcher: Sendable {
     typealias Completion = @Sendable (Result<[UInt8], CallFailure>) -> Void
 
-    /// Sends a message to a node, unless `isWanted` returns false just before; it may be lost.
+    /// A function that sends a message to a node without guaranteeing delivery.
+    ///
+    /// It checks `isWanted` immediately before sending, and drops the message if the result is false.
     typealias Transmit =
         @Sendable (_ message: [UInt8], _ node: UInt32, _ isWanted: @escaping @Sendable () -> Bool) -> Void
 
@@ -55,7 +58,7 @@ final class CallDispatcher: Sendable {
 
     func take(_ input: CallRouter.Input) { self.step { _ in input } }
 
-    /// Ends the calls that have timed out, and returns the time of the next tick, which is `limit` at the latest.
+    /// Fails the calls that have timed out, and returns the time of the next tick, which is no later than `limit`.
     func tick(nextBy limit: Int64) -> Int64 {
         self.take(.tick)
         return self.state.withLock { state in
@@ -64,7 +67,7 @@ final class CallDispatcher: Sendable {
         }
     }
 
-    /// Runs a call from `node`, which may be this one.
+    /// Runs an incoming call and sends the reply to `node`, which may be the local node.
     func reply(_ call: RemoteCall, attempt: UInt64, from node: UInt32, timeoutMilliseconds: Int64) {
         let reply: @Sendable (CallReply) -> Void = { reply in
             guard node != self.itself else { return self.take(.replied(attempt: attempt, reply)) }

@@ -6,7 +6,7 @@ internal import NIOCore
 internal import NIOPosix
 internal import Synchronization
 
-/// Serves the long polls of event streams that watch maps, from this node's copy of the data.
+/// A watcher that serves long polls for map changes from this node's replica, on behalf of event streams.
 ///
 /// Isolation: any thread.
 final class ChangeWatcher: DataFollower {
@@ -29,7 +29,7 @@ final class ChangeWatcher: DataFollower {
     }
 
     private struct Group {
-        /// The version up to which none of the group's maps has changed.
+        /// The latest version up to which the group's maps are known to be unchanged.
         var checked: UInt64
         let deadline: Int64
         var polls: [Poll] = []
@@ -41,7 +41,7 @@ final class ChangeWatcher: DataFollower {
     /// The heartbeat interval of an idle stream.
     private static let pollMilliseconds: Int64 = 10_000
 
-    /// The interval at which eventually consistent maps are checked, because they do not notify followers.
+    /// The polling interval for eventually consistent maps, which do not send change notifications.
     private static let eventualMilliseconds: Int64 = 50
 
     init(_ log: any DataLog) {

@@ -4,7 +4,7 @@ internal import FluentSyntax
 internal import Platform
 internal import Synchronization
 
-/// Runs one health check at its interval, and keeps the latest result.
+/// A monitor that runs a health check periodically and stores the latest result.
 ///
 /// Isolation: any thread.
 final class HealthMonitor: Sendable {
@@ -31,7 +31,9 @@ final class HealthMonitor: Sendable {
 
     var result: (failure: String?, since: Int64)? { self.state.withLock { $0.result } }
 
-    /// Passes the latest result to `body`, or the first one when it arrives.
+    /// Calls `body` with the latest result.
+    ///
+    /// If there is no result yet, `body` is called when the first one arrives.
     func withResult(_ body: @escaping @Sendable (_ passes: Bool) -> Void) {
         let known = self.state.withLock { state in
             if state.result == nil { state.waiters.append(body) }

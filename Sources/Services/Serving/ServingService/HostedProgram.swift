@@ -57,7 +57,9 @@ final class HostedProgram: Sendable {
         return " at \(self.source.position(of: error.range.start))"
     }
 
-    /// Returns the message of an outcome as one line of bounded length, because it may quote a client's input.
+    /// Returns the failure message for a task outcome.
+    ///
+    /// The message is sanitised to a single line of limited length, because it may contain client input.
     static func message(of outcome: TaskResult.Outcome) -> String {
         let message =
             switch outcome {

@@ -4,7 +4,8 @@ internal import NIOCore
 internal import PathCalls
 internal import SecureChannels
 
-/// Gives each instance its listener, and keeps listeners open between two versions of a program.
+/// A binder that assigns an HTTP listener to each service instance and keeps listeners open while a program is
+/// replaced.
 ///
 /// Isolation: the thread of its ``ServiceHost``.
 struct PortBinder {
@@ -19,7 +20,7 @@ struct PortBinder {
         let host: String
         let port: Int
 
-        /// The name of the service if it asks for any free port.
+        /// The service name if the service requests an ephemeral port, or otherwise an empty string.
         let owner: String
     }
 
@@ -31,7 +32,9 @@ struct PortBinder {
         var nextTakeover: Int64 = 0
     }
 
-    /// Identifies the machine and the network namespace: nodes with the same value share their ports.
+    /// The identifier of this machine and network namespace.
+    ///
+    /// Nodes with the same value share one port space.
     static let network: String = {
         var (status, bytes) = (stat(), [UInt8](repeating: 0, count: 36))
         let descriptor = PathCalls.open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC)
@@ -42,11 +45,13 @@ struct PortBinder {
 
     let allowsInsecure: Bool
 
-    /// The host that others use for a listener on all interfaces.
+    /// The host to advertise for a listener that is bound to all interfaces.
     var advertisedHost = "127.0.0.1"
     private var bindings: [Address: Binding] = [:]
 
-    /// The time that other nodes have to announce a port before the conflict is an error.
+    /// The grace period for a port conflict.
+    ///
+    /// The conflict becomes an error if no other node announces the port within this period.
     private let conflictMilliseconds: Int64
 
     init(allowsInsecure: Bool, isClustered: Bool) {
@@ -57,7 +62,7 @@ struct PortBinder {
 
     /// Ensures that an instance has a listener.
     ///
-    /// `peerPorts` are the ports held by other nodes that share ports with this one.
+    /// `peerPorts` are the ports held by other nodes in the same network namespace.
     mutating func attach(
         _ instance: ServiceInstance,
         to wanted: ServiceDefinition.Listener,
@@ -109,9 +114,9 @@ struct PortBinder {
         )
     }
 
-    /// Returns the running instance that holds the port, if any.
+    /// Returns the other running instance that holds the port, if any.
     ///
-    /// An unused listener on the same port of another host is closed.
+    /// Unused listeners on the same port but a different host address are closed.
     private mutating func makeCapacity(for instance: ServiceInstance, at address: Address) -> ServiceInstance? {
         for (other, binding) in self.bindings where other.port == address.port && other.owner == address.owner {
             if let holder = binding.listener.instance, holder !== instance { return holder }
@@ -122,7 +127,7 @@ struct PortBinder {
 
     /// Binds the port if necessary.
     ///
-    /// Returns nil if the listener has a port, and otherwise its status.
+    /// Returns nil if the listener is bound, or otherwise a waiting or failed status.
     private func bind(_ binding: inout Binding, port: Int, peerPorts: Set<UInt16>, at now: Int64) -> Status? {
         let (listener, isHeldByPeer) = (binding.listener, peerPorts.contains(UInt16(port)))
         guard listener.ports.isEmpty else {
@@ -153,7 +158,9 @@ struct PortBinder {
         }
     }
 
-    /// Detaches the listeners of instances that are gone; their requests wait.
+    /// Detaches each listener whose service instance is not in `instances`.
+    ///
+    /// Requests to those listeners wait.
     func detach(except instances: [ServiceInstance]) {
         for binding in self.bindings.values {
             guard let served = binding.listener.instance else { continue }

@@ -10,11 +10,11 @@ internal import Synchronization
 
 /// The services, health checks, consumers and circuit breakers of one program on one node.
 ///
-/// The top level and the tasks of a job share it, so they see the same breakers.
+/// A job's top-level code and its tasks share this object, so they use the same circuit breakers.
 ///
 /// Isolation: any thread.
 package final class ProgramServices: TaskHosting {
-    /// The parts that exist while this node runs the program's actors.
+    /// The components that exist only while this node runs the program's actors.
     struct Running {
         let program: HostedProgram
         var revision: Int64
@@ -35,7 +35,8 @@ package final class ProgramServices: TaskHosting {
     /// The timeout of a call whose caller has no deadline.
     private static let callMilliseconds: Int64 = 30_000
 
-    /// How long the top level of a job waits for an unknown service, whose own job may be starting.
+    /// The time that a job's top-level code waits for an unknown service, in case the job that defines the service is
+    /// still starting.
     private static let graceMilliseconds: Int64 = 2_000
     private static let breakerLimit = 10_000
 
@@ -73,12 +74,12 @@ package final class ProgramServices: TaskHosting {
         self.host.remove(self)
     }
 
-    /// Whether a service listens on a port, so that the program must run until it is stopped.
+    /// Whether any service listens on a port, in which case the program runs until it is stopped.
     package var isListening: Bool { self.running?.instances.contains { $0.definition.listener != nil } ?? false }
 
-    /// Whether no consumer has current or future work.
+    /// Whether all queue consumers have no running or pending work.
     ///
-    /// Reading it may block.
+    /// Reading this property may block.
     package var isIdle: Bool { self.running?.consumers.allSatisfy(\.isIdle) ?? true }
 
     /// Whether a request, a call or a consumer's task is in flight.
@@ -198,7 +199,9 @@ package final class ProgramServices: TaskHosting {
         }
     }
 
-    /// The change watcher, which is created on first use because a follower is called for every commit.
+    /// The change watcher.
+    ///
+    /// It is created lazily, because it adds a callback to every commit.
     private var watcher: ChangeWatcher? {
         guard let log = self.log() else { return nil }
         return self.store.withLock { store in
@@ -251,7 +254,7 @@ package final class ProgramServices: TaskHosting {
         }
     }
 
-    /// Adds the health checks and the breakers that have been used.
+    /// Adds the status of the health checks, and of any circuit breakers that have been used, to `document`.
     func describe(in document: inout ServicesDocument, job: String, node: UInt32) {
         for check in self.running?.checks ?? [] {
             guard let result = check.result else { continue }

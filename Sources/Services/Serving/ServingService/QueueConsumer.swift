@@ -9,7 +9,9 @@ internal import NIOPosix
 internal import Platform
 internal import Synchronization
 
-/// Leases the items of a queue and runs a task for each; an item is removed only after its task has succeeded.
+/// A consumer that leases items from a queue and runs a task for each.
+///
+/// An item is removed only after its task has succeeded.
 ///
 /// Isolation: any thread.
 final class QueueConsumer: DataFollower {
@@ -19,7 +21,7 @@ final class QueueConsumer: DataFollower {
         /// The items whose tasks are running, with their attempt numbers.
         var held: [UInt64: UInt16] = [:]
 
-        /// The held items that wait for an open circuit's next trial.
+        /// The leased items that are waiting for an open circuit breaker to allow a trial call.
         var postponed: [Postponed] = []
 
         /// The number of acknowledgements and releases that have not been committed.
@@ -29,7 +31,7 @@ final class QueueConsumer: DataFollower {
         var isPaused = false
         var nextRenewal: Int64 = 0
 
-        /// The earliest time at which to request a lease after a failed request.
+        /// The earliest time to retry a failed lease request.
         var nextLease: Int64 = 0
     }
 
@@ -40,14 +42,18 @@ final class QueueConsumer: DataFollower {
     private let loop = MultiThreadedEventLoopGroup.singleton.next()
     private let state = Mutex(State())
 
-    /// The time after which other nodes receive the items of a lost node.
+    /// The lease duration.
+    ///
+    /// If a node is lost, its items are redelivered to other nodes when their leases expire.
     private static let leaseMilliseconds: Int64 = 6_000
     private static let renewalMilliseconds: Int64 = 1_000
 
     /// The delay before an item is retried, which doubles from `first` up to `longest`.
     private static let retryMilliseconds: (first: Int64, longest: Int64) = (250, 60_000)
 
-    /// The maximum number of items, of up to 1 MiB each, that one transaction leases.
+    /// The maximum number of items leased in one transaction.
+    ///
+    /// Each item may be up to 1 MiB.
     private static let leaseLimit = 32
 
     init(_ definition: ConsumerDefinition, of program: HostedProgram, log: any DataLog) {
@@ -66,9 +72,9 @@ final class QueueConsumer: DataFollower {
 
     var isBusy: Bool { self.state.withLock { !$0.held.isEmpty || $0.settlingCount > 0 || $0.isLeasing } }
 
-    /// Whether no item is being processed, ready, or waiting for a retry.
+    /// Whether no item is being processed, is ready, or is waiting for a retry.
     ///
-    /// Reading it may block.
+    /// Reading this property may block.
     var isIdle: Bool { self.log.inspect { [key = self.key] in !$0.hasAnyItems(in: key.space) } == true && !self.isBusy }
 
     func changed(_ store: DataStore, _ places: DataPlaces) {
@@ -81,7 +87,7 @@ final class QueueConsumer: DataFollower {
         if isWanted { self.loop.execute { self.lease() } }
     }
 
-    /// Renews the leases if that is due.
+    /// Renews the leases if renewal is due.
     func tick(at now: Int64) {
         let due = self.state.withLock { state -> [UInt64: UInt16] in
             guard state.nextRenewal <= now else { return [:] }

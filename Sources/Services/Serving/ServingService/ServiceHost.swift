@@ -8,13 +8,15 @@ internal import Platform
 package import ServingCore
 internal import Synchronization
 
-/// Hosts the services of all programs in one process, and announces them to the other nodes.
+/// The host that runs the services of all programs in one process and announces them to the other nodes.
 ///
 /// One thread reconciles the listeners and announcements with the running programs, after each change and on a timer.
 ///
 /// Isolation: any thread.
 package final class ServiceHost: TaskHosts {
-    /// Evaluates a builtin that belongs to another component; the arguments are an encoded list.
+    /// A function that evaluates a builtin implemented by another component.
+    ///
+    /// The arguments are passed as an encoded list.
     package typealias Builtins =
         @Sendable (Builtin, [UInt8], ExternalCall, @escaping @Sendable (CallOutcome) -> Void) -> Void
 
@@ -22,9 +24,9 @@ package final class ServiceHost: TaskHosts {
         weak var services: ProgramServices?
     }
 
-    /// A program whose next version is about to start.
+    /// The state of a program that is being replaced by a new version.
     private struct Replacement {
-        /// The job of the version that stops.
+        /// The job ID of the outgoing version.
         let job: UInt64
         let end: Int64
         let drainEnd: Int64
@@ -33,7 +35,7 @@ package final class ServiceHost: TaskHosts {
         let instances: [AnnouncedInstance]
         var drained: [@Sendable () -> Void]
 
-        /// The versions before the one that stops, if this node is lagging and still runs them.
+        /// Any versions older than the outgoing one that this node still runs because it is lagging.
         let earlier: [HostedProgram]
 
         /// Returns whether a running version must stop accepting new requests.
@@ -58,7 +60,7 @@ package final class ServiceHost: TaskHosts {
     let builtins: Builtins
     let calls: CallDispatcher
 
-    /// The time until which the announcements of other nodes may still be missing.
+    /// The end of the startup grace period, during which announcements from other nodes may not have arrived yet.
     let settledAt: Int64
     var isClustered: Bool { self.transmit != nil }
 
@@ -72,16 +74,16 @@ package final class ServiceHost: TaskHosts {
     private static let tickMilliseconds: Int64 = 250
     private static let announcementMilliseconds: Int64 = 1_000
 
-    /// The time that a replacement waits for requests in flight.
+    /// The drain timeout for in-flight requests when a program is replaced.
     ///
-    /// `replacementMilliseconds` is the time that new requests wait for the next version.
+    /// `replacementMilliseconds` is the maximum time that new requests wait for the next version.
     package static let drainMilliseconds: Int64 = 5_000
     private static let replacementMilliseconds: Int64 = 20_000
 
-    /// The time for which an unused listener stays open, so that it survives a restart of its program's actors.
+    /// The grace period before an unused listener is closed, which lets it survive a restart of its program's actors.
     private static let lingerMilliseconds: Int64 = 500
 
-    /// Creates the host of a process that has no cluster.
+    /// Creates a host for a standalone process that is not part of a cluster.
     package convenience init(allowsInsecure: Bool, builtins: @escaping Builtins) {
         self.init(itself: 1, allowsInsecure: allowsInsecure, transmit: nil, builtins: builtins)
     }
@@ -110,7 +112,7 @@ package final class ServiceHost: TaskHosts {
 
     // MARK: Programs
 
-    /// Returns the services of a job, which its top level and its actors share.
+    /// Returns the services of a job, which are shared by its top-level code and its actors.
     package func services(ofJob job: UInt64, log: @escaping @Sendable () -> (any DataLog)?) -> ProgramServices {
         self.state.withLock { state in
             state.shared = state.shared.filter { $0.value.services != nil }
@@ -134,8 +136,8 @@ package final class ServiceHost: TaskHosts {
         self.reconcileSoon()
     }
 
-    /// Holds new requests to a program for its next version, and calls `drained` when the requests in flight have
-    /// ended.
+    /// Queues new requests to a program until its next version starts, and calls `drained` when the in-flight requests
+    /// have finished.
     func drain(_ name: String, job: UInt64, drained: @escaping @Sendable () -> Void) {
         let now = self.clock.milliseconds
         let hosted = self.state.withLock { $0.programs }.compactMap(\.running?.program)
@@ -154,16 +156,16 @@ package final class ServiceHost: TaskHosts {
         self.reconcileSoon()
     }
 
-    /// Blocks until the requests to a program that are in flight have ended, before the program stops.
+    /// Drains a program before it stops, blocking until its in-flight requests have finished or the drain times out.
     package func drain(_ name: String, job: UInt64) {
         let drained = Wakeup()
         self.drain(name, job: job) { drained.signal() }
         drained.wait(milliseconds: Self.drainMilliseconds)
     }
 
-    /// Blocks until the services of a job run with all of its definitions on every node that responds in time.
+    /// Blocks until every node has started the given revision of a job's services, or until the wait times out.
     ///
-    /// - Returns: The instances of the services. The caller must check whether any has failed.
+    /// - Returns: The service instances. The caller must check whether any has failed.
     package func waitUntilStarted(
         _ names: [String],
         job: UInt64,
@@ -196,7 +198,7 @@ package final class ServiceHost: TaskHosts {
 
     // MARK: Other nodes
 
-    /// Sets the other cluster members that are present.
+    /// Sets the list of other cluster members that are currently online.
     func setPeers(_ peers: [UInt32], advertisedHost: String?) {
         let before = self.state.withLock { state in
             (state.advertisedHost, state.nextAnnouncement) = (advertisedHost ?? state.advertisedHost, 0)
@@ -248,7 +250,7 @@ package final class ServiceHost: TaskHosts {
         }
     }
 
-    /// Runs one pass and returns the time of the next.
+    /// Runs one reconciliation pass and returns the time of the next pass.
     ///
     /// `reported` holds the last problem that was logged for each instance.
     private func reconcile(at now: Int64, reported: inout [ObjectIdentifier: String]) -> Int64 {
@@ -315,7 +317,9 @@ package final class ServiceHost: TaskHosts {
         return replacements
     }
 
-    /// Binds the port of an instance if necessary; `holder` is an earlier instance with the same name.
+    /// Returns the status of an instance, binding its port if necessary.
+    ///
+    /// `holder` is an earlier instance that already uses the same service name, if any.
     private func status(of instance: ServiceInstance, holder: ServiceInstance?, at now: Int64) -> AnnouncedInstance {
         let definition = instance.definition
         let health: AnnouncedInstance.State = instance.isHealthy.map { $0 ? .healthy : .unhealthy } ?? .starting
@@ -361,7 +365,8 @@ package final class ServiceHost: TaskHosts {
             )
             let isDue = now >= state.nextAnnouncement
             if isDue { state.nextAnnouncement = now + Self.announcementMilliseconds }
-            // A lost withdrawal needs no repetition, because a silent node is forgotten.
+            // An empty announcement need not be repeated if it is lost, because peers expire a node that stops
+            // announcing.
             return (
                 state.announcement, state.announcement != before || (isDue && !instances.isEmpty) ? state.peers : [],
                 isDue

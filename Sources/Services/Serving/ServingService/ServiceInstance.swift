@@ -9,30 +9,31 @@ internal import ServingCore
 internal import Synchronization
 internal import Telemetry
 
-/// The span of one request or call.
+/// The trace span of a request or call.
 struct ServiceSpan: Sendable {
     let context: TraceContext
 
-    /// The parent span, or 0 if the request started the trace.
+    /// The ID of the parent span, or 0 if the request started the trace.
     let parent: UInt64
 }
 
-/// One service on one node.
+/// An instance of a service on this node.
 ///
-/// It admits requests and calls, and keeps their metrics.
+/// It performs admission control for requests and calls, and records their metrics.
 ///
 /// Isolation: any thread.
 final class ServiceInstance: Sendable {
     enum Admission { case admitted, draining, overloaded }
 
     private struct Endpoint {
-        /// The number of responses in each class from 1xx to 5xx.
+        /// The number of responses in each status class from 1xx to 5xx.
         var statuses = [0, 0, 0, 0, 0]
         var latencies = DurationHistogram()
     }
 
     private struct State {
-        /// The metrics of the routes, then of the operations, and finally of the requests that have no route.
+        /// The metrics of each endpoint: first the routes, then the operations, and last one entry for unmatched
+        /// requests.
         var endpoints: [Endpoint]
         var inFlight = 0
         var isDraining = false
@@ -80,7 +81,9 @@ final class ServiceInstance: Sendable {
         }
     }
 
-    /// Ends an admitted request; `route` is nil if it has none.
+    /// Records the completion of an admitted request.
+    ///
+    /// `route` is nil if no route matched.
     func finish(route: Int?, status: Int, took duration: Duration) {
         self.state.withLock { state in
             state.inFlight -= 1
@@ -292,7 +295,7 @@ final class TaskCompletion: TaskOrigin {
 }
 
 extension TaskResult.Outcome {
-    /// Whether the task, or a call that it did not catch, ran out of time.
+    /// Whether the task timed out or failed with an uncaught timeout from a remote call.
     var isTimeout: Bool {
         switch self {
         case .timedOut: true

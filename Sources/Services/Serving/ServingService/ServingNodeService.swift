@@ -8,13 +8,13 @@ internal import Synchronization
 internal import WireFormat
 
 extension ServiceKind {
-    /// The kind for the services of programs.
+    /// The service kind for user-defined services.
     ///
-    /// It has no Raft group and only identifies their messages.
+    /// It has no Raft group and is used only to tag their messages.
     package static let serving = ServiceKind(name: "serving", machine: NoGroup.self)
 }
 
-/// Connects the ``ServiceHost`` of a node to those of the other nodes.
+/// A node service that connects this node's ``ServiceHost`` to the hosts on other nodes.
 ///
 /// Isolation: any thread.
 package final class ServingNodeService: NodeService {
@@ -66,7 +66,9 @@ package final class ServingNodeService: NodeService {
         if let message = ServiceMessage(message) { self.host.receive(message, from: node.node) }
     }
 
-    /// Whether the event loop should poll for the next message, which is wasteful if several calls are in flight.
+    /// Whether the event loop should busy-poll for the next message.
+    ///
+    /// Polling is wasteful if several calls are in flight.
     package var expectsNextMessage: Bool { self.host.calls.pendingCount <= 1 }
 
     package func asked(_ request: [UInt8], by node: ReplicaID, reply: @escaping @Sendable ([UInt8]) -> Void) {
@@ -98,7 +100,8 @@ package final class ServingNodeService: NodeService {
         }
     }
 
-    /// Blocks until every node holds back new requests to a program, and has finished those in flight.
+    /// Blocks until every node has drained a program, that is, started queuing new requests and finished those in
+    /// flight.
     package func drain(_ program: String, job: UInt64) {
         var writer = MessageWriter()
         writer.write(Request.drain.rawValue)

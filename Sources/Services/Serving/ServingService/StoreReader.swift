@@ -10,7 +10,7 @@ internal import NIOPosix
 internal import Platform
 internal import Synchronization
 
-/// Linearizable reads of the transactional store for tasks; no thread waits for them.
+/// A non-blocking reader that performs linearizable reads of the transactional store on behalf of tasks.
 ///
 /// Isolation: any thread.
 final class StoreReader: Sendable {
@@ -31,7 +31,9 @@ final class StoreReader: Sendable {
     private let log: any DataLog
     private let state = Mutex(State())
 
-    /// The number of queries in flight at which further reads are batched into the next query.
+    /// The limit on in-flight queries.
+    ///
+    /// At the limit, further reads are batched into the next query.
     private static let queryLimit = 2
 
     /// The maximum number of rows per query, chosen so that rows of up to 1 MiB each fit in one message.
@@ -71,7 +73,9 @@ final class StoreReader: Sendable {
         }
     }
 
-    /// Collects the pages of a map, and sorts them by key as the top level does.
+    /// Reads all rows of a map whose keys start with `prefix`, page by page.
+    ///
+    /// The rows are sorted by key, as they are for top-level code.
     func rows(
         of map: String,
         prefix: [UInt8],
@@ -110,7 +114,7 @@ final class StoreReader: Sendable {
         }
     }
 
-    /// Passes the version after which a watch starts to `completion`.
+    /// Reads the store's current version, from which a new watch starts, and passes it to `completion`.
     func currentVersion(deadline: Int64, _ completion: @escaping Completion) {
         self.ask(.changes(space: "", after: .max), deadline: deadline, MapChanges.init) { result in
             switch result {
@@ -120,7 +124,7 @@ final class StoreReader: Sendable {
         }
     }
 
-    /// Retries a query after a transient error, until the deadline.
+    /// Runs a query, retrying transient errors until the deadline.
     private func ask<Reply>(
         _ query: DataQuery,
         deadline: Int64,

@@ -1,11 +1,9 @@
 /// The hash of a range of a file's content, after decompression and conversion to UTF-8.
 struct ByteDigest: Hashable, Sendable {
-    /// The maximum number of bytes that the digest of a file's head covers.
+    /// The maximum number of leading bytes covered by a file's head digest.
     static let headLimit = 4_096
 
-    /// The maximum number of bytes that an anchor covers.
-    ///
-    /// An anchor is the digest of the bytes before a position.
+    /// The maximum number of bytes covered by an anchor, which is the digest of the bytes that precede a position.
     static let anchorLimit = 256
 
     let offset: Int64
@@ -25,16 +23,20 @@ extension ByteDigest {
     }
 }
 
-/// The 64-bit FNV-1a hash of Fowler, Noll and Vo, which checkpoints depend on.
+/// An incremental 64-bit FNV-1a hash.
+///
+/// Its values are stored in checkpoints, so the algorithm must not change.
 struct RunningHash {
     private(set) var value: UInt64 = 0xCBF2_9CE4_8422_2325
 
     mutating func add(_ byte: UInt8) { self.value = (self.value ^ UInt64(byte)) &* 0x100_0000_01B3 }
 }
 
-/// An index that finds the files whose head is a prefix of given bytes.
+/// An index of files by the digest of their first bytes (their head).
+///
+/// It finds the files whose head is a prefix of the given bytes.
 struct HeadIndex: Sendable {
-    /// The maximum number of files kept for one head.
+    /// The maximum number of files indexed under the same head digest.
     ///
     /// At the limit, the oldest entry is dropped.
     static let collisionLimit = 64
@@ -54,7 +56,7 @@ struct HeadIndex: Sendable {
         if self.files[head]?.isEmpty == true { self.files[head] = nil }
     }
 
-    /// Returns the matching files, those with the longest head first.
+    /// Returns the files whose head is a prefix of `bytes`, longest head first.
     func files(matching bytes: [UInt8], at offset: Int64) -> [Int] {
         var hash = RunningHash()
         var found: [Int] = []

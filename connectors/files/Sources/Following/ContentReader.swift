@@ -4,9 +4,9 @@ internal import ConnectorKit
 internal import CoreTypes
 private import Glibc
 
-/// An open followed file that several threads share.
+/// An open handle to a followed (tailed) file that is shared between threads.
 ///
-/// It is closed when the last of them releases it.
+/// The file is closed when the last reference is released.
 final class SharedFile: Sendable {
     let file: OpenFile
 
@@ -22,10 +22,10 @@ final class SharedFile: Sendable {
         }
     }
 
-    /// A number that changes when the inode is reused for another file, or 0 if it is unknown.
+    /// The inode generation number, which changes when the inode is reused, or 0 if it is unknown.
     var generation: UInt64 { weir_inode_generation(self.file.descriptor) }
 
-    /// Fills a buffer from an offset, stopping at the end of the file.
+    /// Reads from `offset` until the buffer is full or the file ends, and returns the number of bytes read.
     func fill(_ buffer: UnsafeMutableRawBufferPointer, at offset: Int64) throws(SystemFailure) -> Int {
         var filled = 0
         while filled < buffer.count {
@@ -61,22 +61,23 @@ extension DiskFile {
     }
 }
 
-/// Reads the content of a file that may be growing: decompressed, and converted to UTF-8.
+/// A reader that decompresses a possibly growing file and converts its content to UTF-8.
 final class ContentReader {
     let kind: ContentKind
     let shared: SharedFile
     private let path: String
     private(set) var position: Int64 = 0
 
-    /// The decoder of a file that is not plain.
+    /// The decoder and its buffer, or nil if the file needs neither decompression nor conversion.
     private var decoded: (reader: any SourceReader, block: SourceBlock)?
     private var blockOffset = 0
 
-    /// The error to report if the file is read as lines.
+    /// The error to report if the file is in an unsupported binary format and is read as lines.
     let formatError: ConnectorError?
 
-    /// The block size for reading a head, small enough that the head of a compressed file can be read while the rest is
-    /// still being written.
+    /// The block size for reading the first bytes of a file.
+    ///
+    /// It is small, so that the start of a compressed file can be read while the rest is still being written.
     static let headBlockBytes = ByteDigest.headLimit
     static let blockBytes = 64 << 10
 
@@ -121,9 +122,9 @@ final class ContentReader {
         return unsafe count == buffer.count && buffer.allSatisfy { $0 == 0 }
     }
 
-    /// Moves to an offset, which must not be before the current position unless the file is plain.
+    /// Seeks to an offset in the content.
     ///
-    /// For a file that is not plain, seeking stops at the end of the content.
+    /// In a compressed or converted file, only forward seeks are allowed, and seeking stops at the end of the content.
     func seek(to offset: Int64) throws(ConnectorError) {
         if self.kind == .plain { self.position = offset }
         while self.position < offset {
@@ -133,7 +134,7 @@ final class ContentReader {
         }
     }
 
-    /// Reads some bytes and returns their number, which is 0 only at the end.
+    /// Reads into `space` and returns the number of bytes read, which is 0 only at the end of the content.
     func read(into space: UnsafeMutableRawBufferPointer) throws(ConnectorError) -> Int {
         guard self.kind == .plain else {
             let bytes = try unsafe UnsafeRawBufferPointer(rebasing: self.availableBytes().prefix(space.count))
@@ -150,7 +151,7 @@ final class ContentReader {
         }
     }
 
-    /// Reads `count` bytes, or fewer at the end of the content or of what a compressor has written so far.
+    /// Reads `count` bytes, or fewer if the content ends or a compressed file is not yet completely written.
     func read(count: Int) throws(ConnectorError) -> [UInt8] {
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: count, alignment: 16)
         defer { unsafe buffer.deallocate() }
@@ -168,7 +169,7 @@ final class ContentReader {
         return unsafe Array(buffer[..<filled])
     }
 
-    /// Moves past the zeros at the position.
+    /// Skips any zero bytes at the current position.
     func skipZeros() throws(ConnectorError) {
         while self.kind != .plain {
             let bytes = try unsafe self.availableBytes()
@@ -206,6 +207,6 @@ final class ContentReader {
 }
 
 extension ConnectorError {
-    /// Whether the error is a truncated compressed file, which is expected while the file is being written.
+    /// Whether the error was caused by a truncated compressed file, which is expected while the file is being written.
     var isTruncation: Bool { if case .truncated? = self.cause as? CompressionError { true } else { false } }
 }

@@ -1,13 +1,16 @@
 internal import ConnectorKit
 internal import PathCalls
 
-/// The real file system, for one scan or one verification.
+/// A ``FileInspector`` backed by the real file system.
+///
+/// Each instance is used for a single scan or verification.
 final class DiskInspector: FileInspector {
     private let held: [FileID: SharedFile]
     private let encoding: TextEncoding?
     private var listings: [String: [String]] = [:]
 
-    /// The most recent reader of a plain file, cached because such a file is usually read several times in a row.
+    /// The most recently used reader of a plain text file, cached because such a file is usually read several times in
+    /// a row.
     private var lastPlain: (id: FileID, reader: ContentReader)?
 
     init(held: [FileID: SharedFile], encoding: TextEncoding?) {
@@ -99,7 +102,9 @@ final class DiskInspector: FileInspector {
         }
     }
 
-    /// Hashes the last bytes before any trailing zeros, which a writer that preallocates its log overwrites later.
+    /// Hashes the last bytes of a file, excluding trailing zeros.
+    ///
+    /// A writer that preallocates its log overwrites those zeros later.
     private static func tail(
         of reader: ContentReader,
         from start: Int64,

@@ -1,18 +1,20 @@
 internal import ConnectorKit
 
-/// The identity of a followed file across runs.
+/// The identity of a followed (tailed) file that persists across runs.
 ///
-/// It has no device number, because that can change at a reboot.
+/// It omits the device number, which can change after a reboot.
 struct FileRecord: Hashable, Sendable {
-    /// The path that the patterns matched, which is the one that users see.
+    /// The path that matched the source's patterns.
+    ///
+    /// This path is shown to users.
     let path: String
 
     /// A number that distinguishes files that are otherwise identical.
     var serial: UInt32 = 0
 
-    /// The path of the log with a symbolic link resolved.
+    /// The path of the log file after resolving any symbolic link.
     ///
-    /// Its rotated files are named after it.
+    /// The names of its rotated files are derived from this path.
     var home: String
 
     /// The path at which the content was last seen.
@@ -24,47 +26,53 @@ struct FileRecord: Hashable, Sendable {
     var stamp = FileStamp(size: 0, modified: 0)
     var kind = ContentKind.plain
 
-    /// The digest of the first bytes after any leading hole.
+    /// The digest of the file's first bytes, excluding any leading run of zeros.
     ///
-    /// It grows with the file, up to its limit.
+    /// The hashed range grows with the file, up to a limit.
     var head: ByteDigest
 
-    /// The digest of a later range that the content must also match.
+    /// The digest of a later byte range, which the content must match in addition to the head.
     ///
-    /// A digest of length 0 only requires the content to reach its offset.
+    /// A digest of length 0 requires only that the content extends to its offset.
     var anchor: ByteDigest?
 
-    /// The greatest length that the content is known to have had.
+    /// The largest observed length of the content.
     var length: Int64 = 0
 
-    /// Whether a program may still append to the file, so that its disappearance can hide a loss.
+    /// Whether a writer may still append to the file, in which case data may have been lost if the file disappears.
     var isActive = false
 
-    /// Whether the content is in a copy created by rotation, which does not grow.
+    /// Whether the content is now in a copy created by log rotation.
+    ///
+    /// Such a copy does not grow.
     var isCopy = false
 
     /// Whether the file is tracked but never read, which applies to old compressed files under `:from 'latest`.
     var isSkipped = false
 
-    /// The baseline of the stream, which the first file of a source carries.
+    /// The description of the rotated files that predate the stream.
+    ///
+    /// It is stored only with a source's first file.
     var baseline: RotationBaseline?
 }
 
-/// Describes the rotated files that existed before the stream first started, and that no pattern matched.
+/// A description of the rotated log files that existed before the stream first started and that matched no pattern.
 struct RotationBaseline: Hashable, Sendable {
-    /// The maximum number of heads to keep.
+    /// The maximum number of head digests to store.
     ///
-    /// The heads of the newest files are kept.
+    /// The newest files have priority.
     static let headLimit = 128
 
     /// The start time of the stream, in nanoseconds since 1970.
     var startTime: Int64
 
-    /// The heads of the files, which still identify an old file after compression has changed its modification time.
+    /// The digests of the files' first bytes.
+    ///
+    /// They identify an old file even after compression has changed its modification time.
     var heads: [ByteDigest] = []
 }
 
-/// The point at which reading continues.
+/// The position in a file at which reading resumes.
 struct ReadCursor: Hashable, Sendable {
     enum Skip: UInt64, Sendable {
         case nothing
@@ -79,7 +87,7 @@ struct ReadCursor: Hashable, Sendable {
 }
 
 extension ReadCursor {
-    /// Derives the cursor from the position of a split, which is one more than the offset of the last delivered record.
+    /// Creates a cursor from a split position, which is the offset of the last delivered record plus one.
     init(position: Int64) {
         self.init(offset: max(position - 1, 0), skip: position > 0 ? .record : .nothing)
     }
@@ -92,29 +100,31 @@ extension ReadCursor {
 struct FileBookmark: Hashable, Sendable {
     var record: FileRecord
 
-    /// The position of the split for which ``cursor`` is valid.
+    /// The split position to which ``cursor`` corresponds.
     var position: Int64 = 0
     var cursor = ReadCursor(offset: 0)
 
-    /// Whether all records of the file were delivered, as of the record's stamp.
+    /// Whether all records had been delivered when the file had the size and modification time stored in `record`.
     var isDrained = false
 
-    /// Whether the file is gone and any loss was reported.
+    /// Whether the file no longer exists and any resulting data loss has been reported.
     var isRetired = false
 
-    /// Whether an older release wrote the name.
+    /// Whether the bookmark was written in the format of an older release.
     var isLegacy = false
 
     private static let version: UInt64 = 2
     private static let numberCount = 17
 
-    /// The last field, the generation of the inode, is optional.
+    /// The valid numbers of fields in a split name.
+    ///
+    /// The last field, the inode generation, is optional.
     private static let fieldCounts = 20...21
 
-    /// The limit above which offsets are rejected, so that adding a length cannot overflow.
+    /// The upper bound on offsets, which ensures that adding a length cannot overflow.
     private static let offsetLimit: UInt64 = 1 << 62
 
-    /// The maximum length in bytes of a name that is parsed.
+    /// The maximum length in bytes of a split name that can be parsed.
     private static let nameLimit = 64 << 10
 
     var name: String {
@@ -135,7 +145,7 @@ struct FileBookmark: Hashable, Sendable {
         return record.path + "#" + (numbers.map { String($0, radix: 16) } + texts).joined(separator: ".")
     }
 
-    /// Returns the path in the name of a split.
+    /// Extracts the file path from a split name.
     static func path(in name: String) -> String { name.lastIndex(of: "#").map { String(name[..<$0]) } ?? name }
 
     private static func hexadecimal(_ text: String) -> String {
@@ -149,7 +159,7 @@ struct FileBookmark: Hashable, Sendable {
 }
 
 extension FileBookmark {
-    /// Parses a split of a checkpoint, or returns nil if it is not a followed file.
+    /// Parses a split restored from a checkpoint, or returns nil if it does not describe a followed file.
     init?(_ split: StreamSplit) {
         let name = split.name
         guard name.utf8.count <= Self.nameLimit, split.position >= 0, split.position < Self.offsetLimit,

@@ -5,27 +5,29 @@ protocol FileInspector {
     /// Returns the regular file at a path, following symbolic links.
     func file(at path: String) -> DiskFile?
 
-    /// Returns a file that is held open, with the path that it has now.
+    /// Returns a file that this process holds open, with its current path.
     func heldFile(_ id: FileID) -> (file: DiskFile, isUnlinked: Bool)?
 
-    /// Returns the target of a symbolic link, and any other path unchanged.
+    /// Returns the target if `path` is a symbolic link, or otherwise `path` itself.
     func target(of path: String) -> String
 
-    /// Returns the sorted names in a directory, which is given as in ``PathParts``.
+    /// Returns the sorted entry names in a directory.
+    ///
+    /// The directory has the same form as in ``PathParts``.
     func names(in directory: String) -> [String]
 
     func isDirectory(_ path: String) -> Bool
 
     func inspect(_ file: DiskFile) -> Inspection
 
-    /// Returns a range of the content, which is shorter if the content ends before it, or nil if the file can't be read.
+    /// Returns up to `count` bytes of content starting at `offset`, or nil if the file cannot be read.
     func bytes(of file: DiskFile, at offset: Int64, count: Int) -> [UInt8]?
 
     /// Reads a file to its end and returns the length of its content.
     func length(of file: DiskFile) -> Int64?
 }
 
-/// Identifies a file within one run.
+/// The device and inode numbers that identify a file within one run.
 struct FileID: Hashable, Sendable {
     let device: UInt64
     let inode: UInt64
@@ -39,14 +41,14 @@ struct FileStamp: Hashable, Sendable {
     let modified: Int64
 }
 
-/// A regular file as a directory scan found it.
+/// A regular file found by a directory scan.
 struct DiskFile: Hashable, Sendable {
     var path: String
     let id: FileID
     let stamp: FileStamp
 }
 
-/// How the bytes of a file relate to its content.
+/// The form in which a file stores its content: plain, in another character encoding, or compressed.
 ///
 /// Checkpoints store the raw values.
 enum ContentKind: UInt64, Sendable {
@@ -59,13 +61,15 @@ enum ContentKind: UInt64, Sendable {
 struct ContentSample {
     let kind: ContentKind
 
-    /// The offset of the content after any leading hole, and the first bytes there.
+    /// The offset of the content after any leading run of zeros.
+    ///
+    /// `head` holds the first bytes at that offset.
     let start: Int64
     let head: [UInt8]
 
-    /// The digest of the last bytes before any trailing zeros.
+    /// The digest of the last bytes, excluding trailing zeros.
     ///
-    /// It is nil unless the file is plain, because computing it would require a full read.
+    /// It is nil for a compressed or converted file, because computing it would require a full read.
     let tail: ByteDigest?
 
     /// The generation of the inode, or 0 if it is unknown.
@@ -76,9 +80,9 @@ struct ContentSample {
 
 enum Inspection {
     case content(ContentSample)
-    /// The file has no bytes other than zeros.
+    /// The file is empty or contains only zero bytes.
     case empty
-    /// The file is compressed and ends within its head, so it is probably still being written.
+    /// The file is compressed and is truncated near its start, so it is probably still being written.
     case incomplete(ConnectorError)
     case failed(ConnectorError)
     /// The file was renamed or removed after it was listed.

@@ -1,14 +1,14 @@
 internal import ConnectorKit
 
-/// The rules that decide which unknown files become splits.
+/// The rules that decide which untracked files become splits.
 extension FileTracker {
-    /// The number of bytes of a file that are compared with its possible original.
+    /// The number of leading bytes that are compared to determine whether one file is a copy of another.
     private static let comparedBytes = 256 << 10
 
-    /// The maximum number of generations of a log to examine, newest first.
+    /// The maximum number of rotated generations of a log to examine, newest first.
     private static let generationLimit = 16
 
-    /// The prefixes of the usual names for logrotate's `olddir`.
+    /// The common name prefixes of logrotate `olddir` directories.
     ///
     /// At most `archiveLimit` names are examined for each prefix.
     private static let archivePrefixes = ["archiv", "old", "rotated"]
@@ -33,9 +33,9 @@ extension FileTracker {
         files.sorted { ($0.path.utf8.count, $0.path) < ($1.path.utf8.count, $1.path) }
     }
 
-    /// Admits the generations of watched logs that were written and rotated without being seen.
+    /// Starts tracking the generations of watched logs that were written and rotated between scans.
     ///
-    /// - Returns: The heads of the older rotated files, if there is no baseline yet.
+    /// - Returns: The head digests of the older rotated files, if there is no baseline yet.
     private mutating func admitRotatedFiles(_ scan: Scan, _ disk: some FileInspector) -> [ByteDigest] {
         guard !self.watches.isEmpty else { return [] }
         let (matchedPaths, matchedIDs) = (Set(scan.matched.map(\.path)), Set(scan.matched.map(\.id)))
@@ -58,7 +58,9 @@ extension FileTracker {
         }
     }
 
-    /// Returns the time before which rotated files of a log are not part of the stream.
+    /// Returns the cutoff time for a log.
+    ///
+    /// Rotated files that were last modified before it are not read.
     private func startTime(ofLog home: String, _ scan: Scan) -> Int64 {
         if let baseline = self.baseline { return baseline.startTime }
         // A checkpoint of an older release has no baseline, but every later generation is newer than the known ones.
@@ -99,7 +101,7 @@ extension FileTracker {
 
     // MARK: One file
 
-    /// Decides whether to admit one unknown file.
+    /// Decides whether to start tracking an untracked file.
     ///
     /// For a rotated file that no pattern matches, `log` identifies its log and indicates whether the file predates the
     /// stream.
@@ -156,7 +158,9 @@ extension FileTracker {
             || self.scanCount == 1 && entry.file.stamp.modified < scan.wallTime - milliseconds * 1_000_000
     }
 
-    /// Recognises content that reappears, such as a file that was moved away and back.
+    /// Resumes tracking a lost file if its content has reappeared in the candidate, and returns whether it has.
+    ///
+    /// This happens, for example, if a file is moved away and back.
     private mutating func continuesLostFile(
         _ candidate: Candidate,
         _ sample: ContentSample,
@@ -213,7 +217,8 @@ extension FileTracker {
         return false
     }
 
-    /// Compares the leading bytes of two files, or returns nil if that is not currently possible.
+    /// Returns whether the leading bytes of `file` match those of `source`, or nil if they cannot currently be
+    /// compared.
     private static func isPrefix(
         _ file: DiskFile,
         at start: Int64,
@@ -267,7 +272,7 @@ extension FileTracker {
         self.watch(home: home, path: path, scan)
     }
 
-    /// Warns of a rotated file that is too short to be compared with the fingerprint of a missing file.
+    /// Warns if a rotated file is too short to be compared with the fingerprint of a missing file.
     private mutating func warnIfAmbiguous(_ file: DiskFile, _ name: RotatedName, _ sample: ContentSample, home: String)
     {
         let parts = PathParts(file.path)
@@ -284,7 +289,8 @@ extension FileTracker {
 
     // MARK: Rotated files
 
-    /// Returns the directory of a log, those to which its recent generations were moved, and its archive directories.
+    /// Returns the directories that may contain a log's files: its own directory, its recent rotation destinations and
+    /// its archive directories.
     func directories(ofLog home: String, _ disk: some FileInspector) -> Set<String> {
         let log = PathParts(home)
         let names = disk.names(in: log.directory)
@@ -300,7 +306,7 @@ extension FileTracker {
             .filter { $0 != home }.map(PathParts.init)
     }
 
-    /// Lists the paths that are named like rotated files of a log.
+    /// Returns the paths whose names look like rotated files of the given log.
     func rotatedPaths(ofLog home: String, _ disk: some FileInspector) -> [String] {
         let log = PathParts(home)
         let shapes = self.rotatedLocations(ofLog: home).map { RotatedName($0.name).shape }

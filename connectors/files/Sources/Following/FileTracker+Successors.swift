@@ -1,6 +1,6 @@
 /// The search for content that has moved to another file through a rename, a copy or compression.
 extension FileTracker {
-    /// A file that no tracked file has claimed.
+    /// A file on disk that is not yet associated with any tracked file.
     struct Candidate {
         let file: DiskFile
 
@@ -8,7 +8,7 @@ extension FileTracker {
         let isMatched: Bool
     }
 
-    /// A candidate that may have the content of a tracked file.
+    /// A tracked file paired with a candidate file that may contain its content.
     private struct Pairing {
         let index: Int
         let candidate: Candidate
@@ -27,13 +27,13 @@ extension FileTracker {
     /// The maximum number of subdirectories of a log's directory to search for logrotate's `olddir`.
     private static let subdirectoryLimit = 64
 
-    /// The maximum number of unmatched files whose heads are read in one scan, newest first.
+    /// The maximum number of files outside the patterns whose first bytes are read in one scan, newest first.
     private static let nearbyLimit = 1_024
 
     /// The tolerance for file systems and compressors that round modification times.
     private static let timeToleranceNanoseconds: Int64 = 2_000_000_000
 
-    /// The length at which a head identifies content without other evidence.
+    /// The minimum head length, in bytes, that is sufficient on its own to identify a file's content.
     static let distinctiveLength = 1_024
 
     mutating func findSuccessors(_ scan: Scan, _ disk: some FileInspector) {
@@ -63,7 +63,9 @@ extension FileTracker {
         }
     }
 
-    /// Returns a sort key that puts the most specific fingerprint first, and then the most plausible file for it.
+    /// Returns the sort key of a pairing.
+    ///
+    /// Pairings are ordered by the most specific fingerprint, and then by the most plausible candidate file.
     private func order(_ index: Int, _ candidate: Candidate, _ sample: ContentSample) -> [Int64] {
         let (record, file) = (self.files[index].record, candidate.file)
         let (name, isAtHome) = (PathParts(file.path).name, record.location == record.home)
@@ -96,9 +98,9 @@ extension FileTracker {
 
     func isInBaseline(_ sample: ContentSample) -> Bool { self.baseline?.heads.contains(sample.headDigest) == true }
 
-    /// Continues a tracked file in a candidate if the candidate has its content.
+    /// Rebinds a tracked file to the candidate if the candidate contains its content, and returns whether it did so.
     ///
-    /// `acceptsShorter` accepts a copy that was taken before the last writes, as with `copytruncate`.
+    /// If `acceptsShorter` is true, a copy made before the last writes, as with `copytruncate`, is also accepted.
     mutating func adopt(
         _ candidate: Candidate,
         for index: Int,
@@ -138,7 +140,9 @@ extension FileTracker {
         return true
     }
 
-    /// Requires more evidence if the fingerprint comes from an older release, which may have stored only a few bytes.
+    /// Returns whether a fingerprint match is reliable.
+    ///
+    /// A fingerprint from an older release may cover only a few bytes, so it requires additional evidence.
     private func isConvincing(
         _ record: FileRecord,
         in file: DiskFile,
@@ -153,7 +157,8 @@ extension FileTracker {
             && disk.bytes(of: file, at: max(anchor.offset - 2, 0), count: 1) == [UInt8(ascii: "\n")]
     }
 
-    /// Lists the unmatched files in the directories of some tracked files, and one level below them.
+    /// Returns the files that match no pattern and are in the directories of the given tracked files, or one level
+    /// below.
     private func nearbyFiles(of seeking: [Int], _ scan: Scan, _ disk: some FileInspector) -> [Candidate] {
         let matched = Set(scan.matched.map(\.path))
         let homes = Set(seeking.map { self.files[$0].record.home })

@@ -1,25 +1,23 @@
 internal import ConnectorKit
 
-/// Decides which files are new, and where the content of each known file is now.
+/// A state machine that detects new files and tracks where the content of each known file has moved.
 ///
-/// The tracker is a pure core: it sees the file system only through a ``FileInspector``, and time only through its
-/// inputs. A
-/// scan has three phases.
+/// The tracker performs no I/O itself: it accesses the file system only through a ``FileInspector``, and receives
+/// the time as input. A scan has three phases.
 ///
 /// 1. Each known file is looked up by device and inode, and its fingerprint is verified if it has changed.
-/// 2. Content that is no longer in its file is searched for in all unknown files nearby, regardless of their names.
-/// 3. The remaining unknown files become splits, unless they are copies of known ones.
+/// 2. If content is no longer in its file, all untracked files nearby are searched, regardless of their names.
+/// 3. The remaining untracked files become splits, unless they are copies of known files.
 ///
-/// The fingerprint covers the end of the file at the last scan, so the decisions do not depend on the progress of a
-/// reader,
-/// which may be in another process.
+/// The fingerprint covers the end of the file as of the last scan, so the decisions do not depend on the progress
+/// of a reader, which may be in another process.
 struct FileTracker: Sendable {
     enum Input {
-        /// Splits from a checkpoint or another process.
+        /// Splits restored from a checkpoint or received from another process.
         ///
-        /// `isRead` is true if a reader in this process has them.
+        /// `isRead` is true if they are assigned to a reader in this process.
         case recall([StreamSplit], isRead: Bool)
-        /// A reader has reached the end of a version of a file.
+        /// A reader has read the given version of a file to the end.
         case drained(name: String, TrackedFile.Version, anchor: ByteDigest?)
         case scan(Scan)
     }
@@ -58,11 +56,11 @@ struct FileTracker: Sendable {
         var heldLimit = FileTracker.heldLimit
     }
 
-    /// A file that is not tracked, with the reason.
+    /// A file that has been seen but is not tracked, and the state of its inspection.
     struct UntrackedFile {
         var file: DiskFile
 
-        /// The time at which the file was first seen with this stamp.
+        /// The time at which the file was first seen with its current size and modification time.
         var since: Int64
 
         /// The tracked file of which this file is a rotated copy.
@@ -73,7 +71,7 @@ struct FileTracker: Sendable {
         var lastScan = 0
     }
 
-    /// A log whose rotated files are examined until a deadline.
+    /// A log whose rotated files are checked on each scan until a deadline.
     struct Watch {
         let path: String
         var until: Int64
@@ -81,14 +79,16 @@ struct FileTracker: Sendable {
 
     static let heldLimit = 256
 
-    /// The time for which missing content is searched for, and for which a file must be unchanged to be considered
-    /// complete.
+    /// The settling period.
+    ///
+    /// It determines how long the tracker searches for missing content, and how long a file must be unchanged to be
+    /// considered complete.
     static let settleMilliseconds: Int64 = 2_000
 
-    /// The time for which a removed file stays open after its last write.
+    /// How long a deleted file is held open after its last write.
     static let unlinkedMilliseconds: Int64 = 5_000
 
-    /// The longest time that a rotation is assumed to take.
+    /// The assumed maximum duration of a log rotation.
     static let rotationMilliseconds: Int64 = 60_000
 
     let configuration: Configuration
@@ -96,17 +96,19 @@ struct FileTracker: Sendable {
     var indexByName: [String: Int] = [:]
     var heads = HeadIndex()
 
-    /// The tracked files by ``FileRecord/home``, which are the generations of one log.
+    /// The indices of the tracked files, grouped by ``FileRecord/home``.
+    ///
+    /// Each group contains the generations of one log.
     var generations: [String: [Int]] = [:]
 
-    /// The files that hold the content of a tracked file.
+    /// The IDs of the files on disk that are associated with a tracked file.
     var claimed: Set<FileID> = []
     var untracked: [FileID: UntrackedFile] = [:]
     var watches: [String: Watch] = [:]
     var baseline: RotationBaseline?
     var scanCount = 0
 
-    /// Whether the current scan is the first one of a stream without a checkpoint.
+    /// Whether this is the first scan of a stream that started without a checkpoint.
     var isFirstRun = false
     var effects: [Effect] = []
 
@@ -197,7 +199,7 @@ struct FileTracker: Sendable {
         }
     }
 
-    /// Resumes a file from a checkpoint in the file that probably has its content.
+    /// Associates a tracked file restored from a checkpoint with the given file on disk, if their fingerprints match.
     private mutating func resume(
         _ index: Int,
         in file: DiskFile,
@@ -286,7 +288,8 @@ struct FileTracker: Sendable {
         self.watch(index, scan)
     }
 
-    /// Records that a file has the content of a tracked file, and extends the fingerprint to its current end.
+    /// Associates a tracked file with the file on disk that contains its content, and extends the fingerprint to the
+    /// current end of that file.
     mutating func bind(
         _ index: Int,
         to candidate: Candidate,

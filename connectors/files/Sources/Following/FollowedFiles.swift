@@ -2,9 +2,9 @@ internal import ConnectorKit
 private import Glibc
 private import Synchronization
 
-/// The I/O shell around a ``FileTracker``, which all threads of a process share.
+/// A wrapper that performs the I/O for a ``FileTracker`` and is shared by all threads of a process.
 ///
-/// One thread at a time scans the disk. The others continue with the result of the last scan.
+/// Only one thread at a time scans the disk. The other threads use the result of the last scan.
 final class FollowedFiles: Sendable {
     /// The result of a scan.
     struct Snapshot: Sendable {
@@ -17,7 +17,7 @@ final class FollowedFiles: Sendable {
     }
 
     struct Clock: Sendable {
-        /// Returns the time of a monotonic clock in milliseconds.
+        /// Returns the current monotonic time in milliseconds.
         var now: @Sendable () -> Int64 = { Self.nanoseconds(of: CLOCK_MONOTONIC) / 1_000_000 }
 
         /// Returns nanoseconds since 1970, from the coarse clock that file systems use for modification times.
@@ -60,10 +60,10 @@ final class FollowedFiles: Sendable {
     /// The minimum time between two scans.
     private static let scanMilliseconds: Int64 = 500
 
-    /// The minimum ratio of the interval between scans to the duration of a scan, which matters with many files.
+    /// The minimum ratio of the scan interval to the scan duration, which limits the overhead if there are many files.
     private static let scanSpacing: Int64 = 20
 
-    /// The divisor of the process's file descriptor limit that gives the maximum for one source.
+    /// The divisor applied to the process's file descriptor limit to obtain the open file limit for one source.
     private static let descriptorDivisor: rlim_t = 8
 
     /// The maximum number of warnings in a batch that are logged individually.
@@ -91,12 +91,12 @@ final class FollowedFiles: Sendable {
         self.scanner = Mutex(Scanner(tracker: FileTracker(configuration)))
     }
 
-    /// Returns the latest snapshot, or nil if it still has the given number.
+    /// Returns the latest snapshot, or nil if there has been no scan since the snapshot with the given number.
     func snapshot(after number: Int) -> Snapshot? {
         self.shared.withLock { $0.snapshot.number == number ? nil : $0.snapshot }
     }
 
-    /// Scans if a scan is due, and returns either all splits or only those not returned before.
+    /// Runs a scan if one is due, and returns either all splits or only the newly discovered splits.
     func discover(all: Bool) throws(ConnectorError) -> [StreamSplit] {
         self.shared.withLock { $0.createsSplits = true }
         try self.refresh()
@@ -125,7 +125,9 @@ final class FollowedFiles: Sendable {
 
     func setLog(_ log: @escaping @Sendable (String) -> Void) { self.shared.withLock { $0.log = log } }
 
-    /// The last warning in a worker process, which has no log and reports it with its status.
+    /// The most recent warning that could not be logged.
+    ///
+    /// A worker process has no log, so it includes this warning in its status reports.
     var unloggedWarning: String? { self.shared.withLock { $0.unloggedWarning } }
 
     func warn(_ warnings: [String]) {

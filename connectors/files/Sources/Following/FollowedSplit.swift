@@ -2,9 +2,9 @@ internal import ConnectorKit
 
 /// The read progress of one followed file, from which its checkpoint state and warnings are derived.
 struct FollowedSplit {
-    /// The state after a record, from which another run can continue.
+    /// A position after a record, from which a later run can resume.
     struct Progress {
-        /// One more than the offset of the last delivered record.
+        /// The offset of the last delivered record plus one.
         var position: Int64
         var cursor: ReadCursor
 
@@ -16,21 +16,23 @@ struct FollowedSplit {
     var progress: Progress { didSet { self.checkpointName = nil } }
     var isPaused = false
 
-    /// The file as of the last scan, or nil before the first.
+    /// The file's state as of the last scan, or nil before the first scan.
     private(set) var file: TrackedFile?
 
-    /// The version that was read to its end.
+    /// The last version of the file that was read to the end.
     private var drainedVersion: TrackedFile.Version?
 
-    /// The stamp at which every record had been delivered, which excludes an incomplete last line.
+    /// The file's size and modification time when all of its records had been delivered.
+    ///
+    /// It is nil if an incomplete last line remains.
     private var completeStamp: FileStamp?
 
-    /// Whether the file is gone and any loss was reported.
+    /// Whether the file no longer exists and any resulting data loss has been reported.
     private(set) var isRetired: Bool
 
-    /// The cached name for the current progress.
+    /// The cached checkpoint name for the current progress.
     ///
-    /// Most files do not change between two checkpoints.
+    /// Caching helps because most files do not change between checkpoints.
     private var checkpointName: String?
 
     init(_ split: StreamSplit) {
@@ -68,7 +70,9 @@ struct FollowedSplit {
         self.file = file
     }
 
-    /// Records that a version was read to its end, and returns a warning if it lacks bytes that the file once had.
+    /// Records that the given version of the file was read to the end.
+    ///
+    /// Returns a warning if that version is missing bytes that the file previously contained.
     mutating func drain(_ file: TrackedFile, hasRest: Bool) -> String? {
         self.drainedVersion = file.version
         self.completeStamp = hasRest ? nil : file.record.stamp
@@ -78,7 +82,9 @@ struct FollowedSplit {
         return warning + ", and its copy '\(file.record.location)' does not contain them"
     }
 
-    /// Accounts for a file that is gone, and returns a warning unless all of its content is known to have been read.
+    /// Retires the split if its file no longer exists.
+    ///
+    /// Returns a warning unless all of the file's content is known to have been read.
     mutating func retireIfGone() -> String? {
         guard let file = self.file, file.state == .gone, !self.isRetired else { return nil }
         (self.isRetired, self.checkpointName) = (true, nil)
@@ -102,14 +108,15 @@ struct FollowedSplit {
             + "removed or truncated before they were read"
     }
 
-    /// Returns the name of the split for a checkpoint at the current progress.
+    /// Returns the split name to store in a checkpoint, which encodes the current progress.
     mutating func currentName() -> String {
         let name = self.checkpointName ?? self.name(at: self.progress, isCurrent: true)
         self.checkpointName = name
         return name
     }
 
-    /// Returns the name of the split for a checkpoint, which may be at an earlier record than the current one.
+    /// Returns the split name to store in a checkpoint for the given progress, which may be earlier than the current
+    /// progress.
     func name(at progress: Progress, isCurrent: Bool) -> String {
         guard let file = self.file, !file.isLegacy || file.file != nil || self.isRetired else { return self.name }
         var bookmark = FileBookmark(record: file.record, position: progress.position, cursor: progress.cursor)

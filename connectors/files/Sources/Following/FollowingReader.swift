@@ -1,21 +1,23 @@
 internal import ConnectorKit
 internal import CoreTypes
 
-/// Reads followed files one at a time, the oldest first, each up to the end that the last scan found.
+/// A reader that reads followed (tailed) files one at a time, oldest first.
+///
+/// Each file is read up to the length found by the last scan.
 final class FollowingReader: FileStreamReader {
     private struct OpenSplit {
         let index: Int
 
-        /// The file as of the scan before it was opened.
+        /// The file's state as of the last scan before it was opened.
         let file: TrackedFile
         let content: ContentReader
     }
 
-    /// Consecutive messages of the last block that come from one file.
+    /// A run of consecutive messages from the same file in the most recent block.
     private struct Run {
         let index: Int
 
-        /// The progress before the first of them.
+        /// The read progress before the first message of the run.
         let before: FollowedSplit.Progress
         let window: RecordCutter.Window
     }
@@ -28,14 +30,16 @@ final class FollowingReader: FileStreamReader {
     private var current: OpenSplit?
     private var runs: [Run] = []
 
-    /// The splits that have more to read, the next one last.
+    /// The indices of the splits that have unread data.
+    ///
+    /// The next split to read is last.
     private var queue: [Int] = []
     private var needsUpdate = false
 
     /// The reason why a file cannot currently be read.
     private var obstacle: (index: Int, message: String)?
 
-    /// The files whose last line has no newline, with the time at which that was first seen.
+    /// The files whose last line is unterminated, and when this was first detected.
     private var unterminated: [Int: (path: String, since: Int64)] = [:]
 
     /// Warnings that are logged together at the end of the poll.
@@ -178,7 +182,7 @@ final class FollowingReader: FileStreamReader {
         return header.starts(with: RecordCutter.byteOrderMark) ? Array(header.dropFirst(3)) : header
     }
 
-    /// Delivers records of the open file, and closes it at its end.
+    /// Delivers records from the open file, and closes the file when its end is reached.
     private func read(_ open: OpenSplit, into block: MessageBlock) throws(ConnectorError) {
         let (path, content) = (open.file.record.location, open.content)
         guard !self.cut(open, into: block, isAtEnd: false), self.cutter.hasCapacity else { return }
@@ -202,8 +206,8 @@ final class FollowingReader: FileStreamReader {
         }
     }
 
-    /// Returns whether a plain file still has its fingerprint, which shows that it was not truncated before the last
-    /// read.
+    /// Returns whether a plain file still matches its fingerprint, which proves that it was not truncated before the
+    /// last read.
     private static func isIntact(_ open: OpenSplit) throws(ConnectorError) -> Bool {
         let position = open.content.position
         for case let digest? in [open.file.record.head, open.file.record.anchor] {
@@ -241,8 +245,10 @@ final class FollowingReader: FileStreamReader {
         if self.splits[index].hasMoreToRead { self.queue.insert(index, at: 0) }
     }
 
-    /// Suspends reading of a compressed file that is still being written until the file changes, and rethrows any other
-    /// error.
+    /// Handles a read error.
+    ///
+    /// If a compressed file is still being written, reading is suspended until the file changes. Any other error is
+    /// rethrown.
     private func suspend(_ index: Int, _ file: TrackedFile, after error: ConnectorError) throws(ConnectorError) {
         guard error.isTruncation else { throw error }
         self.drain(index, file, hasRest: true)
@@ -282,7 +288,7 @@ final class FollowingReader: FileStreamReader {
 
     func advance(of split: Int) -> SplitAdvance { self.endPosition(of: split) == nil ? .reading : .caughtUp }
 
-    /// Files have no consumer offsets to publish.
+    /// Does nothing, because files have no consumer offsets to publish.
     func publish(_ positions: [StreamSplit]) {}
 
     func close() {

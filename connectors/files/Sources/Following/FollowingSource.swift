@@ -43,7 +43,7 @@ struct FollowingSource: WarningSource {
         return try self.files.discover(all: true)
     }
 
-    /// Returns only the splits that were not returned before, because there may be very many.
+    /// Returns only newly discovered splits, because the full list may be very large.
     func discoverLaterSplits() throws(ConnectorError) -> [StreamSplit] { try self.files.discover(all: false) }
 
     func makeStreamReader(wake: @escaping @Sendable () -> Void) throws(ConnectorError) -> any StreamReader {

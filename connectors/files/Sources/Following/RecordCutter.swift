@@ -1,7 +1,7 @@
 internal import ConnectorKit
 private import Glibc
 
-/// The rule for finding the ends of records in a continuing byte stream.
+/// The rule for finding record boundaries in an unbounded byte stream.
 enum RecordEnds: Hashable, Sendable {
     case lines
     /// One value per line, ignoring blank lines.
@@ -14,24 +14,23 @@ enum RecordEnds: Hashable, Sendable {
     case csv(hasHeader: Bool, separator: UInt8 = UInt8(ascii: ","), hasQuotes: Bool = true)
 }
 
-/// Splits incrementally arriving bytes into complete records, and delivers them as messages that point into its buffer.
+/// A buffer that splits incoming bytes into complete records and delivers them as messages that point into it.
 ///
 /// ## Order of calls
 /// Call `startBlock`, then `begin` for each resource. Read into the buffer from `space`, call `add`, and call `cut`
-/// until it
-/// produces nothing. The messages from `cut` are valid until the next `startBlock`.
+/// until it produces nothing. The messages from `cut` are valid until the next `startBlock`.
 @safe
 final class RecordCutter {
     /// The number of bytes to read at a time, and the maximum size of a record.
     private static let blockBytes = 256 << 10
     private static let recordLimit = 16 << 20
 
-    /// The largest buffer that is needed to detect that a record exceeds the limit.
+    /// The maximum buffer size, which is just large enough to detect that a record exceeds the size limit.
     private static let capacityLimit = RecordCutter.recordLimit + 1 + RecordCutter.keptBytes
 
     static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
 
-    /// The limits on how much of a CSV file is examined for a title, and how much of the title is shown.
+    /// The limits for detecting a title above a CSV header, and for quoting that title in an error message.
     private static let headBytes = 4 << 10
     private static let titleLines = 10
     private static let titleBytes = 60
@@ -53,20 +52,22 @@ final class RecordCutter {
     /// Whether delivered messages point into `memory`, which therefore must not move.
     private var isHeld = false
 
-    /// Whether a record has to wait for the next block.
+    /// Whether the current block is full, so that the next record must wait for a new block.
     private(set) var isFull = false
 
-    /// The position of the first pending byte.
+    /// The input offset of the first pending byte.
     private(set) var position: Int64 = 0
 
     /// The input to skip at the current position.
     private var skip = ReadCursor.Skip.nothing
 
-    /// The index of the first hole among the pending bytes, and whether the pending bytes continue a hole.
+    /// The index of the first hole (long run of zero bytes) in the pending bytes.
+    ///
+    /// `isInHole` indicates whether the pending bytes start inside a hole.
     private var holeStart: Int?
     private var isInHole = false
 
-    /// The point at which reading would resume after the records cut so far.
+    /// The position at which reading would resume after the records delivered so far.
     var cursor: ReadCursor { ReadCursor(offset: self.position, skip: self.skip) }
 
     /// The header line with its newline.
@@ -91,13 +92,13 @@ final class RecordCutter {
 
     private var hasHeader: Bool { if case .csv(true, _, _) = self.ends { true } else { false } }
 
-    /// Whether the field names must be known before a resource is read from its middle.
+    /// Whether the CSV header must be supplied when reading starts in the middle of the input.
     var wantsHeader: Bool { self.hasHeader }
 
-    /// The minimum free space that is worth reading into while delivered messages occupy the buffer.
+    /// The minimum free buffer space required for another read while delivered messages still occupy the buffer.
     private static let minimumFreeBytes = 16 << 10
 
-    /// The number of bytes before the pending ones that are kept for ``anchor(before:in:)``.
+    /// The number of already consumed bytes that are retained in the buffer for ``anchor(before:in:)``.
     private static let keptBytes = ByteDigest.anchorLimit
 
     /// Starts a block, which invalidates the messages delivered so far.
@@ -112,9 +113,9 @@ final class RecordCutter {
         !self.isFull && (!self.isHeld || self.capacity - self.pending.upperBound >= Self.minimumFreeBytes)
     }
 
-    /// Maps offsets of a resource to memory.
+    /// A mapping from input offsets to buffer indices.
     ///
-    /// It is valid as long as the messages that were cut before it was taken.
+    /// It remains valid as long as the messages that were delivered before it was created.
     struct Window {
         fileprivate let index: Int
         fileprivate let offset: Int64
@@ -124,7 +125,9 @@ final class RecordCutter {
         Window(index: self.resourceStart, offset: self.position - Int64(self.pending.lowerBound - self.resourceStart))
     }
 
-    /// Hashes the bytes before an offset up to which records were cut.
+    /// Returns the digest of the bytes that precede `offset`.
+    ///
+    /// The offset must not be beyond the records delivered so far.
     func anchor(before offset: Int64, in window: Window) -> ByteDigest {
         let end = window.index + Int(offset - window.offset)
         let start = max(window.index, end - Self.keptBytes)
@@ -150,7 +153,9 @@ final class RecordCutter {
         self.needsHeader = self.hasHeader && header.isEmpty
     }
 
-    /// Returns the memory for the next bytes, or throws if a CSV header or a quoted field has no end within the limit.
+    /// Returns the buffer space for the next read.
+    ///
+    /// Throws if a CSV header or a quoted field is not terminated within the record size limit.
     func space(of resource: String) throws(ConnectorError) -> UnsafeMutableRawBufferPointer {
         guard !self.isHeld else {
             return unsafe UnsafeMutableRawBufferPointer(rebasing: self.memory[self.pending.upperBound...])
@@ -194,7 +199,7 @@ final class RecordCutter {
         self.holeStart = unsafe ZeroHole.first(in: base, from: start, to: self.pending.upperBound)
     }
 
-    /// Skips the zeros of a hole at the position.
+    /// Skips the run of zero bytes at the current position.
     private func skipHole() {
         guard let base = unsafe self.memory.baseAddress else { return }
         self.take(through: unsafe ZeroHole.end(in: base, from: self.pending.lowerBound, to: self.pending.upperBound))
@@ -203,7 +208,7 @@ final class RecordCutter {
         self.findHole(from: self.pending.lowerBound)
     }
 
-    /// Checks that the first JSON value does not span several lines, as pretty-printed values do.
+    /// Throws if the first JSON value spans several lines, as pretty-printed JSON does.
     func checkIsLineDelimited(_ resource: String) throws(ConnectorError) {
         try self.checkStartsWithHeader(resource)
         guard self.ends == .json, self.position <= 3,
@@ -399,9 +404,9 @@ extension RecordEnds {
     fileprivate var isQuoting: Bool { if case .csv(_, _, true) = self { true } else { false } }
 }
 
-/// Distinguishes a complete JSON value from a prefix of one.
+/// A check that distinguishes a complete JSON value from a truncated one.
 enum JSONEnd {
-    /// Returns whether the bytes end with the close of an object or array, so that no more of the value can follow.
+    /// Returns whether the bytes form a closed JSON object or array, so that the value cannot continue.
     static func isWhole(_ bytes: UnsafeRawBufferPointer) -> Bool {
         guard let last = unsafe bytes.last(where: { $0 > UInt8(ascii: " ") }),
             last == UInt8(ascii: "}") || last == UInt8(ascii: "]")

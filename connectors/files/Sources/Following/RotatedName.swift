@@ -1,12 +1,12 @@
-/// Analyses a file name for the logs from which a rotation could have derived it.
+/// A file name, parsed to determine which log files it could have been rotated from.
 struct RotatedName {
-    /// A name that the log could have.
+    /// A possible name of the original log file.
     struct Origin: Hashable {
         let name: String
 
-        /// Whether the origin is certain.
+        /// Whether the file is certainly a rotation of this log.
         ///
-        /// It is not if the name could equally be a separate log, such as `worker-2.log` next to `worker.log`.
+        /// It is false if the file could equally be a separate log, such as `worker-2.log` next to `worker.log`.
         let isCertain: Bool
     }
 
@@ -22,7 +22,7 @@ struct RotatedName {
 
     private static let compressions = [".gz", ".bz2", ".xz", ".zst", ".lz4"]
 
-    /// The number of digits from which a number is treated as a date.
+    /// The minimum number of digits for a number to be treated as a date.
     private static let dateDigits = 8
 
     init(_ name: String) {
@@ -44,7 +44,9 @@ struct RotatedName {
 
     var isCertain: Bool { self.origins.contains(where: \.isCertain) }
 
-    /// The name with each number replaced by `0`, which all rotated files of a log have in common.
+    /// The name with each number replaced by `0`.
+    ///
+    /// All rotated files of a log share this pattern.
     var shape: [UInt8] {
         var shape: [UInt8] = []
         for byte in self.uncompressed.utf8 {
@@ -54,7 +56,7 @@ struct RotatedName {
         return shape
     }
 
-    /// Returns whether rotation or compression could have given this name to a file called `name`.
+    /// Returns whether this name could result from rotating or compressing a file called `name`.
     func derives(from name: String) -> Bool {
         self.isCompressed && self.uncompressed == name || self.origins.contains { $0.name == name }
     }
@@ -91,6 +93,6 @@ struct PathParts {
     /// The name without its last extension.
     var stem: String { self.name.dropFirst().lastIndex(of: ".").map { String(self.name[..<$0]) } ?? self.name }
 
-    /// The parent of ``directory``, to the extent that the path includes it.
+    /// The parent of ``directory``, or an empty string if the path does not include a parent.
     var parent: String { PathParts(String(self.directory.dropLast())).directory }
 }

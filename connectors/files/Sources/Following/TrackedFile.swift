@@ -1,4 +1,4 @@
-/// The content of one followed file, in whichever file it is now.
+/// The tracking state of a followed (tailed) file, which follows its content across renames and copies.
 struct TrackedFile: Sendable {
     enum State: Hashable, Sendable {
         case present
@@ -21,7 +21,7 @@ struct TrackedFile: Sendable {
     var record: FileRecord
     var state: State
 
-    /// The file that has the content.
+    /// The file on disk that currently contains the content.
     ///
     /// It is nil after a restart until the content is found.
     var file: DiskFile?
@@ -31,26 +31,32 @@ struct TrackedFile: Sendable {
     /// Readers do not read beyond it.
     var readableLength: Int64 = 0
 
-    /// The modification time by which reading is ordered, which a copy inherits from its original.
+    /// The modification time that determines the read order.
+    ///
+    /// A copy inherits it from its original.
     var contentTime: Int64 = 0
 
     /// The time of the last change to the state or the content, in milliseconds.
     var changedAt: Int64?
 
-    /// The position at which a stream that has never read the file starts.
+    /// The start position for a stream that has never read this file.
     var startPosition: Int64 = 0
 
     /// The number of the scan that first found the file.
     var firstScan = 0
 
-    /// Whether the file was removed and has not been written for a while.
+    /// Whether the file has been deleted and has received no recent writes.
     var isAbandoned = false
 
-    /// Whether ``FileRecord/isActive`` is cleared after a while without writes.
+    /// Whether the file was written to after rotation.
+    ///
+    /// If so, ``FileRecord/isActive`` is cleared once the writes stop.
     var isWrittenAfterRotation = false
     var isLegacy = false
 
-    /// Whether a reader in this process has the split, and which version it has read to the end.
+    /// Whether the split is assigned to a reader in this process.
+    ///
+    /// `drainedVersion` is the last version that the reader has read to the end.
     var hasReader = false
     var drainedVersion: Version?
 
@@ -67,19 +73,19 @@ struct TrackedFile: Sendable {
 /// The result of comparing the content of a file with a fingerprint.
 enum ContentMatch {
     case full
-    /// The head matches, but the content ends before the anchor does.
+    /// The first bytes match, but the content is too short to contain the fingerprint's later range (the anchor).
     case shorter
     case different
-    /// The file can't be read at the moment.
+    /// The file is temporarily unreadable.
     case unknown
 }
 
 extension FileRecord {
     private static let sectorBytes: Int64 = 512
 
-    /// Compares a file with the fingerprint.
+    /// Compares a file on disk with this record's fingerprint.
     ///
-    /// `holeEnd` is the end of the file's leading hole, if the file is the one that had the content before.
+    /// Pass the end of the file's leading run of zeros as `holeEnd` if the same file held the content previously.
     func match(
         _ file: DiskFile,
         on disk: some FileInspector,
@@ -98,13 +104,13 @@ extension FileRecord {
         return anchor.length == 0 || anchor.matches(bytes) ? .full : .different
     }
 
-    /// Whether a file has the inode that last held the content, and that inode has not been reused since.
+    /// Returns whether `file` has the inode that last held the content, and that inode has not been reused since.
     func isSameInode(as file: DiskFile, _ sample: ContentSample) -> Bool {
         file.id.inode == self.inode
             && (sample.generation == self.generation || sample.generation == 0 || self.generation == 0)
     }
 
-    /// Returns whether rotation or compression of this file could have produced a name.
+    /// Returns whether the given name could result from rotating or compressing this file.
     func isOrigin(of name: RotatedName) -> Bool {
         let current = PathParts(self.location).name
         if name.derives(from: PathParts(self.home).name) || name.derives(from: current) { return true }

@@ -1,10 +1,11 @@
-/// Finds holes, which are long runs of zero bytes in text.
+/// Functions that find holes, which are long runs of zero bytes in a text file.
 ///
-/// `copytruncate` leaves one at the beginning of a log whose writer does not append, and a crash can leave one anywhere.
+/// `copytruncate` leaves a hole at the start of a log whose writer does not use append mode, and a crash can leave
+/// a hole anywhere.
 enum ZeroHole {
-    /// The minimum length of a run of zeros that is a hole.
+    /// The minimum number of consecutive zero bytes that form a hole.
     ///
-    /// Shorter runs are data.
+    /// Shorter runs are treated as data.
     static let minimum = 64
 
     /// The minimum length of a hole at the start of a file.
@@ -14,7 +15,7 @@ enum ZeroHole {
 
     /// Returns the start of the first hole that has at least ``minimum`` bytes within `from ..< to`.
     ///
-    /// Text without zeros costs one load for each ``minimum`` bytes.
+    /// For text without zeros, only one byte in every ``minimum`` is examined.
     static func first(in memory: UnsafeRawPointer, from: Int, to: Int) -> Int? {
         var probe = from &+ Self.minimum &- 1
         while probe < to {

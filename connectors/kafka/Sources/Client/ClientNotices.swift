@@ -1,7 +1,7 @@
 internal import CRdkafka
 internal import Synchronization
 
-/// The events that a client's callbacks have reported, kept until the owner reads them.
+/// The errors and delivery reports from a Kafka client's callbacks, stored until the client's owner reads them.
 ///
 /// Isolation: callbacks run on the polling thread, but a lock also protects against other threads.
 final class ClientNotices: Sendable {
@@ -33,7 +33,9 @@ final class ClientNotices: Sendable {
         self.state.withLock { $0.failure }
     }
 
-    /// The number of times that a broker or topic became unavailable, after which a log may have been replaced.
+    /// The number of times that a broker or topic has become unavailable.
+    ///
+    /// After each such event, a partition's log may have been replaced.
     var disturbanceCount: Int {
         self.state.withLock { $0.disturbanceCount }
     }
@@ -89,7 +91,7 @@ final class ClientNotices: Sendable {
     }
 }
 
-/// An undelivered record that a producer has returned.
+/// An undelivered record that a producer has handed back so that it can be resent.
 struct ReturnedRecord: Hashable, Sendable {
     /// The sequence number of the record among those that the producer accepted.
     let number: Int

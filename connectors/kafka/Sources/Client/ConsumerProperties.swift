@@ -1,8 +1,8 @@
 /// The librdkafka properties that Weir sets for consumers.
 enum ConsumerProperties {
-    /// The group name that is used if none is specified.
+    /// The consumer group name that is used if none is specified.
     ///
-    /// Offsets are never committed to it.
+    /// Offsets are never committed to this group.
     static let unnamedGroup = "weir"
 
     /// The default properties, which users may override.
@@ -22,9 +22,9 @@ enum ConsumerProperties {
         return properties
     }()
 
-    /// Returns the properties of a client that queries topics.
+    /// Returns the properties of a client that queries topic metadata and offsets.
     ///
-    /// It needs the group's name to query the group's offsets.
+    /// `group` is needed to query a consumer group's offsets.
     static func observer(group: String?) -> [String: String] {
         var properties = ["enable.auto.commit": "false", "allow.auto.create.topics": "false"]
         properties["group.id"] = group
@@ -42,7 +42,7 @@ enum ConsumerProperties {
         ]
     }
 
-    /// Returns the properties of a client that reads single records.
+    /// Returns the properties of a client that fetches individual records to verify that a topic has not been replaced.
     static func witness(group: String?) -> [String: String] {
         var properties = self.reader(group: group)
         properties["queued.min.messages"] = "1"

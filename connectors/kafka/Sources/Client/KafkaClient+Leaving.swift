@@ -1,18 +1,20 @@
 internal import CRdkafka
 
 extension KafkaClient {
-    /// The first librdkafka version that can destroy a consumer regardless of the state of its topics.
+    /// The first librdkafka version that can safely destroy a consumer even if one of its topics has been deleted.
     private static let fixedVersion: Int32 = 0x02_06_01
 
-    /// The quiet period after which all partitions are considered released, and the timeout for reaching it.
+    /// How long the queues must stay empty before all partitions are considered released.
+    ///
+    /// `leaveTimeout` limits the total wait.
     private static let quiet = Duration.milliseconds(50)
     private static let leaveTimeout = Duration.seconds(2)
     private static let pauseMilliseconds: Int32 = 5
 
-    /// Stops reading partitions, before this client is destroyed or reads other partitions.
+    /// Unassigns the given partitions before this client is destroyed or assigned other partitions.
     ///
     /// In older library versions, a message queued for a partition of a deleted topic blocks shutdown indefinitely. The
-    /// queues are therefore drained, which works only once nothing more is added to them.
+    /// queues are therefore drained until no more messages arrive.
     func leave(_ partitions: [TopicPartition]) {
         guard !partitions.isEmpty else { return }
         guard rd_kafka_version() >> 8 < Self.fixedVersion else { return self.unassign(partitions) }

@@ -9,7 +9,7 @@ internal import ConnectorKit
 @safe
 struct KafkaClient: ~Copyable {
     enum Kind: Hashable {
-        /// A client that queries a cluster's topics and cannot read messages.
+        /// A client that queries topic metadata and cannot read messages.
         case observer
         /// A client that reads messages and has a consumer group.
         case consumer
@@ -18,7 +18,7 @@ struct KafkaClient: ~Copyable {
 
     private static let messageCapacity = 512
 
-    /// An `rd_kafka_t`, valid as long as this value.
+    /// The underlying `rd_kafka_t`, which is valid for the lifetime of this value.
     let handle: OpaquePointer
 
     /// The `rd_kafka_queue_t` on which messages, delivery reports and errors arrive.
@@ -31,7 +31,7 @@ struct KafkaClient: ~Copyable {
 
     /// Starts a client, which connects automatically.
     ///
-    /// Throws if the properties are inconsistent or a file that they name cannot be read.
+    /// Throws if the properties are inconsistent or refer to a file that cannot be read.
     ///
     /// `wake` is called on the library's threads when an event arrives in an empty queue, and must return quickly.
     init(

@@ -5,7 +5,9 @@ internal import ConnectorKit
 struct KafkaFailure: Error, Hashable, Sendable {
     let code: Int32
 
-    /// The library's additional description, which may quote secrets, or an empty string.
+    /// The library's detailed error text, or an empty string.
+    ///
+    /// It may contain secrets.
     let detail: String
 
     init(_ code: rd_kafka_resp_err_t, detail: String = "") {

@@ -3,7 +3,9 @@ internal import ConnectorKit
 
 /// Converts between librdkafka's lists of headers and ``MessageHeaders``.
 enum NativeHeaders {
-    /// Returns a list that the caller owns until a producer accepts it.
+    /// Converts encoded headers to a librdkafka header list.
+    ///
+    /// The caller owns the list until a producer accepts it.
     static func make(_ encoded: UnsafeRawBufferPointer) -> OpaquePointer? {
         let list = unsafe rd_kafka_headers_new(0)
         unsafe MessageHeaders.forEach(in: encoded) { name, value in

@@ -10,7 +10,7 @@ struct TimeLimit: Sendable {
 
     var isOver: Bool { self.milliseconds() == 0 }
 
-    /// Returns the remaining time in milliseconds, at most `limit`, in the type that librdkafka expects.
+    /// Returns the remaining time in milliseconds, capped at `limit`.
     func milliseconds(atMost limit: Int32 = .max) -> Int32 {
         let left = max(.zero, self.deadline - .now)
         let (seconds, attoseconds) = left.components

@@ -5,13 +5,13 @@ internal import ConnectorKit
 ///
 /// All of its queries share one deadline.
 struct TopicDirectory: ~Copyable {
-    /// The time that a job waits for information about its topics.
+    /// The timeout for fetching topic metadata and offsets.
     static let timeout = Duration.seconds(30)
 
     /// The maximum number of partitions of one source.
     static let partitionLimit = 100_000
 
-    /// The time that a broker with automatic topic creation may take to create a missing topic.
+    /// The timeout for a broker to automatically create a missing topic.
     private static let creationTimeout = Duration.seconds(5)
 
     /// The delay between attempts, and the timeout of the first attempt.
@@ -26,8 +26,8 @@ struct TopicDirectory: ~Copyable {
 
     /// Creates the client, which connects in the background.
     ///
-    /// If `createsTopics` is true, querying a topic also requests its creation, as writing to it would. `notify` receives
-    /// the reason why there is no response yet.
+    /// If `createsTopics` is true, querying a missing topic triggers automatic topic creation, as writing to it would.
+    /// `notify` is called with the reason whenever a request is retried.
     init(
         _ configuration: KafkaConfiguration,
         createsTopics: Bool = false,
@@ -129,9 +129,9 @@ struct TopicDirectory: ~Copyable {
         return topics
     }
 
-    /// Returns the start or end offsets.
+    /// Returns the start or end offsets of the given partitions.
     ///
-    /// The protocol accepts special timestamps for both ends of a log, so one request per broker is enough.
+    /// The protocol has special timestamps for both ends of a log, so one request per broker is enough.
     private func edges(
         of partitions: [TopicPartition],
         _ edge: Int64,
@@ -201,8 +201,9 @@ struct TopicDirectory: ~Copyable {
         self.cause(of: failure).error("\(attempt) of \(self.configuration)", self.configuration)
     }
 
-    /// Returns the underlying cause of a failure, because a timeout is less informative than the reason why no broker
-    /// was reachable.
+    /// Returns the underlying cause of a failure.
+    ///
+    /// For a timeout, this is the last connection error, which is more informative.
     private func cause(of failure: KafkaFailure) -> KafkaFailure {
         failure.kind == .unreachable ? self.client.notices.warning ?? failure : failure
     }

@@ -25,7 +25,7 @@ struct TopicPartition: Hashable, Sendable {
         self.init(topic: String(name[..<slash]), partition: partition)
     }
 
-    /// Creates the partition for a split, and throws if a checkpoint names a split that is not a Kafka partition.
+    /// Creates the partition for a split, and throws if the split's name does not denote a Kafka partition.
     init(split: StreamSplit) throws(ConnectorError) {
         guard let parsed = TopicPartition(name: split.name) else {
             let message =

@@ -16,13 +16,13 @@ public final class DevelopmentBroker: @unchecked Sendable {
 
     /// The number of bytes that can be written to a topic before its oldest records may be dropped.
     ///
-    /// It allows for partitions filling unevenly.
+    /// The value includes a margin for unevenly filled partitions.
     public static let topicBytesLimit: Int64 = Int64(partitionCount) * (5 << 20) / 2
 
     private let client: OpaquePointer
     private let cluster: OpaquePointer
 
-    /// Starts a broker with these topics, on its own port of the loopback interface.
+    /// Starts a broker with the given topics on a free loopback port.
     ///
     /// Throws if librdkafka cannot start it.
     public init(topics: [String]) throws(ConnectorError) {

@@ -1,9 +1,9 @@
 internal import CRdkafka
 internal import ConnectorKit
 
-/// The settings for connecting to brokers.
+/// The settings for connecting to Kafka brokers.
 ///
-/// They are validated when the program is checked, so only the brokers can reject them later.
+/// They are validated when the program is checked, so any later rejection comes from the brokers.
 struct KafkaConfiguration: Sendable {
     /// The options that sources and sinks share.
     static let options = [
@@ -18,7 +18,7 @@ struct KafkaConfiguration: Sendable {
         ),
     ]
 
-    /// The requirement for a list of brokers, which is often supplied when the program is run.
+    /// The rule that brokers must be specified, either in the program or as a default at run time.
     static let brokersNeed = SettingNeed(
         "brokers",
         defaults: ["kafka.brokers", "kafka.bootstrap.servers"],
@@ -41,7 +41,7 @@ struct KafkaConfiguration: Sendable {
         self.properties = properties
     }
 
-    /// Creates the configuration of a call.
+    /// Creates the configuration from a connector's settings and the defaults.
     ///
     /// Throws if no brokers are specified, or if a default is unknown, not allowed or invalid.
     init(_ call: ConnectorSettings, defaults: KafkaDefaults) throws(ConnectorError) {
@@ -75,7 +75,7 @@ struct KafkaConfiguration: Sendable {
         return all.sorted { $0.key < $1.key }.map { (name: $0.key, value: $0.value) }
     }
 
-    /// Returns `text` with any secrets that it quotes redacted.
+    /// Returns `text` with all secret property values redacted.
     func redacted(_ text: String) -> String {
         var text = text
         for (name, value) in self.properties.sorted(by: { $0.key < $1.key })
@@ -109,7 +109,9 @@ struct KafkaConfiguration: Sendable {
         }
     }
 
-    /// Validates a property with the library, and returns the problem, or nil if there is none.
+    /// Validates a property with librdkafka.
+    ///
+    /// Returns an error message, or nil if the property is valid.
     private static func problem(_ name: String, _ value: String, called: String) -> String? {
         if let reason = KafkaProperty.refusal(of: name) { return "\(called) cannot be set: \(reason)" }
         switch NativeConfiguration.verdict(on: name, value) {

@@ -1,4 +1,4 @@
-/// The settings that apply if a call omits them.
+/// The default Kafka settings, which apply if the program omits them.
 ///
 /// They come from the command line, the environment or a file.
 struct KafkaDefaults: Sendable {

@@ -1,4 +1,4 @@
-/// The classification of librdkafka properties by name.
+/// The rules that identify secret and forbidden librdkafka properties by name.
 enum KafkaProperty {
     /// The placeholder that replaces a secret in messages.
     static let redacted = "…"

@@ -1,7 +1,9 @@
 internal import CRdkafka
 private import Glibc
 
-/// A librdkafka configuration object, which is owned here until a client takes it over.
+/// A librdkafka configuration object.
+///
+/// This value owns it until ownership is transferred to a client.
 @safe
 struct NativeConfiguration: ~Copyable {
     enum Verdict: Hashable {
@@ -63,7 +65,7 @@ struct NativeConfiguration: ~Copyable {
         unsafe body(self.pointer)
     }
 
-    /// Releases ownership of the pointer, for a client to take over.
+    /// Relinquishes ownership of the pointer and returns it, so that it can be transferred to a client.
     consuming func release() -> OpaquePointer {
         let pointer = unsafe self.pointer
         discard self
@@ -71,7 +73,7 @@ struct NativeConfiguration: ~Copyable {
     }
 }
 
-/// Reads strings that C functions write into a buffer.
+/// A helper for reading strings that C functions write into a buffer.
 enum NativeText {
     /// Returns the string that `body` wrote, up to the first NUL.
     ///

@@ -4,7 +4,7 @@ internal import ConnectorKit
 enum StartPosition: Hashable, Sendable {
     case earliest
     case latest
-    /// The group's committed offset, or the start of a partition that has none.
+    /// The consumer group's committed offset, or the start of the partition if there is no committed offset.
     case committed
     /// The first record at or after this time, in milliseconds since 1970.
     case time(Int64)
@@ -17,7 +17,7 @@ enum StartPosition: Hashable, Sendable {
         ])
     )
 
-    /// The requirement for a consumer group when starting from committed offsets.
+    /// The rule that a consumer group must be specified in order to start from committed offsets.
     static let groupNeed = SettingNeed(
         "group",
         defaults: ["kafka.group.id"],
@@ -28,7 +28,7 @@ enum StartPosition: Hashable, Sendable {
         return true
     }
 
-    /// Reads the option `:from`, and throws if it needs a group and none is specified.
+    /// Parses the `:from` option, and throws if it requires a consumer group but none is specified.
     init(_ call: ConnectorSettings, group: String?) throws(ConnectorError) {
         switch call.options["from"] {
         case .string("latest"):

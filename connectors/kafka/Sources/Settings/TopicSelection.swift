@@ -4,10 +4,10 @@ internal import RegularExpressions
 /// The topics that a source reads.
 enum TopicSelection: Sendable {
     case names([String])
-    /// The topics whose whole names match one of the patterns.
+    /// The topics whose names fully match one of the patterns.
     case patterns([TopicPattern])
 
-    /// The maximum number of topics that one call may name.
+    /// The maximum number of topics that one source may list.
     static let nameLimit = 1_000
 
     /// The maximum length of a topic name that Kafka allows.
@@ -26,7 +26,9 @@ enum TopicSelection: Sendable {
         self = .patterns(compiled)
     }
 
-    /// Returns the problem with a source's argument, which is a pattern or a name, or nil if no problem is known.
+    /// Validates a source's topic name or pattern.
+    ///
+    /// Returns an error message, or nil if no error can be detected.
     static func problem(with text: String, of call: KnownSettings) -> String? {
         switch call.options["pattern"] {
         case nil, .some(.some(.nil)), .some(.boolean(false)):
@@ -43,7 +45,7 @@ enum TopicSelection: Sendable {
         }
     }
 
-    /// Returns the reason why a topic name is invalid, phrased as a predicate, or nil if it is valid.
+    /// Returns an error message if the topic name is invalid, or nil if it is valid.
     static func problem(withName name: String) -> String? {
         let isLegal = name.utf8.allSatisfy { byte in
             switch byte {
@@ -88,9 +90,9 @@ struct TopicPattern: Sendable {
         }
     }
 
-    /// Returns whether the whole name matches, and throws if the pattern backtracks excessively.
+    /// Returns whether the pattern matches the entire topic name, and throws if it backtracks excessively.
     ///
-    /// Kafka's internal topics match only patterns that start with their prefix.
+    /// Kafka's internal topics match only patterns that start with `__`.
     func matches(_ name: String) throws(ConnectorError) -> Bool {
         if name.hasPrefix("__"), !self.text.hasPrefix("__") { return false }
         var matcher = RegularExpressionMatcher()

@@ -1,12 +1,11 @@
 internal import CRdkafka
 internal import ConnectorKit
 
-/// A session that delivers checkpoints under one transactional identity, starting with fencing.
+/// A producer session that writes each checkpoint's output in a Kafka transaction, under one transactional ID.
 ///
 /// ## Order of calls
 /// Call `fence` and `readMarker`, and then repeat `begin`, `write`…, `flush`, `mark`, `commit` any number of times.
-/// After an
-/// error, only `abort` may be called.
+/// After an error, only `abort` may be called.
 struct DeliverySession: ~Copyable {
     /// The timeout for reaching the coordinator and for cleaning up the transactions of fenced producers.
     static let openTimeout = Duration.seconds(60)
@@ -16,13 +15,15 @@ struct DeliverySession: ~Copyable {
     /// If it expires, the next session's `fence` aborts the transaction.
     static let abortTimeout = Duration.seconds(10)
 
-    /// The time to wait for space in the producer's queue, and between attempts.
+    /// The delay between retries, which also applies while waiting for space in the producer's queue.
     private static let retryMilliseconds: Int32 = 100
 
     /// The timeout for aborting a transaction after the delivery was interrupted.
     private static let interruptedTimeout = Duration.seconds(1)
 
-    /// The maximum time that one resumable library call blocks, so that it can be interrupted.
+    /// The timeout of a single resumable librdkafka call.
+    ///
+    /// It is short so that the operation can be interrupted.
     private static let callMilliseconds: Int32 = 5_000
 
     private let topic: String
@@ -37,7 +38,7 @@ struct DeliverySession: ~Copyable {
     private var transactionLimit: TimeLimit?
     private(set) var marker: Int64?
 
-    /// The writer of the marker that ``readMarker()`` found.
+    /// The ID of the run that committed the checkpoint marker found by ``readMarker()``.
     private(set) var markerWriter = ""
 
     init(
@@ -79,7 +80,7 @@ struct DeliverySession: ~Copyable {
         )
     }
 
-    /// Makes the coordinator reject all earlier sessions of this identity and end their open transactions.
+    /// Fences all earlier producers with this transactional ID, and ends their open transactions.
     mutating func fence(within timeout: Duration = openTimeout) throws(ConnectorError) {
         let limit = TimeLimit(timeout)
         try unsafe self.perform("take over the transactions of \(self.identity.transactionalID)", limit) {
@@ -88,14 +89,15 @@ struct DeliverySession: ~Copyable {
         }
     }
 
-    /// Returns the last checkpoint that was delivered, or nil if Kafka has no marker.
+    /// Returns the number of the last delivered checkpoint, or nil if Kafka has no checkpoint marker.
     mutating func readMarker() throws(ConnectorError) -> Int64? {
         let found = try self.fetchMarker(with: self.markerReader)
         (self.marker, self.markerWriter) = (found?.checkpoint, found?.writer ?? "")
         return self.marker
     }
 
-    /// Returns the last committed marker without fencing, and without waiting for an open transaction to end.
+    /// Returns the last committed checkpoint marker, without fencing other producers or waiting for an open
+    /// transaction.
     func peekMarker() throws(ConnectorError) -> DeliveryMarker? {
         let reader = try Self.makeMarkerReader(self.identity, self.configuration, isolation: "read_uncommitted")
         return try self.fetchMarker(with: reader)
@@ -160,7 +162,7 @@ struct DeliverySession: ~Copyable {
         throw self.error(KafkaFailure(RD_KAFKA_RESP_ERR__TIMED_OUT), "write a checkpoint's records")
     }
 
-    /// Adds the marker to the transaction.
+    /// Adds the checkpoint marker, which records the checkpoint's number, to the current transaction.
     mutating func mark(_ checkpoint: Int64, by writer: String = "") throws(ConnectorError) {
         try self.send(marker: checkpoint, by: writer, "write the marker of checkpoint \(checkpoint)")
     }
@@ -215,9 +217,9 @@ struct DeliverySession: ~Copyable {
         return list
     }
 
-    /// Repeats a call until it succeeds, fails permanently or reaches the deadline.
+    /// Retries a librdkafka call until it succeeds, fails permanently or reaches the deadline.
     ///
-    /// A call that is cut short is resumed.
+    /// Retrying a call that timed out resumes the same operation.
     private func perform(
         _ attempt: String,
         _ limit: TimeLimit,

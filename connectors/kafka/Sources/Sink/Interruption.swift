@@ -1,7 +1,7 @@
 internal import ConnectorKit
 internal import Synchronization
 
-/// A flag with which another thread cancels a delivery.
+/// A cancellation flag that another thread sets to interrupt a delivery.
 final class Interruption: Sendable {
     private let isRaisedFlag = Atomic(false)
 

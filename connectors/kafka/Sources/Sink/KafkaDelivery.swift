@@ -1,12 +1,12 @@
 internal import CRdkafka
 internal import ConnectorKit
 
-/// Delivers checkpoints in transactions, each of which also advances the marker.
+/// An exactly-once writer that commits each checkpoint's output and a checkpoint marker in one Kafka transaction.
 ///
 /// The marker is the checkpoint number, stored as a consumer group's committed offset for partition 0 of the topic.
 /// Kafka commits it atomically with the records.
 ///
-/// A delivery that has lost its transactional ID to another run never takes it back.
+/// If another run has taken over the transactional ID, this writer never reclaims it.
 ///
 /// Source: docs/decisions/0009-kafka-output-is-committed-together-with-a-checkpoint-marker.md
 final class KafkaDelivery: StreamDelivery {
@@ -31,7 +31,8 @@ final class KafkaDelivery: StreamDelivery {
         try self.interruption.check()
         if let error = self.permanentError { throw error }
         var session = try DeliverySession(topic: self.topic, self.identity, self.configuration, self.interruption)
-        // The first check keeps a successor running. The second one covers a commit between the first and the fence.
+        // The first check avoids fencing a successor. The second detects a commit between the first check and the
+        // fence.
         if self.ownership.isReopening { try self.checkOwnership(of: try session.peekMarker()) }
         try session.fence()
         let checkpoint = try session.readMarker()
@@ -84,7 +85,7 @@ final class KafkaDelivery: StreamDelivery {
         }
     }
 
-    /// Writes records and the marker in one transaction.
+    /// Writes the records and the checkpoint marker in one transaction.
     private func commit(
         _ checkpoint: Int64,
         _ records: () throws(ConnectorError) -> OutputBlock?
@@ -111,7 +112,7 @@ final class KafkaDelivery: StreamDelivery {
 
     /// Aborts and discards the session after an error.
     ///
-    /// The next session learns from the marker whether anything was committed.
+    /// The next session reads the checkpoint marker to determine whether the transaction committed.
     private func endSession(after error: ConnectorError, isFromKafka: Bool = true) -> ConnectorError {
         self.session?.abort()
         self.session = nil

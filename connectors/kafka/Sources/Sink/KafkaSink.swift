@@ -1,6 +1,8 @@
 public import ConnectorKit
 
-/// A sink that writes to a topic, either each record at least once or whole checkpoints exactly once.
+/// A sink that writes to a Kafka topic, with either at-least-once or exactly-once delivery.
+///
+/// Exactly-once output is committed one checkpoint at a time.
 public struct KafkaSink: Sink, ExactlyOnceSink {
     let topic: String
     public let wantsExactlyOnce: Bool?

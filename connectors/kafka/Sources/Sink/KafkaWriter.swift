@@ -1,10 +1,10 @@
 internal import CRdkafka
 internal import ConnectorKit
 
-/// Writes the records of one subtask at least once.
+/// A writer that delivers one subtask's records to Kafka at least once.
 ///
-/// If the producer fails fatally, which can happen in librdkafka when a broker restarts at the wrong moment, a new
-/// producer replaces it and resends the unacknowledged records.
+/// A broker restart can occasionally cause a fatal producer error in librdkafka. The writer then creates a new producer
+/// and resends the unacknowledged records.
 final class KafkaWriter: StreamWriter {
     /// The maximum number of consecutive producer failures without a successful delivery in between.
     private static let replacementLimit = 5
@@ -15,9 +15,9 @@ final class KafkaWriter: StreamWriter {
     private var producer: TopicProducer?
     private var notices: ClientNotices
 
-    /// The records that a failed producer returned.
+    /// The undelivered records from a failed producer.
     ///
-    /// The first `resentCount` of them have been accepted again.
+    /// The first `resentCount` of them have been passed to the new producer.
     private var returned = OutputBlock()
     private var resentCount = 0
     private var replacementCount = 0
@@ -84,9 +84,9 @@ final class KafkaWriter: StreamWriter {
         if self.producer?.fatalFailure == nil { throw self.error(record.failure, record) }
     }
 
-    /// Processes delivery reports and resends returned records.
+    /// Processes delivery reports and resends the records that a failed producer did not deliver.
     ///
-    /// Returns whether the producer has accepted all of them.
+    /// Returns whether the current producer has accepted all of those records.
     private func serve() throws(ConnectorError) -> Bool {
         self.producer?.client.serve()
         if self.notices.undelivered != nil || self.notices.failure != nil { try self.replaceProducer() }

@@ -1,15 +1,17 @@
-/// The marker of a sink, as Kafka stores it.
+/// The record of a sink's last delivered checkpoint, as stored in Kafka.
 struct DeliveryMarker: Hashable, Sendable {
     let checkpoint: Int64
 
-    /// The run that committed it; empty if an older version did, or if the broker stores no metadata.
+    /// The ID of the run that committed the marker.
+    ///
+    /// It is empty if an older release committed the marker or the broker stores no metadata.
     let writer: String
 }
 
-/// Detects from the marker that another run has taken over a transactional ID.
+/// A check that uses the checkpoint marker to detect that another run has taken over a transactional ID.
 ///
-/// A broker notifies a producer that it was fenced, but a producer that failed for another reason never learns of it.
-/// Its replacement would fence the other run in turn, and deliver the same input again.
+/// A broker notifies a producer that it was fenced, but a producer that has already failed for another reason is never
+/// notified. Without this check, its replacement would fence the other run and deliver the same input again.
 struct MarkerOwnership: Sendable {
     /// The identifier of this run in the markers that it commits.
     let writer: String
@@ -24,7 +26,8 @@ struct MarkerOwnership: Sendable {
     /// Whether this run has owned the transactional ID before.
     var isReopening: Bool { self.hasRead }
 
-    /// Returns whether no other run has committed a marker since this run first read it.
+    /// Returns true unless `found` shows that another run has committed since this run first read the checkpoint
+    /// marker.
     func accepts(_ found: DeliveryMarker?) -> Bool {
         // The delivery reports a marker that has expired or is too old.
         guard self.hasRead, let found, found != self.known, found.writer != self.writer else { return true }

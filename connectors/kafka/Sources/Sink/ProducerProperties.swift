@@ -2,10 +2,10 @@
 enum ProducerProperties {
     /// The default transaction timeout.
     ///
-    /// It limits a delivery, and also how long readers of a topic may wait for the transaction of a dead run.
+    /// It limits the duration of a delivery, and how long a crashed run's open transaction can block consumers.
     private static let transactionMilliseconds = 300_000
 
-    /// The time that a transactional request waits for a response before it is resent to the current leader.
+    /// The timeout after which a transactional request is resent to the current leader.
     ///
     /// By default, librdkafka would wait for the whole transaction timeout.
     private static let requestMilliseconds = 30_000
@@ -22,8 +22,9 @@ enum ProducerProperties {
         "queue.buffering.max.kbytes": "65536",
     ]
 
-    /// The required properties of an at-least-once producer, which keeps records in order and whose own retries create
-    /// no duplicates.
+    /// The required properties of an at-least-once producer.
+    ///
+    /// They preserve record order and prevent the producer's internal retries from creating duplicates.
     static let writer = ["enable.idempotence": "true"]
 
     static let deliveryPreset = Self.preset.merging(

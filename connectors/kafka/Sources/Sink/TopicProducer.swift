@@ -14,12 +14,12 @@ struct TopicProducer: ~Copyable {
         case refused(UndeliveredRecord)
     }
 
-    /// The number of arguments of a produce call.
+    /// The number of arguments to `rd_kafka_produceva`.
     ///
-    /// The last one is the list of headers, which is omitted for a record without any.
+    /// The last argument is the header list, which is omitted if the record has no headers.
     private static let argumentCount = 7
 
-    /// The time that the library may take to report purged records.
+    /// The timeout for receiving the delivery reports of purged records.
     private static let purgeTimeout = Duration.seconds(5)
     private static let purgeMilliseconds: Int32 = 50
 
@@ -97,10 +97,10 @@ struct TopicProducer: ~Copyable {
         return self.pendingCount == 0
     }
 
-    /// Accepts one record, taking ownership of `headers`.
+    /// Enqueues one record, taking ownership of `headers`.
     ///
-    /// The current time replaces a timestamp that is nil, before 1970 (which Kafka cannot store) or after `now` (which
-    /// Kafka refuses).
+    /// The timestamp is replaced by the current time if it is nil, before 1970 (which Kafka cannot store) or after
+    /// `now` (which Kafka rejects).
     mutating func accept(
         key: UnsafeRawBufferPointer?,
         value: UnsafeRawBufferPointer?,
@@ -128,7 +128,7 @@ struct TopicProducer: ~Copyable {
         return .refused(unsafe UndeliveredRecord(failure, key: key, byteCount: byteCount))
     }
 
-    /// Accepts the records of a block starting at `index`, and advances `index` to the first record that was not
+    /// Enqueues the records of a block starting at `index`, and advances `index` to the first record that was not
     /// accepted.
     mutating func accept(_ records: OutputBlock, from index: inout Int) -> Acceptance {
         let now = Self.now

@@ -2,19 +2,21 @@ internal import CRdkafka
 internal import ConnectorKit
 internal import CoreTypes
 
-/// Reads partitions through one consumer, which is assigned its partitions explicitly and joins no group.
+/// A stream reader that uses one Kafka consumer with explicitly assigned partitions and joins no consumer group.
 ///
 /// Messages point into librdkafka's memory and are not copied.
 @safe
 final class KafkaReader: StreamReader {
-    /// A partition as librdkafka's messages identify it.
+    /// A partition, identified as in librdkafka messages by topic handle and partition number.
     private struct Place: Hashable {
         /// The address of the library's topic object, which is stable while one of its partitions is read.
         let topic: UInt
         let partition: Int32
     }
 
-    /// The maximum number of batches that one poll fetches if some entries are not messages.
+    /// The maximum number of batches that one poll fetches.
+    ///
+    /// More than one is needed only if a batch contains non-message events.
     private static let roundLimit = 8
 
     /// The timeout of a seek, and the maximum number of attempts.
@@ -31,10 +33,11 @@ final class KafkaReader: StreamReader {
     /// The splits that were repositioned after the current batch was received; the rest of that batch is ignored for them.
     private var staleSplits: Set<Int> = []
 
-    /// The client's disturbance count when the logs were last marked for verification.
+    /// The client's count of broker and topic outages at the time when the partition logs were last marked for
+    /// verification.
     private var disturbanceCount = 0
 
-    /// The deadline for a log that is shorter than the position already read to catch up.
+    /// The deadline by which a partition's end offset must catch up if it is lower than the current read position.
     private var shortness: TimeLimit?
     private var numbers: [TopicPartition: Int] = [:]
     private var places: [Place: Int] = [:]
@@ -182,10 +185,11 @@ final class KafkaReader: StreamReader {
 
     // MARK: - Log verification
 
-    /// Starts verifying the last record read of every log if a broker or topic was unavailable, because the logs may
-    /// have been replaced.
+    /// Starts verifying the partition logs if a broker or topic has been unavailable, because they may have been
+    /// replaced.
     ///
-    /// Returns the splits whose messages in the current batch must be ignored.
+    /// Each log is verified by rereading the last record read from it. Returns the splits whose messages in the current
+    /// batch must be ignored.
     private func doubtLogs() -> Set<Int> {
         let count = self.notices.disturbanceCount
         guard count != self.disturbanceCount else { return [] }
@@ -196,7 +200,8 @@ final class KafkaReader: StreamReader {
 
     /// Seeks a partition to its `start` position, waiting for a library thread but not for a broker.
     ///
-    /// Returns whether the seek succeeded; if not, reading continues from its current or originally assigned position.
+    /// Returns whether the seek succeeded. If it failed, reading continues from the current or originally assigned
+    /// position.
     private func seek(_ number: Int) -> Bool {
         guard let handle = unsafe self.client?.handle else { return false }
         // Old library versions occasionally report a timeout almost immediately.

@@ -8,7 +8,7 @@ public struct KafkaSource: Source, StreamSource {
     let start: StartPosition
     let configuration: KafkaConfiguration
 
-    /// The landmarks that the readers of this process share with its witness.
+    /// The reference records used to detect recreated topics, which this process's readers share with ``LogWitness``.
     private let landmarks = LogLandmarks()
 
     /// The callback that receives a description of what the source is waiting for.

@@ -1,11 +1,13 @@
 internal import ConnectorKit
 internal import Synchronization
 
-/// The first record that this process has read from each topic, which identifies a log until there is a checkpoint.
+/// The first record that this process has read from each topic.
+///
+/// These reference records are used to detect a recreated topic before the first checkpoint.
 final class LogLandmarks: Sendable {
     private let splits = Mutex<[String: StreamSplit]>([:])
 
-    /// The landmarks by topic, each represented as a split that was read up to that record.
+    /// The reference record of each topic, represented as a split that has been read up to and including that record.
     var all: [String: StreamSplit] { self.splits.withLock { $0 } }
 
     func note(_ partition: TopicPartition, _ message: StreamMessage) {

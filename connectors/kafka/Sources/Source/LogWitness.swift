@@ -1,20 +1,24 @@
 internal import CRdkafka
 internal import ConnectorKit
 
-/// Verifies, independently of the reader, that logs still contain the last record that was read from them.
+/// A verifier that checks, independently of the reader, that Kafka logs still contain the last record read from them.
 ///
-/// A reader that is not notified would continue in a topic that was deleted, recreated and refilled. Offsets, log ends
-/// and epochs look the same there, but the record before a position does not. A topic is recreated as a whole, so only
-/// one partition per topic is checked: the one with the newest record, which is retained longest.
+/// Without it, a reader could continue unaware in a topic that was deleted, recreated and refilled. Offsets, log ends
+/// and epochs can look the same in the new topic, but the record before the read position differs. A topic is recreated
+/// as a whole, so only one partition per topic is checked: the one with the newest record, which is retained longest.
 final class LogWitness: StreamWitness {
-    /// The time that brokers may take to respond, and the timeout of one library call.
+    /// The timeout for a broker response.
+    ///
+    /// `pauseMilliseconds` is the timeout of a single librdkafka call.
     private static let timeout = Duration.seconds(2)
     private static let pauseMilliseconds: Int32 = 50
 
     private let configuration: KafkaConfiguration
     private let landmarks: LogLandmarks
 
-    /// The client, which is created on first use and then kept, because logging in takes longer than a check.
+    /// The Kafka client.
+    ///
+    /// It is created on first use and then reused, because authentication takes longer than a check.
     private var client: KafkaClient?
 
     init(_ configuration: KafkaConfiguration, _ landmarks: LogLandmarks) {
@@ -65,7 +69,7 @@ final class LogWitness: StreamWitness {
 
     // MARK: - Reading
 
-    /// The content of a log at a position.
+    /// The result of reading a partition at an offset: a record, the end of the log, or an out-of-range error.
     private struct Event {
         enum Kind {
             case record(time: Int64?)
@@ -86,9 +90,9 @@ final class LogWitness: StreamWitness {
         }
     }
 
-    /// Creates the client if necessary, and returns whether there is one.
+    /// Creates the Kafka client if necessary, and returns whether it is available.
     ///
-    /// The readers report the cause of any failure.
+    /// Failures are not reported here, because the readers report their cause.
     private func connect() -> Bool {
         guard self.client == nil else { return true }
         let properties = self.configuration.properties(

@@ -1,11 +1,11 @@
 internal import ConnectorKit
 internal import CoreTypes
 
-/// A state machine that tracks how far a partition has been read and whether its log is still the same log.
+/// A state machine that tracks a partition's read position and detects whether its log has been replaced.
 ///
 /// An offset does not identify a log. If a topic was deleted and recreated, or a new leader lacks the end of the log,
-/// different records precede the offset and would silently be skipped. Whenever a log is in doubt, reading therefore
-/// starts one record earlier, and the last record read must still be there with the same timestamp.
+/// different records precede the offset and would silently be skipped. Whenever the log may have been replaced, reading
+/// therefore starts one record earlier, and the last record read must still be there with the same timestamp.
 ///
 /// Source: docs/decisions/0048-a-replaced-kafka-topic-is-detected-by-the-last-record-read.md
 struct PartitionProgress {
@@ -19,21 +19,22 @@ struct PartitionProgress {
         case skip
         /// Restart reading from ``start``.
         case restart
-        /// The log is not the one that was read before.
+        /// The partition's log has been replaced since it was last read.
         case foreign
     }
 
-    /// The evidence that the log must provide before reading continues.
+    /// The check that the partition's log must pass before reading continues.
     private enum Proof: Hashable {
         case none
         /// The log must contain the last record that was read.
         case record
-        /// The log lacks that record, so it must start after it.
+        /// The log no longer contains the last record read, so its first offset must be after that record.
         case beginning
     }
 
-    /// The time for which a log may be shorter than the position already read, because a new leader learns its end
-    /// offset from its followers.
+    /// How long a partition's end offset may remain below the current read position.
+    ///
+    /// This can happen temporarily, because a new leader learns its end offset from its followers.
     static let shortnessTimeout = Duration.seconds(10)
 
     let partition: TopicPartition
@@ -49,12 +50,12 @@ struct PartitionProgress {
     private var recordTime: Int64?
     private var proof = Proof.none
 
-    /// Whether the log ends before the position, as a new leader may briefly report.
+    /// Whether the partition's end offset is below the read position, as a new leader may briefly report.
     private(set) var isShort = false
 
-    /// Creates the progress of a partition.
+    /// Creates the read state of a partition.
     ///
-    /// If the timestamp of the last record read is known, the log starts out in doubt.
+    /// If the timestamp of the last record read is known, the log is verified before reading continues.
     init(_ partition: TopicPartition, next: Int64, recordTime: Int64?) {
         self.partition = partition
         self.next = next
@@ -71,10 +72,10 @@ struct PartitionProgress {
         }
     }
 
-    /// Whether the log has not yet been verified to be the one that was read.
+    /// Whether the partition's log may have been replaced and has not yet been verified.
     var isInDoubt: Bool { self.proof != .none }
 
-    /// The error for a log that is not the one that was read.
+    /// The error to report if the partition's log has been replaced.
     var foreignLog: ConnectorError {
         let message =
             "cannot read \(self.partition.name) at position \(self.next): the preceding record is not the last one "
@@ -83,7 +84,7 @@ struct PartitionProgress {
         return ConnectorError(.external, retry: .never, message)
     }
 
-    /// Marks the log as in doubt after an event that may have replaced it.
+    /// Marks the partition's log for verification after an event that may have replaced it.
     ///
     /// Returns whether reading must restart from ``start``.
     mutating func doubt() -> Bool {
@@ -116,7 +117,7 @@ struct PartitionProgress {
         return .takeFirst
     }
 
-    /// Handles the end of the log at a position.
+    /// Handles an end-of-partition event at the given offset.
     mutating func reachEnd(at position: Int64) -> Outcome {
         if self.proof == .beginning { return self.begin(at: position) }
         if self.proof == .record, position < self.next {
@@ -129,16 +130,17 @@ struct PartitionProgress {
         return .skip
     }
 
-    /// Handles an offset that is out of range.
+    /// Handles an offset-out-of-range error.
     ///
-    /// Returns `restart` if the offset may have been that of the record to verify, and `foreign` otherwise.
+    /// Returns `restart` if the error occurred while rereading the last record for verification, and `foreign`
+    /// otherwise.
     mutating func handleOutOfRange() -> Outcome {
         guard self.proof == .record else { return .foreign }
         self.proof = .beginning
         return .restart
     }
 
-    /// Handles the first position of a log that lacks the last record read.
+    /// Handles the first available offset of a log that no longer contains the last record read.
     private mutating func begin(at position: Int64) -> Outcome {
         // The log has earlier records, so it ends before the position already read.
         guard position >= self.next else { return .foreign }

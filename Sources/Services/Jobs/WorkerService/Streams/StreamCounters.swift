@@ -25,7 +25,7 @@ package final class StreamCounters: Sendable {
     /// One meter for each subtask: first those of the source, then those of each downstream stage.
     let meters: [SubtaskMeter]
 
-    /// The findings of each subtask, in the order of ``meters``.
+    /// The diagnostic observations of each subtask, in the same order as ``meters``.
     let observed: Mutex<[OperatorFindings]>
 
     /// The size of the state of one stateful subtask.
@@ -44,13 +44,14 @@ package final class StreamCounters: Sendable {
         var source = SourceMetrics()
         var warning: String?
 
-        /// The watermark that was reached, even if no split holds event time back.
+        /// The subtask's current watermark, which is recorded even if all of its splits are idle or finished.
         var reached = WatermarkTracker.none
         var findings = TimeFindings()
 
-        /// The data that the subtask has gathered but not sent, and its silent splits.
+        /// The metrics of the data that the subtask has buffered but not sent, and of its splits that have no new
+        /// records.
         ///
-        /// Neither is known for subtasks in other processes.
+        /// Neither is available for subtasks in other processes.
         var gathered = GatheredMetrics()
         var silent = SilentSplits()
     }
@@ -63,7 +64,9 @@ package final class StreamCounters: Sendable {
         self.observed = Mutex(Array(repeating: OperatorFindings(), count: parallelism * (1 + stageCount)))
     }
 
-    /// The combined findings of each operator's subtasks, starting with the source.
+    /// The diagnostic observations of each operator, merged across its subtasks.
+    ///
+    /// The source comes first.
     package var operatorFindings: [OperatorFindings] {
         let parallelism = self.perSubtask.withLock { $0.count }
         let all = self.observed.withLock { $0 }
@@ -72,7 +75,9 @@ package final class StreamCounters: Sendable {
         }
     }
 
-    /// The combined work of each operator's subtasks, starting with the source.
+    /// The work metrics of each operator, summed over its subtasks.
+    ///
+    /// The source comes first.
     package var operators: [OperatorWork] {
         self.subtasks.map { subtasks in
             var sum = OperatorWork()
@@ -86,7 +91,7 @@ package final class StreamCounters: Sendable {
         }
     }
 
-    /// The work of each subtask of each operator.
+    /// The work metrics, indexed by operator and then by subtask.
     package var subtasks: [[OperatorWork]] {
         let parallelism = self.perSubtask.withLock { $0.count }
         return stride(from: 0, to: self.meters.count, by: parallelism).map { first in
@@ -122,7 +127,7 @@ package final class StreamCounters: Sendable {
     /// They are not known for subtasks in other processes.
     package var findings: [TimeFindings] { self.perSubtask.withLock { $0.map(\.findings) } }
 
-    /// The split that holds event time back, if there is one.
+    /// The name of the split that is holding back the watermark, if any.
     package var slowestSplit: String? {
         self.perSubtask.withLock { subtasks in
             subtasks.map(\.source).filter { $0.slowest != nil }.min { $0.watermark < $1.watermark }?.slowest
@@ -132,8 +137,9 @@ package final class StreamCounters: Sendable {
     /// A human-readable description of a problem that currently blocks a source subtask, or nil if there is none.
     package var warning: String? { self.perSubtask.withLock { $0.lazy.compactMap(\.warning).first } }
 
-    /// The bytes in memory and on disk and the number of keys of all stages, including the data that readers have
-    /// gathered but not sent yet.
+    /// The total state size of all stages: bytes in memory, bytes on disk and number of keys.
+    ///
+    /// It includes the data that source subtasks have buffered but not yet sent.
     package var state: (bytes: Int, diskBytes: Int64, keyCount: Int) {
         let gathered = self.perSubtask.withLock { subtasks in
             subtasks.reduce((0, 0)) { ($0.0 + $1.gathered.bytes, $0.1 + $1.gathered.keyCount) }
@@ -155,17 +161,17 @@ package final class StreamCounters: Sendable {
         return end.flatMap { $0 < SliceGrid.timeLimit ? $0 + bound : nil }
     }
 
-    /// The splits that have been read to their end and have had no records for a while.
+    /// The splits that have been read to the end and have received no recent records.
     package var silentSplits: SilentSplits {
         self.perSubtask.withLock { $0.reduce(SilentSplits()) { $0 + $1.silent } }
     }
 
-    /// The number of runs that stages have spilled to disk because memory was full.
+    /// The number of spill runs that the stages have written to disk because memory was full.
     package var spilledRuns: Int64 { self.spillCount.load(ordering: .relaxed) }
     package var spilledBytes: Int64 { self.spillBytes.load(ordering: .relaxed) }
 
-    /// The numbers of currently blocked subtasks: sources that wait for the next stage, and downstream subtasks that
-    /// wait for a sink.
+    /// The number of source subtasks that are blocked by the next stage, and the number of downstream subtasks that are
+    /// blocked by a sink.
     package var blockedCounts: (sources: Int, writers: Int) {
         self.blocked.withLock { blocked in
             let sources = blocked.count { $0.stage == .source }
@@ -173,15 +179,16 @@ package final class StreamCounters: Sendable {
         }
     }
 
-    /// Returns the number of subtasks of each operator that are blocked by the next stage or a sink, starting with the
-    /// source.
+    /// Returns, for each operator, the number of subtasks that are blocked by the next stage or a sink.
+    ///
+    /// The source comes first.
     package func blockedCounts(in stream: CompiledStream) -> [Int] {
         var counts = Array(repeating: 0, count: 1 + stream.stageCount)
         for subtask in self.blocked.withLock({ $0 }) { counts[subtask.position(in: stream)] += 1 }
         return counts
     }
 
-    /// The numbers of all splits, of idle splits, and of splits that are paused because they are ahead of the others.
+    /// The split counts: total, idle, and paused for watermark alignment.
     package var splits: (count: Int, idle: Int, held: Int) {
         self.perSubtask.withLock { subtasks in
             subtasks.reduce((0, 0, 0)) { sum, subtask in
@@ -199,7 +206,9 @@ package final class StreamCounters: Sendable {
         }
     }
 
-    /// Returns the progress of a source with `splitCount` assigned splits, which is that of its slowest split.
+    /// Returns the read progress of a source with `splitCount` assigned splits.
+    ///
+    /// The slowest split determines the result.
     package func advance(ofSplits splitCount: Int) -> SplitAdvance {
         let advances = self.perSubtask.withLock { $0.reduce(SplitAdvances()) { $0 + $1.source.advances } }
         if advances.replyCount < splitCount { return .unanswered }
@@ -305,10 +314,10 @@ package final class StreamCounters: Sendable {
 
 /// The metrics that a source subtask reports about itself.
 struct SourceMetrics: Hashable, Sendable {
-    /// The subtask's watermark, or ``WatermarkTracker/end`` if none of its splits holds event time back.
+    /// The subtask's watermark, or ``WatermarkTracker/end`` if all of its splits are idle or finished.
     var watermark = WatermarkTracker.none
 
-    /// The split that holds event time back.
+    /// The name of the split that is holding back the watermark.
     var slowest: String?
     var splitCount = 0
     var idleCount = 0

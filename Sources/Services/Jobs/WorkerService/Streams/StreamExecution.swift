@@ -5,7 +5,7 @@ package import Engine
 /// ## Order of calls
 /// Call `start` once, then `join` once. All other methods may be called from any thread in between, and do not block.
 package protocol StreamExecution: Sendable {
-    /// Starts the subtasks with these lookup tables, possibly after waiting for other processes to be ready.
+    /// Starts the subtasks with the given lookup tables, possibly after waiting for other processes to become ready.
     ///
     /// If the method throws, no subtask is running.
     func start(_ tables: [LookupTable]) throws

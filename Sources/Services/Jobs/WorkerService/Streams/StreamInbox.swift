@@ -16,9 +16,9 @@ final class StreamInbox: Sendable {
         var bytes = 0
         var isProducerWaiting = false
 
-        /// A function that credits the sender in another process with the consumed bytes.
+        /// A callback that returns flow-control credit for the consumed bytes to a sender in another process.
         ///
-        /// Elements restored from a checkpoint have no sender to credit.
+        /// It is not called for elements restored from a checkpoint.
         var giveBack: (@Sendable (Int) -> Void)?
         var restoredCount = 0
 
@@ -90,7 +90,7 @@ final class StreamInbox: Sendable {
         self.consumer.signal()
     }
 
-    /// Inserts, at the front of a channel, the elements that were in flight when a checkpoint overtook them.
+    /// Inserts in-flight elements restored from an unaligned checkpoint at the front of a channel.
     func restore(_ elements: [StreamElement], channel: Int) {
         self.channels.withLock { channels in
             channels[channel].elements.removeFirst(channels[channel].head)
@@ -102,9 +102,9 @@ final class StreamInbox: Sendable {
         self.consumer.signal()
     }
 
-    /// Returns the elements that precede a checkpoint's barrier in these channels, without removing them.
+    /// Returns the elements that precede a checkpoint's barrier in the given channels, without removing them.
     ///
-    /// The result is nil if the barrier has not arrived on one of the channels that are still open.
+    /// The result is nil if any open channel among them has not yet received the barrier.
     func waiting(before checkpoint: Int64, in numbers: [Int]) -> [Int: [StreamElement]]? {
         self.channels.withLock { channels in
             // Check before copying anything, because this method is polled repeatedly.
@@ -157,15 +157,15 @@ final class StreamInbox: Sendable {
     }
 }
 
-/// The encoded elements that a checkpoint has overtaken.
+/// The encoded in-flight elements of an unaligned checkpoint.
 ///
-/// No watermark among them exceeds ``watermark``, because after a restart the sender of a channel may read other splits
-/// than before.
+/// Their watermarks are capped at ``watermark``, because a channel's sender may be assigned different splits after a
+/// restart.
 struct ChannelElements {
     private(set) var chunks: [[UInt8]] = []
 
-    /// The watermark that is reached after all of the elements, or ``WatermarkTracker/none`` if it is unknown for some
-    /// channel.
+    /// The watermark after all of the elements have been processed, or ``WatermarkTracker/none`` if it is unknown for
+    /// any channel.
     let watermark: Int64
 
     init(watermark: Int64) {
@@ -199,7 +199,7 @@ struct ChannelElements {
 }
 
 extension StreamElement {
-    /// Whether this element ends the part of its channel that belongs to the checkpoint.
+    /// Returns whether this element is the given checkpoint's barrier or the end of the channel.
     fileprivate func ends(_ checkpoint: Int64) -> Bool {
         switch self {
         case .barrier(checkpoint), .end: true

@@ -21,7 +21,7 @@ protocol StreamInput: AnyObject {
     /// Returns the number of bytes read since the previous call.
     func takeBytes() -> Int64
 
-    /// Marks splits as idle if they have had no records for `idleAfter` milliseconds.
+    /// Marks splits as idle if they have received no records for `idleAfter` milliseconds.
     func findIdle(_ stage: inout StreamMapStage, now: Int64, idleAfter: Int64)
 
     /// Pauses the splits that are more than `limit` ahead of `least`, the minimum event time of all splits, and resumes
@@ -34,10 +34,10 @@ protocol StreamInput: AnyObject {
     /// The number of available records that have not been read yet, or nil if it is unknown.
     var lagRecords: Int64? { get }
 
-    /// The splits that are read to their end and have had no records for a while.
+    /// The splits that have been read to the end and have received no recent records.
     var silent: SilentSplits { get }
 
-    /// A summary of how far the splits have advanced.
+    /// A summary of the splits' read progress.
     var advances: SplitAdvances { get }
 
     /// Returns the position of each split, which may be in the middle of the stage's current block.
@@ -46,7 +46,7 @@ protocol StreamInput: AnyObject {
     /// Reports the positions of a completed checkpoint to the source, for external monitoring.
     func publish(_ progress: [SplitProgress])
 
-    /// A human-readable description of a problem that currently hinders reading, or nil if there is none.
+    /// A human-readable description of a current read problem, or nil if there is none.
     var warning: String? { get }
 
     func close()
@@ -98,11 +98,11 @@ final class FileStreamInput: StreamInput {
     private let framing: Framing
     private let block: SourceBlock
 
-    /// A small block for the first record of each split, because there may be many splits to probe.
+    /// The buffer for reading each split's first record, kept small because there may be many splits to probe.
     private let firstBlock = SourceBlock(capacity: 8 << 10)
     private var splits: [FileSplit] = []
 
-    /// The event times of the unfinished splits; the entry of the last split read may be out of date.
+    /// The event times of the unfinished splits; the entry for the most recently read split may be stale.
     private var times = TournamentTree()
     private var last: FileSplit?
     private var current: FileSplit?
@@ -111,11 +111,11 @@ final class FileStreamInput: StreamInput {
     /// The splits that have an open reader.
     private var open: [FileSplit] = []
 
-    /// The event time beyond which a file is not read.
+    /// The event time beyond which a file is paused for watermark alignment.
     private var timeLimit = WatermarkTracker.end
     private(set) var heldCount = 0
 
-    /// The maximum number of open files, at which the file that is furthest ahead is closed until its turn.
+    /// The open file limit, at which the file that is furthest ahead in event time is temporarily closed.
     private static let openLimit = 128
 
     init(source: any Source, framing: Framing, block: SourceBlock) {
@@ -151,7 +151,7 @@ final class FileStreamInput: StreamInput {
         return split.end != nil
     }
 
-    /// Returns the timestamp of the first record, at which the split holds back the watermark until it is read.
+    /// Returns the timestamp of the split's first record, which caps the watermark until the split is read.
     private func firstTime(
         of split: Split,
         _ origin: SplitOrigin,
@@ -280,7 +280,9 @@ final class FileStreamInput: StreamInput {
 
     var lagRecords: Int64? { nil }
 
-    /// All splits count as caught up, because files respond immediately and a stream of files ends by itself.
+    /// The read progress of the splits.
+    ///
+    /// All splits are reported as caught up, because files are always available and a file stream is bounded.
     var advances: SplitAdvances {
         SplitAdvances(replyCount: self.splits.count, caughtUpCount: self.splits.count)
     }
@@ -309,13 +311,13 @@ final class FileStreamInput: StreamInput {
 /// The input of a subtask that reads the splits of a message stream.
 final class MessageStreamInput: StreamInput {
     private struct MessageSplit {
-        /// The names of the split in checkpoints and in its source.
+        /// The split's name in checkpoints, followed by its name within its source.
         let name: String
         let localName: String
         /// The position of the next record to read, and the timestamp of the record before it.
         var position: Int64
         var recordTime: Int64?
-        /// The last time at which the split had records or was not read to its end.
+        /// The last time that the split delivered records or had unread records.
         var activeAt: Int64?
     }
 
@@ -330,9 +332,10 @@ final class MessageStreamInput: StreamInput {
     private var bytes: Int64 = 0
     private var aligner: SplitAligner?
 
-    /// The time of the last scan of all splits.
+    /// The time of the last scan for idle splits.
     ///
-    /// Scans are limited to an average of `splitsPerMillisecond`, so that many silent splits cost little.
+    /// Scans are limited to an average of `splitsPerMillisecond`, which keeps the cost low if there are many inactive
+    /// splits.
     private var lastScanAt: Int64?
     private static let splitsPerMillisecond = 100
 
@@ -412,7 +415,8 @@ final class MessageStreamInput: StreamInput {
         return self.bytes
     }
 
-    /// Marks splits as idle if they are read to their end and have had no records for `idleAfter` milliseconds.
+    /// Marks splits as idle if they have been read to the end and have received no records for `idleAfter`
+    /// milliseconds.
     func findIdle(_ stage: inout StreamMapStage, now: Int64, idleAfter: Int64) {
         if let last = self.lastScanAt, now - last < Int64(self.splits.count / Self.splitsPerMillisecond) { return }
         self.lastScanAt = now

@@ -32,9 +32,9 @@ package struct StreamSubtaskID: Hashable, Sendable {
 }
 
 extension CompiledStream {
-    /// Returns the identifier of a stage after the source.
+    /// Returns the identifier of the downstream stage with the given index.
     ///
-    /// These stages are numbered from 0.
+    /// Index 0 is the first stage after the source.
     func subtaskStage(_ stage: Int) -> StreamSubtaskID.Stage {
         stage + 1 == self.stageCount && self.windows != nil ? .window : .keyed(stage)
     }
@@ -55,9 +55,9 @@ extension CompiledStream {
 package struct SubtaskSnapshot: Sendable {
     package enum Content: Sendable {
         case source([SplitProgress])
-        /// The state of windows or keys.
+        /// The window state or keyed state.
         ///
-        /// It is not modified until the subtask learns the outcome of the checkpoint.
+        /// It is not modified until the subtask is notified of the checkpoint's outcome.
         case state(StageSnapshot)
     }
 
@@ -182,15 +182,15 @@ package protocol StreamReport: AnyObject, Sendable {
 package enum StreamMessageToSource: Hashable, Sendable {
     /// A clock tick, with the time of a monotonic clock in milliseconds.
     case tick(Int64)
-    /// Assigns these splits to the subtask.
+    /// Assigns the given splits to the subtask.
     case add([AssignedSplit])
     /// No more splits will be added.
     case noMoreSplits
-    /// Requests the checkpoint with this number at the current position.
+    /// Requests a checkpoint with the given number at the current read position.
     ///
-    /// If it is the last checkpoint, the subtask reads nothing after it.
+    /// If it is the final checkpoint, the subtask reads no further input.
     case checkpoint(Int64, isLast: Bool)
-    /// The checkpoint with this number is complete, so its positions may be published.
+    /// Reports that the given checkpoint is complete, so its read positions may be published.
     case completed(Int64)
     /// Stops reading.
     ///
@@ -203,13 +203,13 @@ package struct AssignedSplit: Hashable, Sendable {
     /// The index of the source that the split belongs to.
     package let part: Int
 
-    /// The name of that source in the program, or an empty string if it has none.
+    /// The name that the program gives to the split's source, or an empty string if the source is unnamed.
     package let sourceName: String
 
     /// The name of the split in checkpoints.
     package let name: String
 
-    /// The name of the split in its source.
+    /// The name of the split within its source.
     package let localName: String
     package let position: Int64
     package let latest: Int64

@@ -57,7 +57,8 @@ final class StreamSourceSubtask: StreamSubtask {
 
     /// The interval in milliseconds at which buffered results are sent downstream, for windows that fire early.
     ///
-    /// `earlyAt` is the next due time, and `passes` is the clock time to send once it is due.
+    /// `earlyAt` is the time of the next early firing. `passes` is the processing time to send downstream when that
+    /// firing is due.
     private let earlyMilliseconds: Int64?
     private let sourceAlignment: SourceAlignment?
     private var earlyAt: Int64?
@@ -67,14 +68,14 @@ final class StreamSourceSubtask: StreamSubtask {
     private var isBlocked = false
     private var hasOpenBlock = false
 
-    /// The number of clock ticks since the open block was started, or since a watermark was last sent from within it.
+    /// The number of clock ticks since the current block was started or, if more recent, since a watermark was sent.
     private var openTicks = 0
     private static let openTicksLimit = 5
     private var isComplete = false
 
-    /// Whether the subtask has received its splits.
+    /// Whether the subtask has been assigned its splits.
     ///
-    /// Until then it cannot report that it has nothing to read.
+    /// Until then, it must not report that it has no input.
     private var isAssigned = false
     private var isForced = false
 
@@ -123,9 +124,9 @@ final class StreamSourceSubtask: StreamSubtask {
         self.setHorizon()
     }
 
-    /// Updates the horizon from the wall clock.
+    /// Updates the maximum accepted event time from the wall clock.
     ///
-    /// Records that are too far in the future do not advance event time.
+    /// Records with later timestamps do not advance event time.
     private func setHorizon() {
         self.stage.setHorizon(SystemWallClock().millisecondsSince1970 + self.futureLimit)
     }
@@ -235,7 +236,9 @@ final class StreamSourceSubtask: StreamSubtask {
         return .progressed
     }
 
-    /// Throws if a record is out of order, so that pending results that the record invalidates are not sent.
+    /// Throws if a record has arrived out of order.
+    ///
+    /// This prevents sending pending results that the record invalidates.
     private func checkOrder() throws(EngineError) {
         if let late = self.stage.clock.firstLate { throw .disordered(late) }
     }
@@ -372,14 +375,17 @@ struct StreamWiring {
     let sourceAlignment: SourceAlignment?
     let unaligned: UnalignedBarrier
 
-    /// The hold that delays output until all input is read, or nil if output is not delayed.
+    /// The gate that holds back output until all input has been read, or nil if output is not delayed.
     let hold: OutputHold?
 
-    /// The number of milliseconds by which a record may be ahead of the clock and still advance event time.
+    /// The maximum time in milliseconds that a record's timestamp may be ahead of the wall clock and still advance
+    /// event time.
     let futureLimit: Int64
 }
 
-/// The number of the checkpoint that may overtake elements in flight between subtasks.
+/// A shared, thread-safe reference to the number of the latest unaligned checkpoint.
+///
+/// That checkpoint may overtake elements in flight between subtasks.
 final class UnalignedBarrier: Sendable {
     private let number = Atomic<Int64>(.min)
 

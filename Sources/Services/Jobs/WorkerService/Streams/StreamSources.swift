@@ -12,7 +12,7 @@ package struct StreamSources: Sendable {
             self.source = source
         }
 
-        /// Whether the source ends by itself.
+        /// Whether the source is bounded, that is, whether its input is finite.
         package var isBounded: Bool { (self.source as? any StreamSource)?.isBounded ?? true }
     }
 
@@ -29,13 +29,13 @@ package struct StreamSources: Sendable {
     /// A description of the sources for summaries and messages.
     package var summary: String { self.parts.map(\.source.summary).joined(separator: " and ") }
 
-    /// Whether every source ends by itself.
+    /// Whether every source is bounded, that is, whether all input is finite.
     package var areBounded: Bool { self.parts.allSatisfy(\.isBounded) }
 
     /// Whether all input exists when the stream starts and can be read again.
     package var areComplete: Bool { self.parts.allSatisfy { !($0.source is any StreamSource) } }
 
-    /// Returns the display name of the split that has the given name in checkpoints.
+    /// Returns the display name of a split, given its name in checkpoints.
     package func title(ofSplit name: String) -> String {
         for part in self.parts where !part.name.isEmpty && name.hasPrefix("\(part.name):") {
             let title = (part.source as? any StreamSource)?.title(ofSplit: String(name.dropFirst(part.name.count + 1)))
@@ -56,7 +56,7 @@ package struct FoundSplit: Sendable {
     /// The index of the source that the split belongs to.
     package let part: Int
 
-    /// The name of that source in the program, or an empty string if it has none.
+    /// The name that the program gives to the split's source, or an empty string if the source is unnamed.
     package let sourceName: String
 
     /// The name of the split in checkpoints.
@@ -64,7 +64,7 @@ package struct FoundSplit: Sendable {
     /// It is stable as long as the program does not rename the source.
     package let name: String
 
-    /// The name of the split in its source.
+    /// The name of the split within its source.
     package let localName: String
     package let position: Int64
 
@@ -82,7 +82,9 @@ package struct FoundSplit: Sendable {
 }
 
 extension StreamSources {
-    /// The target size of a split, which lets all threads work on one file.
+    /// The target size of a file split.
+    ///
+    /// Splitting allows all threads to read one file in parallel.
     private static let splitBytes: Int64 = 16 << 20
 
     /// Lists the splits of all sources for a job that starts or resumes.

@@ -13,7 +13,7 @@ package struct StreamEndpoints: Sendable {
     package let late: (any StreamSink)?
     package let deadLetters: (any StreamSink)?
 
-    /// The side outputs, in the order of the definition.
+    /// The side outputs, in the order in which the program defines them.
     package let sides: [Side]
 
     /// The sources of the stream's lookup tables, indexed by table number.
@@ -25,7 +25,7 @@ package struct StreamEndpoints: Sendable {
     /// The store for per-key states, timers and windows that do not fit in memory, or nil to keep them in memory.
     package let cold: (any ColdTier)?
 
-    /// The hold that delays output, or nil if output is not delayed.
+    /// The gate that holds back output until all input has been read, or nil if output is not delayed.
     package var hold: OutputHold?
 
     package struct Side: Sendable {
@@ -63,7 +63,9 @@ package struct StreamEndpoints: Sendable {
 
 /// The initial state of the subtasks of a stream.
 package struct StreamStart: Sendable {
-    /// The checkpoint to restore, which may have had any parallelism, or nil to start without state.
+    /// The checkpointed state to restore, or nil to start with empty state.
+    ///
+    /// The checkpoint may have been taken with a different parallelism.
     package var state: RestoredState?
 
     /// The watermark up to which windows and timers had fired at the checkpoint.
@@ -74,9 +76,9 @@ package struct StreamStart: Sendable {
     /// The watermarks of the stages differ if the checkpoint overtook elements in flight between them.
     package var stageWatermarks: [String: Int64] = [:]
 
-    /// The largest checkpoint number used so far.
+    /// The highest checkpoint number used so far.
     ///
-    /// New epochs are numbered after it.
+    /// New epochs are given higher numbers.
     package var lastNumber: Int64 = 0
 
     package init() {}
@@ -204,7 +206,7 @@ package final class StreamWorker: StreamExecution {
 
     /// Creates the subtasks of one thread.
     ///
-    /// Downstream stages come first, because the others wait for them.
+    /// Downstream stages are listed first, because upstream stages wait for them to consume their output.
     private func makeSubtasks(_ index: Int, _ tables: [LookupTable]) throws(EngineError) -> [any StreamSubtask] {
         var subtasks: [any StreamSubtask] = []
         for stage in (0..<self.stream.stageCount).reversed() {

@@ -10,7 +10,7 @@ package struct OperatorWork: Hashable, Sendable {
     /// The busy time in nanoseconds, which excludes waiting for input, the next subtask or a sink.
     package var busyNanoseconds: Int64 = 0
 
-    /// The current event time, or ``WatermarkTracker/none`` if there is none.
+    /// The current watermark, or ``WatermarkTracker/none`` if there is none.
     package var watermark = WatermarkTracker.none
 }
 

@@ -13,9 +13,9 @@ final class UnionStreamInput: StreamInput {
     /// The input that supplied the last block, and the number of consecutive blocks that it has supplied.
     private var turn = (input: 0, count: 0)
 
-    /// The number of consecutive blocks after which the other inputs are polled first.
+    /// The number of consecutive blocks that one input may supply before the other inputs are polled first.
     ///
-    /// An input that lags because of one silent split must not starve the others.
+    /// An input whose event time is held back by an inactive split must not starve the other inputs.
     private static let turnLimit = 16
 
     /// Creates a union of `inputs`, which has one input for each source of the stream, in the same order.

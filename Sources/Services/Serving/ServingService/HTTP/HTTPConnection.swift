@@ -33,28 +33,30 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
 
     private var reading: (head: HTTPRequestHead, body: [UInt8])?
 
-    /// The pipelined requests.
+    /// The queue of pipelined requests.
     ///
-    /// The socket is not read while any are queued, so the queue holds at most one read's worth.
+    /// Reading from the socket pauses while it is non-empty, so it holds only the requests from a single read.
     private var queue = Deque<Queued>()
     private var current: HTTPExchange?
 
-    /// The bytes that this connection has charged to the listener's budget.
+    /// The number of bytes that this connection has reserved from the listener's buffer budget.
     private var chargedBytes = 0
     private var unsentBytes = 0
 
-    /// The socket of a connection without TLS.
+    /// The socket descriptor, or nil if the connection uses TLS.
     ///
-    /// Small responses are written to it directly while the channel has no unsent data.
+    /// Small responses are written directly to the socket while the channel has no unsent data.
     private let descriptor: NIOBSDSocket.Handle?
 
-    /// The small responses since the last flush, if there is a descriptor.
+    /// The small responses buffered since the last flush.
+    ///
+    /// The buffer is used only for direct socket writes.
     private var output: NIOCore.ByteBuffer?
     private var phase = Phase.idle
     private var deadline = NIODeadline.distantFuture
     private var timer: (due: NIODeadline, task: Scheduled<Void>)?
 
-    /// Whether no further request is accepted.
+    /// Whether the connection has stopped accepting requests.
     private var ignoresInput = false
     private var isInputClosed = false
     private var isOutputClosed = false
@@ -68,15 +70,20 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
     private static let idleTimeout = TimeAmount.seconds(120)
     private static let headTimeout = TimeAmount.seconds(10)
 
-    /// The time allowed for transferring a request body or a response, to which one second is added per 64 KiB.
+    /// The base timeout for transferring a request body or a response.
+    ///
+    /// One second is added per 64 KiB.
     private static let transferTimeout = TimeAmount.seconds(15)
 
-    /// The time for which input is discarded after the last response, so that a TCP reset does not destroy that
-    /// response.
+    /// The linger timeout.
+    ///
+    /// After the last response, input is read and discarded for this long, so that a TCP reset does not cause the
+    /// client to lose that response.
     private static let drainTimeout = TimeAmount.seconds(2)
 
-    /// The size up to which bodies and responses are not charged to the budget, so that large ones cannot crowd them
-    /// out.
+    /// The maximum size of a request body or response that is exempt from the buffer budget.
+    ///
+    /// The exemption prevents large messages from starving small ones.
     private static let unchargedBytes = 16 << 10
 
     init(
@@ -183,7 +190,7 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
 
     private func refuseBody() { self.refuse(413, "the request body exceeds \(self.limits.bodyBytes) bytes") }
 
-    /// Responds with an error after the earlier requests, and closes the connection.
+    /// Queues an error response after the responses to earlier requests, and then closes the connection.
     private func refuse(_ status: Int, _ message: String) {
         guard !exchange(&self.ignoresInput, with: true) else { return }
         self.reading = nil
@@ -199,7 +206,7 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
 
     // MARK: Responding
 
-    /// Starts the queued requests, as long as they complete immediately and the client reads the responses.
+    /// Runs queued requests until one does not complete immediately or the client stops reading responses.
     private func advance() {
         guard let context = self.context, !exchange(&self.isAdvancing, with: true) else { return }
         while self.current == nil, !self.isOutputClosed, !self.isBlocked, let next = self.queue.popFirst() {
@@ -224,9 +231,9 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
         self.enter(self.currentPhase)
     }
 
-    /// Starts the task of the current request.
+    /// Starts the task for the current request.
     ///
-    /// Pipelined requests do not wait for a batch, so that their responses share a write.
+    /// Pipelined requests bypass batching, so that their responses can be sent in a single write.
     func start(_ task: consuming TaskRequest, in system: TransientSystem) {
         if self.queue.isEmpty { self.batch.add(task, to: system) } else { system.start(task) }
     }
@@ -234,7 +241,7 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
     /// Returns whether a response of this size may be buffered for the client.
     func mayBuffer(_ bytes: Int) -> Bool { bytes <= Self.unchargedBytes || self.charge(bytes) }
 
-    /// Writes a part of the current response, and reports to `sent` whether the socket accepted it.
+    /// Writes part of the current response, and calls `sent` with whether the write succeeded.
     func write(_ buffer: NIOCore.ByteBuffer, sent: (@Sendable (Bool) -> Void)? = nil) {
         guard let context = self.context, !self.isOutputClosed else { return sent?(false) ?? () }
         guard buffer.readableBytes <= Self.unchargedBytes, sent == nil else {
@@ -251,14 +258,14 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
         if self.output?.readableBytes ?? 0 > Self.unchargedBytes { self.sendOutput() }
     }
 
-    /// Whether the client must read before the next request starts.
+    /// Whether the next request must wait for the client to read the pending output.
     private var isBlocked: Bool {
         self.unsentBytes > 0 || (self.descriptor == nil && self.context?.channel.isWritable == false)
     }
 
     /// Writes the buffered output directly to the socket.
     ///
-    /// The remainder goes to the channel, which therefore also reports any error.
+    /// Any unwritten bytes are passed to the channel, which also reports write errors.
     private func sendOutput() {
         guard var output = self.output.take() else { return }
         // An active channel has not closed its descriptor.
@@ -316,7 +323,9 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
         return self.hasPartialHead ? .head : .idle
     }
 
-    /// Starts the timeout of a phase; more bytes within the same phase do not extend it.
+    /// Enters the given phase and starts its timeout.
+    ///
+    /// Receiving more bytes in the same phase does not extend the timeout.
     private func enter(_ phase: Phase) {
         guard self.context != nil, exchange(&self.phase, with: phase) != phase || self.timer == nil else { return }
         if self.chargedBytes > 0, phase == .idle || phase == .head {
@@ -337,9 +346,9 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
         self.arm()
     }
 
-    /// Schedules the timer.
+    /// Schedules the timeout timer.
     ///
-    /// It is replaced only if the deadline has moved closer, which keeps timers off the request path.
+    /// An existing timer is replaced only if the new deadline is earlier, so most requests do not reschedule it.
     private func arm() {
         guard self.deadline < self.timer?.due ?? .distantFuture else { return }
         self.timer?.task.cancel()

@@ -11,7 +11,7 @@ internal import ServingCore
 ///
 /// SAFETY: Its variables are used only on the connection's event loop, to which all other threads hand their work.
 final class HTTPExchange: TaskOrigin, @unchecked Sendable {
-    /// A response that the server builds after the middleware has let the request pass.
+    /// A built-in response that the server generates if the middleware passes the request on.
     private enum Automatic {
         case response(OutgoingResponse)
         case file(root: String, path: [UInt8])
@@ -153,7 +153,7 @@ final class HTTPExchange: TaskOrigin, @unchecked Sendable {
         }
     }
 
-    /// Sends a whole response, and ends the exchange.
+    /// Sends a complete response and ends the exchange.
     func send(_ given: OutgoingResponse, failure: String? = nil) {
         let isBuffered = self.connection.mayBuffer(given.body.byteCount)
         let response =
@@ -163,7 +163,9 @@ final class HTTPExchange: TaskOrigin, @unchecked Sendable {
         self.connection.end(keepsAlive: self.framing.keepsAlive)
     }
 
-    /// Sends the head of a response whose body the caller writes to the connection before it calls ``end()``.
+    /// Sends the response head.
+    ///
+    /// The caller must write the body to the connection and then call ``end()``.
     func sendHead(_ response: OutgoingResponse, contentLength: Int?) {
         self.framing.contentLength = contentLength
         self.connection.write(self.buffer(of: response))
@@ -193,7 +195,7 @@ final class HTTPExchange: TaskOrigin, @unchecked Sendable {
 
     // MARK: Event streams
 
-    /// Writes to the event stream, and reports to `sent` whether the client is still connected.
+    /// Writes to the event stream, and calls `sent` with whether the client is still connected.
     func write(head: OutgoingResponse?, event: [UInt8], sent: @escaping @Sendable (Bool) -> Void) {
         self.connection.loop.execute {
             if let head {

@@ -5,9 +5,9 @@ internal import NIOPosix
 internal import SecureChannels
 internal import Synchronization
 
-/// The sockets of one port, and their connections.
+/// The listening sockets for one port, and their connections.
 ///
-/// It outlives the instance that it serves, so that requests wait while a program is replaced.
+/// A listener outlives its service instance, so that requests can wait while the program is being replaced.
 ///
 /// Isolation: any thread.
 final class HTTPListener: Sendable {
@@ -26,7 +26,9 @@ final class HTTPListener: Sendable {
         /// The task batch of each event loop.
         var batches: [ObjectIdentifier: TaskBatch] = [:]
 
-        /// The retries of waiting requests, at most one for each connection.
+        /// The callbacks that retry waiting requests.
+        ///
+        /// There is at most one per connection.
         var parked: [@Sendable () -> Void] = []
         var isClosed = false
     }
@@ -35,7 +37,7 @@ final class HTTPListener: Sendable {
     private let state: Mutex<State>
     private let bufferedBytes = Atomic(0)
 
-    /// The total number of bytes of large request bodies and responses that all connections may hold.
+    /// The maximum number of bytes that all connections together may buffer for large request bodies and responses.
     private static let bufferLimit = 256 << 20
 
     init(host: String, limits: ServiceDefinition.Limits) {
@@ -47,7 +49,7 @@ final class HTTPListener: Sendable {
     var ports: [Int] { self.state.withLock { $0.sockets }.compactMap { $0.localAddress?.port } }
     var instance: ServiceInstance? { self.state.withLock { $0.instance } }
 
-    /// Sends requests to `instance` from now on, including those that are waiting.
+    /// Routes new and waiting requests to `instance`.
     ///
     /// If `instance` is nil, requests wait.
     func serve(_ instance: ServiceInstance?, tls: TLSContext? = nil) {
@@ -60,7 +62,7 @@ final class HTTPListener: Sendable {
 
     func retryParked() { for retry in self.state.withLock({ exchange(&$0.parked, with: []) }) { retry() } }
 
-    /// Blocks until the port is bound.
+    /// Binds the given port, blocking until the operation completes.
     func bind(port: Int) throws(BindError) {
         let bootstrap = ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .serverChannelOption(.backlog, value: 4_096)
@@ -104,9 +106,9 @@ final class HTTPListener: Sendable {
         try channel.pipeline.syncOperations.addHandlers(SimpleRequestDecoder(connection, limits: limits), connection)
     }
 
-    /// Starts a request, refuses it, or holds it for the next version of the service.
+    /// Starts a request, rejects it, or queues it for the next version of the service.
     ///
-    /// Call it on the request's event loop.
+    /// Call this method on the request's event loop.
     func dispatch(_ exchange: HTTPExchange, body: [UInt8]) {
         let (instance, admission) = self.state.withLock { state -> (ServiceInstance?, ServiceInstance.Admission?) in
             guard !state.isClosed else { return (nil, nil) }

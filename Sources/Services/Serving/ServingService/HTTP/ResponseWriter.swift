@@ -6,7 +6,9 @@ internal import Platform
 internal import Synchronization
 internal import WireFormat
 
-/// Serializes responses; a head and its body share one buffer, and so one system call.
+/// The serialiser for HTTP responses.
+///
+/// The head and body are written to one buffer, so sending them takes one system call.
 enum ResponseWriter {
     struct Framing {
         var keepsAlive: Bool

@@ -3,10 +3,9 @@ internal import NIOCore
 internal import NIOHTTP1
 internal import ServingCore
 
-/// Passes simple requests directly to the connection.
+/// A channel handler that parses requests in a common HTTP subset and passes them directly to the connection.
 ///
-/// On the first input that is not a simple request, it installs NIOHTTP1's decoder, which reads the rest of the
-/// connection.
+/// On the first input outside that subset, it installs NIOHTTP1's decoder, which parses all remaining input.
 ///
 /// Isolation: the event loop of its channel.
 final class SimpleRequestDecoder: ChannelInboundHandler {

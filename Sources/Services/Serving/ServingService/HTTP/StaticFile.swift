@@ -9,7 +9,7 @@ internal import PathCalls
 final class StaticFile: Sendable {
     private enum Lookup {
         case file(StaticFile)
-        /// The URL of a directory lacks its final slash, which relative links need.
+        /// The path is a directory, but the URL lacks the trailing slash that relative links require.
         case directory
         case missing
     }
@@ -45,9 +45,9 @@ final class StaticFile: Sendable {
         return PathCalls.status(path, &status, followsLinks: true) == 0 && status.st_mode & S_IFMT == S_IFDIR
     }
 
-    /// Responds with the file at a decoded path.
+    /// Responds with the file at the given percent-decoded path.
     ///
-    /// The disk is read on the thread pool.
+    /// Disk reads run on the thread pool.
     static func serve(_ path: [UInt8], under root: String, to exchange: HTTPExchange, headers: [HTTPHeader]) {
         let target = exchange.head.uri.prefix { $0 != "?" }
         let hasSlash = target.hasSuffix("/")
@@ -103,7 +103,9 @@ final class StaticFile: Sendable {
         self.sendChunk(at: exchange.head.method == .HEAD ? self.size : 0, to: exchange)
     }
 
-    /// Reads the next chunk only after the socket has accepted the last one.
+    /// Sends the file in chunks, starting at `offset`.
+    ///
+    /// Each chunk is read only after the previous one has been written to the socket.
     private func sendChunk(at offset: Int, to exchange: HTTPExchange) {
         guard offset < self.size else { return exchange.end() }
         NIOThreadPool.singleton.runIfActive(eventLoop: exchange.connection.loop) {

@@ -2,10 +2,10 @@ internal import ActorService
 internal import Engine
 internal import NIOCore
 
-/// A batch of requests that an event loop has read from several sockets, which start in one round of a scheduler shard.
+/// A batch of requests that an event loop has read from several sockets and submits to a scheduler shard together.
 ///
-/// The cost of a round's locks and clock reads is then paid once, and the responses are sent in a burst that wakes a
-/// client once.
+/// Batching amortises the cost of locks and clock reads, and the responses are sent in a burst that wakes a client only
+/// once.
 ///
 /// SAFETY: Only its event loop uses it.
 final class TaskBatch: @unchecked Sendable {
@@ -17,7 +17,7 @@ final class TaskBatch: @unchecked Sendable {
 
     init(on loop: any EventLoop) { self.loop = loop }
 
-    /// Starts the task after the loop has read all sockets that are ready.
+    /// Adds a task to the batch, which starts after the event loop has read all ready sockets.
     func add(_ task: consuming TaskRequest, to system: TransientSystem) {
         if self.system == nil {
             self.system = system
