@@ -36,8 +36,8 @@ enum IncompleteOutput {
                 + "incomplete; run the job that wrote it again"
         }
         return candidates.last.map { path in
-            "'\(path)' has part files but no _SUCCESS, so the input may be incomplete: the job that writes there is "
-                + "still running or did not finish; wait for it, or run it again"
+            "'\(path)' has part files but no _SUCCESS, so the input may be incomplete: the job that writes to it is "
+                + "still running or did not finish; wait for that job, or run it again"
         }
     }
 

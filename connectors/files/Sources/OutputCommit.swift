@@ -47,7 +47,7 @@ struct OutputCommit {
         for name in self.parts.map(self.finalName) where try OutputDirectory.status(self.directory.file(name)) != nil {
             let message =
                 "cannot write to '\(self.directory.path)': '\(name)' was created there after the run started; run the "
-                + "job again with a directory of its own"
+                + "job again with a separate output directory"
             throw ConnectorError(.user, retry: .never, message)
         }
     }

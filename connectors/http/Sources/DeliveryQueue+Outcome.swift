@@ -21,7 +21,10 @@ extension DeliveryQueue.Outcome {
                 let delay = response.retryAfterMilliseconds(millisecondsSince1970: millisecondsSince1970)
                 self = .transient(text, retryAfterMilliseconds: delay)
             // The bodies of these responses often quote the credentials or the URL.
-            case 300...399: self = .permanent("\(text); only 307 and 308 keep the body, so use the final URL")
+            case 300...399:
+                self = .permanent(
+                    "\(text); only 307 and 308 redirects preserve the request body, so specify the final URL"
+                )
             case 401, 403, 407: self = .permanent("\(text); check the credentials in :headers or in the URL")
             case 404, 405, 410: self = .permanent("\(text); check the URL and :method")
             case 413: self = .permanent("\(text); lower :batch-bytes or :batch-records")

@@ -16,7 +16,7 @@ package struct HTTPConnector: ConnectorFactory {
     package func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> (any Source)? { nil }
 
     package func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any Sink)? {
-        throw call.error("it is only for streams; use define-streaming-job or define-stream-processor")
+        throw call.error("it supports only streaming jobs; use define-streaming-job or define-stream-processor")
     }
 
     package func makeStreamSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any StreamSink)? {

@@ -128,7 +128,9 @@ private struct RequestArguments {
         for (name, value) in try self.entries(of: map, role) {
             for element in value.has(.list) ? (0..<value.count).map({ value.elements[$0] }) : [value] {
                 guard element.isText || element.isNumber || element.has(.boolean) else {
-                    throw InvalidRequest("\(role) can contain strings, numbers and booleans, found \(element.typeName)")
+                    throw InvalidRequest(
+                        "\(role) can contain only strings, numbers and booleans, found \(element.typeName)"
+                    )
                 }
                 let bytes = element.isText ? element.text.array : try self.json(element)
                 byteCount += name.utf8.count + bytes.count

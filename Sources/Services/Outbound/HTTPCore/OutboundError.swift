@@ -72,8 +72,8 @@ package struct OutboundError: Error, Hashable, Sendable, CustomStringConvertible
         case .unresolved(let text): "the name cannot be resolved: \(text)"
         case .unreachable(let text): "the connection failed: \(text)"
         case .untrustedCertificate:
-            "the certificate of the server has expired or is not from a trusted authority; SSL_CERT_FILE can name a "
-                + "PEM file with other authorities"
+            "the server's certificate has expired or was not issued by a trusted authority; set SSL_CERT_FILE to a PEM "
+                + "file to trust other authorities"
         case .tls(let text): "TLS failed: \(text)"
         case .disconnected: "the server closed the connection before the response was complete\(doubt)"
         case .invalidResponse(let text): "the response is not valid HTTP/1.1: \(text)"

@@ -183,7 +183,8 @@ package struct CallRouter: Sendable {
     private func missingOperation(of call: RemoteCall) -> String {
         let instances = self.peers.values.flatMap(\.announcement.instances).filter { $0.service == call.service }
         let names = Set(instances.flatMap(\.operations.keys)).sorted()
-        return "the service has no such operation; it has \(names.isEmpty ? "none" : names.joined(separator: ", "))"
+        return "the service has no such operation; available operations: "
+            + "\(names.isEmpty ? "none" : names.joined(separator: ", "))"
     }
 
     private mutating func dispatchWaiting(at now: Int64) -> [Effect] {

@@ -81,7 +81,7 @@ final class HealthMonitor: Sendable {
         if let failure, before?.failure == nil, !isStopping {
             self.program.log(.warning, "the health check \(self.definition.name) is failing: \(failure)")
         } else if failure == nil, before?.failure != nil {
-            self.program.log(.info, "the health check \(self.definition.name) passes again")
+            self.program.log(.info, "the health check \(self.definition.name) is passing again")
         }
         for waiter in waiters { waiter(failure == nil) }
         self.finished()

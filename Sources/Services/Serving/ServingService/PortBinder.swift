@@ -153,7 +153,8 @@ struct PortBinder {
             binding.conflictSince = since
             guard now - since >= self.conflictMilliseconds else { return .waiting }
             return .failed(
-                "cannot listen on \(listener.host):\(port): the port is in use; stop the process that has it, or choose another :port"
+                "cannot listen on \(listener.host):\(port): the port is in use; stop the process that is using it, or "
+                    + "choose another :port"
             )
         }
     }

@@ -137,7 +137,7 @@ package final class ProgramServices: TaskHosting {
         case .health(let name):
             guard let check = self.running?.checks.first(where: { $0.definition.name == name }) else {
                 return completion(
-                    .failure(.host(message: "health-status: this node runs no health check called \(name)"))
+                    .failure(.host(message: "health-status: there is no health check named \(name) on this node"))
                 )
             }
             check.withResult { passes in completion(.built { _ in Value(passes) }) }
@@ -222,7 +222,7 @@ package final class ProgramServices: TaskHosting {
             return (state.release(permit, failure: failure, at: now), before, state)
         }
         if before == nil, after.openSince != nil {
-            let reason = "\(after.failureCount) consecutive failures; the last: \(after.lastFailure ?? "")"
+            let reason = "\(after.failureCount) consecutive failures; last failure: \(after.lastFailure ?? "")"
             self.running?.program.log(.warning, "\(breaker.name): circuit opened after \(reason)")
         } else if before != nil, after.openSince == nil {
             self.running?.program.log(.info, "\(breaker.name): circuit closed")

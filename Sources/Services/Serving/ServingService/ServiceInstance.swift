@@ -265,11 +265,15 @@ final class ServiceInstance: Sendable {
         let labelled = instances.map { (labels: NodeMetrics.labels([("service", $0.definition.name)]), instance: $0) }
         metrics.add(
             "service_requests_total",
-            "Requests and calls, by endpoint and class of status.",
+            "Requests and calls, by endpoint and status class.",
             .counter,
             requests
         )
-        metrics.add("service_request_seconds", "The time from a complete request to its response.", latencies)
+        metrics.add(
+            "service_request_seconds",
+            "The time from receiving a complete request to sending its response.",
+            latencies
+        )
         metrics.add(
             "service_requests_in_flight",
             "Requests and calls that are being handled.",

@@ -90,7 +90,8 @@ final class StoreReader: Sendable {
             let found = earlier + page.elements.map { (key: $0.key, value: hasValues ? $0.row.value : []) }
             guard found.reduce(0, { $0 + $1.key.key.count + $1.value.count + 64 }) <= Self.scanBytesLimit else {
                 let message =
-                    "\(map) has more than \(Self.scanBytesLimit >> 20) MiB to list; use scan-map with a prefix"
+                    "cannot list \(map): the result is larger than \(Self.scanBytesLimit >> 20) MiB; use scan-map with "
+                    + "a prefix"
                 return completion(.failure(.host(message: message)))
             }
             guard !page.isLast, !page.elements.isEmpty else {

@@ -126,7 +126,7 @@ enum FailureKind: Hashable, Sendable {
             "check that the brokers are running and enough replicas are in sync; message.timeout.ms sets how long Weir "
                 + "waits"
         case .fenced: "another run of the same job has taken over; stop one of them"
-        case .unsettled: "the cluster is changing leaders; retry in a moment"
+        case .unsettled: "the cluster is changing leaders; retry shortly"
         case .corrupt: "check the broker's disk and network; the read can be retried"
         case .unsupported: "upgrade the broker or librdkafka"
         case .wrongSetting: "check :properties"

@@ -51,7 +51,7 @@ public struct KafkaSink: Sink, ExactlyOnceSink {
 
     private var unbounded: ConnectorError {
         let message =
-            "cannot write to \(self.summary) from a batch job: its results are committed all at once, which a topic "
+            "cannot write to \(self.summary) from a batch job: batch output is committed atomically, which a topic "
             + "does not support; use (distributed-path …), or define-streaming-job"
         return ConnectorError(.user, retry: .never, message)
     }

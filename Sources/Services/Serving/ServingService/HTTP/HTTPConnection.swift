@@ -97,7 +97,9 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
         self.descriptor = descriptor
         (self.loop, self.listener, self.batch, self.limits) = (channel.eventLoop, listener, batch, limits)
         self.client = channel.remoteAddress?.ipAddress ?? ""
-        if !isAdmitted { self.refuse(503, "the service has \(limits.connections) connections; try again later") }
+        if !isAdmitted {
+            self.refuse(503, "the service has reached its limit of \(limits.connections) connections; try again later")
+        }
     }
 
     // MARK: Reading

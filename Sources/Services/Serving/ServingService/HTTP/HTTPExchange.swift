@@ -117,7 +117,8 @@ final class HTTPExchange: TaskOrigin, @unchecked Sendable {
         case .response(let given): response = given
         case .malformed(let reason): response = .error(400, reason)
         case .notStarted: response = .error(503, "the service is stopping")
-        case .interrupted: response = .error(503, "the service was stopped; the request may have had effects")
+        case .interrupted:
+            response = .error(503, "the service was stopped; the request may have been partly or fully processed")
         case .failed, .timedOut, .value, .streamEnded:
             let id = SystemEntropy().next().hexadecimal(digitCount: 16)
             failure = self.instance?.logFailure(of: "\(self.summary) (request \(id))", result.outcome)
