@@ -1,6 +1,6 @@
-/// Finds the directories among the input of a job that hold incomplete output of another job.
+/// A check for input directories that contain the incomplete output of another job.
 enum IncompleteOutput {
-    /// The maximum number of directories that get their own warning.
+    /// The maximum number of directories for which a warning is reported.
     private static let warningLimit = 5
 
     /// The number of bytes to read from `_SUCCESS`, in which the part count precedes the part names.
@@ -36,12 +36,12 @@ enum IncompleteOutput {
                 + "incomplete; run the job that wrote it again"
         }
         return candidates.last.map { path in
-            "'\(path)' has part files but no _SUCCESS, so the input may be incomplete: the job that writes there is "
-                + "still running or did not finish; wait for it, or run it again"
+            "'\(path)' has part files but no _SUCCESS, so the input may be incomplete: the job that writes to it is "
+                + "still running or did not finish; wait for that job, or run it again"
         }
     }
 
-    /// Returns the start of the file; nil if it does not exist.
+    /// Returns the first bytes of the file, or nil if the file does not exist.
     private static func summary(at path: String) -> Substring? {
         do throws(SystemFailure) {
             let file = try OpenFile(reading: path)

@@ -10,13 +10,13 @@ package struct HTTPConnector: ConnectorFactory {
 
     /// Creates the connector.
     ///
-    /// The sinks of a submitted program obey the allow-list in every process.
+    /// For a submitted program, the sinks enforce the host allow-list regardless of which process they run in.
     package init(isForSubmittedProgram: Bool) { self.isForSubmittedProgram = isForSubmittedProgram }
 
     package func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> (any Source)? { nil }
 
     package func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any Sink)? {
-        throw call.error("it is only for streams; use define-streaming-job or define-stream-processor")
+        throw call.error("it supports only streaming jobs; use define-streaming-job or define-stream-processor")
     }
 
     package func makeStreamSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any StreamSink)? {

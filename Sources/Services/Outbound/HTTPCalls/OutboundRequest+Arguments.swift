@@ -3,9 +3,9 @@ package import FluentSyntax
 package import HTTPCore
 
 extension OutboundRequest {
-    /// Creates the request of a call of `http-get`, `http-post` or `http-request`.
+    /// Creates a request from the arguments of `http-get`, `http-post` or `http-request`.
     ///
-    /// The request copies everything that it needs, so it outlives the arena of the arguments.
+    /// The request copies all data that it needs, so it can outlive the arena that holds the arguments.
     package init(_ builtin: Builtin, _ arguments: [Value], at range: SourceRange) throws(EvaluationError) {
         do {
             self = try RequestArguments(builtin, arguments).request()
@@ -119,14 +119,18 @@ private struct RequestArguments {
             .joined(separator: "&")
     }
 
-    /// Returns the fields of a query, a form or a header map; a list repeats its name.
+    /// Returns the fields of a query, form or header map.
+    ///
+    /// A list value produces one field per element.
     private static func fields(of map: Value, _ role: String) throws(InvalidRequest) -> [(String, [UInt8])] {
         var fields: [(String, [UInt8])] = []
         var byteCount = 0
         for (name, value) in try self.entries(of: map, role) {
             for element in value.has(.list) ? (0..<value.count).map({ value.elements[$0] }) : [value] {
                 guard element.isText || element.isNumber || element.has(.boolean) else {
-                    throw InvalidRequest("\(role) can contain strings, numbers and booleans, found \(element.typeName)")
+                    throw InvalidRequest(
+                        "\(role) can contain only strings, numbers and booleans, found \(element.typeName)"
+                    )
                 }
                 let bytes = element.isText ? element.text.array : try self.json(element)
                 byteCount += name.utf8.count + bytes.count
@@ -137,7 +141,7 @@ private struct RequestArguments {
         return fields
     }
 
-    /// Returns the entries of a map whose values are not nil.
+    /// Returns the entries of a map, omitting those with nil values.
     private static func entries(of map: Value, _ role: String) throws(InvalidRequest) -> [(String, Value)] {
         if map.has(.nil) { return [] }
         guard map.has(.map) else { throw InvalidRequest("\(role) must be a map, found \(map.typeName)") }

@@ -29,13 +29,13 @@ package struct OutboundError: Error, Hashable, Sendable, CustomStringConvertible
 
     package let reason: Reason
 
-    /// The server that the call was addressing when it failed.
+    /// The server that was being contacted when the call failed.
     package let origin: Origin
 
-    /// The server of the first request, if a redirect has led to another one.
+    /// The server that received the original request, if the call was redirected to a different server.
     package let redirectedFrom: Origin?
 
-    /// Whether a request of the call may have reached a server.
+    /// Whether any of the call's requests may have reached a server.
     package let wasSent: Bool
 
     package init(_ reason: Reason, origin: Origin, redirectedFrom: Origin? = nil, wasSent: Bool = false) {
@@ -45,7 +45,7 @@ package struct OutboundError: Error, Hashable, Sendable, CustomStringConvertible
         self.wasSent = wasSent
     }
 
-    /// Whether the same call may succeed later without a change of the configuration.
+    /// Whether retrying the call may succeed without a configuration change.
     package var isTransient: Bool {
         switch self.reason {
         case .unresolved, .unreachable, .tls, .disconnected, .invalidResponse, .timeout, .overloaded: true
@@ -72,8 +72,8 @@ package struct OutboundError: Error, Hashable, Sendable, CustomStringConvertible
         case .unresolved(let text): "the name cannot be resolved: \(text)"
         case .unreachable(let text): "the connection failed: \(text)"
         case .untrustedCertificate:
-            "the certificate of the server has expired or is not from a trusted authority; SSL_CERT_FILE can name a "
-                + "PEM file with other authorities"
+            "the server's certificate has expired or was not issued by a trusted authority; set SSL_CERT_FILE to a PEM "
+                + "file to trust other authorities"
         case .tls(let text): "TLS failed: \(text)"
         case .disconnected: "the server closed the connection before the response was complete\(doubt)"
         case .invalidResponse(let text): "the response is not valid HTTP/1.1: \(text)"

@@ -1,6 +1,8 @@
 public import ConnectorKit
 
-/// A sink that writes to a topic, either each record at least once or whole checkpoints exactly once.
+/// A sink that writes to a Kafka topic, with either at-least-once or exactly-once delivery.
+///
+/// Exactly-once output is committed one checkpoint at a time.
 public struct KafkaSink: Sink, ExactlyOnceSink {
     let topic: String
     public let wantsExactlyOnce: Bool?
@@ -49,7 +51,7 @@ public struct KafkaSink: Sink, ExactlyOnceSink {
 
     private var unbounded: ConnectorError {
         let message =
-            "cannot write to \(self.summary) from a batch job: its results are committed all at once, which a topic "
+            "cannot write to \(self.summary) from a batch job: batch output is committed atomically, which a topic "
             + "does not support; use (distributed-path …), or define-streaming-job"
         return ConnectorError(.user, retry: .never, message)
     }
