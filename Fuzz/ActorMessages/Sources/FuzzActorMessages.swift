@@ -2,9 +2,10 @@ import ActorsCore
 import Engine
 import FluentSyntax
 
-/// Passes the fuzzer's input to a node as frames, actor messages and surveys from other nodes.
+/// Passes the fuzzer's input to the decoders of actor frames, messages and surveys.
 ///
-/// Nothing may trap. The input is also split into messages with valid headers, which random input would never produce.
+/// No input may cause a trap. The input is also split into messages with valid headers, which random input would never
+/// produce.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzActorMessages(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let bytes = unsafe bytes else { return 0 }
@@ -27,7 +28,9 @@ public func fuzzActorMessages(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> C
     return 0
 }
 
-/// Splits the input into messages, each with a byte for the type, key and signal flag, a length byte and the content.
+/// Splits the input into messages.
+///
+/// Each message consists of a byte that holds the type, key and signal flag, a length byte, and the content.
 private func messages(in input: [UInt8]) -> [TransientMessage] {
     var messages: [TransientMessage] = []
     var rest = input[...]

@@ -2,9 +2,9 @@ import ConnectorKit
 
 @testable import FilesConnector
 
-/// Parses the input as the name of a followed file's split in a checkpoint.
+/// Parses the input as the bookmark that a checkpoint stores for a followed file.
 ///
-/// Nothing may trap, and a bookmark that is written again parses to the same position and fingerprint.
+/// No input may cause a trap, and the position and fingerprint of a bookmark must round-trip.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzBookmarks(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let bytes = unsafe bytes else { return 0 }

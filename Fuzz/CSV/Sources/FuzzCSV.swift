@@ -1,10 +1,10 @@
 import Engine
 import JobPlan
 
-/// Parses the fuzzer's input as a CSV file in three ways: as one block, in blocks whose size the second byte sets, and
-/// as two halves.
+/// Parses the fuzzer's input as a CSV file in three ways: as one block, in small blocks, and as two halves.
 ///
-/// Nothing may trap, and all three must find the same records. The first byte selects the dialect.
+/// No input may cause a trap, and all three ways must produce the same records. The first byte selects the dialect, and
+/// the second sets the block size.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzCSV(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let bytes = unsafe bytes, count > 2 else { return 0 }
@@ -31,7 +31,8 @@ public func fuzzCSV(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     return 0
 }
 
-/// Decodes the bytes as evidence from another process, and encodes the evidence of the bytes as one cell.
+/// Decodes the bytes as type inference statistics, and checks that the statistics of a cell containing those bytes
+/// round-trip.
 private func checkEvidence(_ text: Bytes) {
     if let decoded = TableEvidence(bytes: text.array) { _ = TableSchema(decoded, decimal: nil) }
     var column = ColumnEvidence()

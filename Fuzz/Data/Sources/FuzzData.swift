@@ -32,7 +32,9 @@ private struct Operation {
     let content: [UInt8]
 }
 
-/// Splits the input into operations, each with a kind byte, a two-byte little-endian length and the content.
+/// Splits the input into operations.
+///
+/// Each operation consists of a kind byte, a two-byte little-endian length, and the content.
 private func pieces(of input: [UInt8]) -> [Operation] {
     var pieces: [Operation] = []
     var rest = input[...]
@@ -83,18 +85,18 @@ private func run(_ pieces: [Operation], on store: inout DataStore, from start: U
     }
 }
 
-/// Returns the reply to a query, or nil for a query of changes.
+/// Returns the reply to a query, or nil if the query asks for recent changes.
 ///
-/// Replicas may differ there, because each records changes only from its own start.
+/// Replicas may return different changes, because each records them only from the time it started.
 private func reply(_ request: [UInt8], of store: DataStore) -> [UInt8]? {
     let reply = store.reply(request)
     if case .changes? = try? DataQuery(request) { return nil }
     return reply
 }
 
-/// Returns the numbers of the snapshot parts that may have contents.
+/// Returns the numbers of the snapshot parts that may be non-empty.
 ///
-/// About a thousand other parts are empty.
+/// The remaining parts, about a thousand, are always empty.
 private func numbers(in pieces: [Operation]) -> [Int] {
     var numbers: Set<Int> = [0]
     for command in pieces.flatMap({ DataBatch.parts(of: $0.content) ?? [$0.content] }) {

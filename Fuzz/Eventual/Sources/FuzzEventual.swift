@@ -1,9 +1,10 @@
 import EventualCore
 import EventualService
 
-/// Gives a replica the input as a record from its disk, a message from another node and a call of a remote program.
+/// Passes the fuzzer's input to a replica as a stored record and as a message from another node, and decodes it as a
+/// remote call.
 ///
-/// None of it may trap, and the replica must be able to read the records that it writes in response.
+/// No input may cause a trap, and the replica must be able to read the records that it writes in response.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzEventual(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let bytes = unsafe bytes else { return 0 }

@@ -5,7 +5,8 @@ import Simulation
 
 /// Writes the fuzzer's input into the files of a Raft log and opens the log.
 ///
-/// Nothing may trap. Whatever state is recovered, the log must accept new writes and return them when it is reopened.
+/// No input may cause a trap. Regardless of the recovered state, the log must accept new writes and return them when it
+/// is reopened.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzRaftLog(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let bytes = unsafe bytes, count > 4 else { return 0 }

@@ -53,7 +53,7 @@ private func readRows(_ bytes: [UInt8], blockBytes: Int, form: RecordBatch.Form)
     }
 }
 
-/// Reads every byte of a row, so that a sanitizer sees it.
+/// Reads every byte of a row, so that a sanitizer can detect an out-of-bounds access.
 private func checksum(at row: RecordRow) -> UInt8 {
     var sum: UInt8 = 0
     for index in 0..<row.keyBytes { sum &+= unsafe row.key.load(fromByteOffset: index, as: UInt8.self) }
@@ -61,7 +61,7 @@ private func checksum(at row: RecordRow) -> UInt8 {
     return sum
 }
 
-/// Writes two blocks, changes a byte of the file, and reads them.
+/// Writes two blocks to a spill file, corrupts one byte, and reads the blocks back.
 private func readSpillFile(_ bytes: [UInt8], damagedAt offset: Int, with mask: UInt8) {
     let disk = MemoryDisk()
     let store = DiskSpillStore(disk: disk, directory: "spill")
@@ -87,7 +87,7 @@ private func readSpillFile(_ bytes: [UInt8], damagedAt offset: Int, with mask: U
     }
 }
 
-/// A run of blocks in memory.
+/// A spill run whose blocks are held in memory.
 private final class CutRun: SpillRun {
     private let blocks: [[UInt8]]
 

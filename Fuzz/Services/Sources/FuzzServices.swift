@@ -2,9 +2,9 @@ import Engine
 import FluentSyntax
 import ServingCore
 
-/// Reads the input as a message of another node, as an HTTP request, and as the target and body of one.
+/// Parses the input as a message from another node, as an HTTP request, and as a request target and body.
 ///
-/// Nothing may trap, and a message must survive its encoding.
+/// No input may cause a trap, and an accepted message must round-trip.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzServices(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let bytes = unsafe bytes else { return 0 }

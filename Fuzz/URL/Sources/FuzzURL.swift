@@ -1,8 +1,9 @@
 import HTTPCore
 
-/// Reads the input as a URL, a redirect, an address, an allow-list and a `Retry-After` header.
+/// Parses the input as a URL, a redirect, an address, an allow-list and a `Retry-After` header.
 ///
-/// Nothing may trap, a request line never contains a space or a control character, and printed forms parse again.
+/// No input may cause a trap. A request line must not contain spaces or control characters, and formatted values must
+/// parse again.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzURL(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let bytes = unsafe bytes, let base = try? OutboundURL("http://example.com/a/b?c") else { return 0 }

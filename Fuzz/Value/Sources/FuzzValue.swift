@@ -1,9 +1,9 @@
 import Engine
 
-/// Reads the fuzzer's input as an encoded value, as two keys to compare, and as an aggregate state.
+/// Decodes the fuzzer's input as a value, as two keys to compare, and as an aggregate state.
 ///
-/// Nothing may trap or use disproportionate memory. Accepted input must round-trip, and an accepted state must produce
-/// results and merge.
+/// No input may cause a trap or use disproportionate memory. Accepted input must round-trip, and an accepted state must
+/// support computing results and merging.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzValue(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let bytes = unsafe bytes, count > 0 else { return 0 }

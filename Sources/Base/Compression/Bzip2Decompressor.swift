@@ -1,6 +1,6 @@
 private import CBzip2
 
-/// A decoder for concatenated bzip2 streams, as parallel compressors write them, based on libbz2.
+/// A bzip2 decoder based on libbz2 that accepts the concatenated streams written by parallel compressors.
 ///
 /// The state is on the heap because the library keeps a pointer to it and rejects a state that has moved.
 @safe

@@ -8,13 +8,13 @@ package enum CompressionError: Error, Hashable, Sendable, CustomStringConvertibl
     case corrupt(offset: Int64, reason: String)
     /// The result does not fit in the output buffer.
     case tooLarge(reason: String)
-    /// Decompressing would take more memory than is allowed.
+    /// Decompression would exceed the memory limit.
     case needsMemory(bytes: UInt64, limit: UInt64)
     /// The input is intact but uses an unsupported feature.
     ///
     /// The reason explains what to do.
     case unsupported(reason: String)
-    /// The library couldn't be set up: memory is exhausted.
+    /// The compression library ran out of memory.
     case outOfMemory
 
     package var description: String {

@@ -4,11 +4,11 @@ package enum CompressionFormat: String, Hashable, Sendable, CaseIterable {
     case gzip
     /// One or more concatenated frames, which may include skippable frames (RFC 8878).
     case zstd
-    /// One or more concatenated streams.
+    /// One or more concatenated xz streams.
     case xz
-    /// One or more concatenated streams.
+    /// One or more concatenated bzip2 streams.
     case bzip2
-    /// One or more concatenated frames.
+    /// One or more concatenated lz4 frames.
     case lz4
 
     /// Recognises a format by the first bytes of a resource.
@@ -24,7 +24,9 @@ package enum CompressionFormat: String, Hashable, Sendable, CaseIterable {
         self = unsafe format == .zstd && Self.hasLz4AfterSkippableFrames(bytes) ? .lz4 : format
     }
 
-    /// Zstd and lz4 have the same skippable frames, so the first other frame decides.
+    /// Returns whether the first non-skippable frame is an lz4 frame.
+    ///
+    /// Skippable frames do not identify the format, because they are the same in zstd and lz4.
     private static func hasLz4AfterSkippableFrames(_ bytes: UnsafeRawBufferPointer) -> Bool {
         let word = { (offset: Int) in
             Int(UInt32(littleEndian: unsafe bytes.loadUnaligned(fromByteOffset: offset, as: UInt32.self)))
@@ -34,9 +36,9 @@ package enum CompressionFormat: String, Hashable, Sendable, CaseIterable {
         return offset + 4 <= bytes.count && word(offset) == 0x184D_2204
     }
 
-    /// Creates the format that a file name's extension indicates.
+    /// Infers the format from the extension of a file name.
     ///
-    /// The file's contents may differ.
+    /// The file's contents may be in a different format.
     package init?(fileName: String) {
         guard let format = Self.allCases.first(where: { $0.endings.contains(where: fileName.hasSuffix) }) else {
             return nil
@@ -58,7 +60,7 @@ package enum CompressionFormat: String, Hashable, Sendable, CaseIterable {
         unsafe zip(bytes, signature).allSatisfy { byte, range in range.contains(byte) }
     }
 
-    /// Whether members may be followed by zeros, which tape blocks and some writers add.
+    /// Whether the format allows zero padding after a member, as added by tape archives and some writers.
     var allowsPadding: Bool { self == .gzip || self == .xz || self == .bzip2 }
 
     private var endings: [String] {

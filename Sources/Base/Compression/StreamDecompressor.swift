@@ -53,7 +53,7 @@ package struct StreamDecompressor: ~Copyable {
         )
     }
 
-    /// Checks that the stream ended where a member or frame ends.
+    /// Checks that the stream ended at a member or frame boundary.
     package func finish() throws(CompressionError) {
         guard self.isAtBoundary else { throw .truncated(offset: self.offset) }
     }
@@ -85,6 +85,6 @@ protocol DecompressionMachine: AnyObject {
 struct DecompressionStep {
     let progress: CompressionProgress
 
-    /// Whether the stream may end here.
+    /// Whether the decoder is at a member or frame boundary, where the stream may validly end.
     let isAtBoundary: Bool
 }

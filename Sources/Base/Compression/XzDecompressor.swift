@@ -10,7 +10,7 @@ final class XzDecompressor: DecompressionMachine {
     /// `xz -9` uses 64 MiB, and a header can claim up to 4 GiB.
     static let memoryLimit: UInt64 = 256 << 20
 
-    /// The decoder needs some memory in addition to its dictionary.
+    /// The memory that the decoder needs in addition to its dictionary.
     private static let overheadBytes: UInt64 = 1 << 20
 
     private let stream: UnsafeMutablePointer<lzma_stream>

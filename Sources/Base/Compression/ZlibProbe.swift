@@ -5,8 +5,9 @@ package enum ZlibProbe {
     /// Deflate compresses by a factor of at most 1,032.
     private static let outputBytes = 1 << 20
 
-    /// Returns whether `head` is a complete zlib stream, or is a valid prefix of one and contains bytes that do not
-    /// occur in text.
+    /// Returns whether `head` appears to be zlib data.
+    ///
+    /// It must be either a complete zlib stream, or a valid prefix that contains bytes not found in text.
     package static func matches(_ head: [UInt8]) -> Bool {
         guard head.count > 2, head[0] & 0x8F == 8, (Int(head[0]) << 8 | Int(head[1])) % 31 == 0,
             let inflater = try? GzipDecompressor()

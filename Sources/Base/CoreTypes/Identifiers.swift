@@ -24,9 +24,9 @@ public struct OperatorID: RawRepresentable, Hashable, Sendable, CustomStringConv
     public var description: String { self.rawValue }
 }
 
-/// A stage of a job graph: the operators fused between two shuffles.
+/// The index of a stage in a job graph, starting at 0 in topological order.
 ///
-/// Numbered from 0 in topological order.
+/// A stage consists of the operators that are fused between two shuffles.
 public struct StageIndex: RawRepresentable, Hashable, Comparable, Sendable {
     public let rawValue: Int
 
@@ -69,7 +69,9 @@ public struct SubtaskID: Hashable, Sendable {
     }
 }
 
-/// A unit of reading of one source, numbered from 0 in the order of enumeration.
+/// The identifier of a split, which is a part of a source that is read as a unit.
+///
+/// Splits are numbered from 0 in enumeration order.
 public struct SplitID: RawRepresentable, Hashable, Comparable, Sendable {
     public let rawValue: Int
 

@@ -1,7 +1,7 @@
-/// A slice of the key space, which is the unit in which keyed state moves and is fixed for a job's lifetime.
+/// A range of the key space, which is the unit in which keyed state is redistributed.
 ///
-/// A key belongs to group `high bits of hash(key) × keyGroupCount`. Hash tables use the low bits, so the keys of one
-/// group still spread over a whole table.
+/// The groups are fixed for a job's lifetime. A key belongs to group `high bits of hash(key) × keyGroupCount`. Hash
+/// tables use the low bits, so the keys of one group still spread over a whole table.
 public struct KeyGroup: RawRepresentable, Hashable, Comparable, Sendable {
     public let rawValue: Int
 
@@ -9,7 +9,7 @@ public struct KeyGroup: RawRepresentable, Hashable, Comparable, Sendable {
         self.rawValue = rawValue
     }
 
-    /// The group of a key with this hash among `groupCount` groups.
+    /// Maps a key's hash to one of `groupCount` groups.
     @inlinable
     public init(hash: UInt64, groupCount: Int) {
         self.rawValue = Int(hash.multipliedFullWidth(by: UInt64(truncatingIfNeeded: groupCount)).high)
@@ -31,7 +31,7 @@ public struct KeyGroup: RawRepresentable, Hashable, Comparable, Sendable {
 public enum KeyGroupCount {
     public static let standard = 128
 
-    /// Returns the smallest power of two that is at least ``standard`` and gives every partition a group.
+    /// Returns the smallest power of two that is not less than ``standard`` or `partitionCount`.
     public static func forPartitions(_ partitionCount: Int) -> Int {
         var count = Self.standard
         while count < partitionCount {

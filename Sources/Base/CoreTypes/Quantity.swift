@@ -1,4 +1,4 @@
-/// Human-readable formatting of quantities, with three digits and a unit.
+/// Human-readable formatting of quantities, with three significant digits and a unit.
 package enum Quantity {
     /// Formats a count, such as `999`, `1.25 k`, `120 k` or `7.1 M`.
     package static func count(_ value: Int64) -> String {
@@ -20,7 +20,7 @@ package enum Quantity {
         self.scaled(Double(bytes), units: ["B", "KiB", "MiB", "GiB", "TiB"], step: 1_024)
     }
 
-    /// Formats a number with all its digits in groups of three, such as `1,234,567`.
+    /// Formats a number in full with thousands separators, such as `1,234,567`.
     package static func exact(_ value: Int64) -> String {
         let digits = String(value.magnitude)
         var text = ""
@@ -59,9 +59,9 @@ package enum Quantity {
         return units[index].isEmpty ? number : "\(number) \(units[index])"
     }
 
-    /// Formats a number with three digits and no trailing zeros in the fraction.
+    /// Formats a number with three significant digits and no trailing zeros in the fraction.
     ///
-    /// Only numbers above 999 get more digits.
+    /// Only numbers above 999 have more digits.
     private static func digits(_ value: Double) -> String {
         let places = value < 9.995 ? 2 : value < 99.95 ? 1 : 0
         let scale = places == 2 ? 100.0 : places == 1 ? 10.0 : 1.0

@@ -59,7 +59,7 @@ public struct LogIndex: RawRepresentable, Hashable, Comparable, Strideable, Send
 
 /// The term and index of a log entry, which identify the entry and all entries before it (Raft §5.3, log matching).
 ///
-/// Positions are ordered as in §5.4.1: the later term is more up to date, and for equal terms the longer log is.
+/// Positions are ordered by term and then by index, as in the up-to-date rule of §5.4.1.
 public struct LogPosition: Hashable, Comparable, Sendable, CustomStringConvertible {
     public let term: Term
     public let index: LogIndex
@@ -81,8 +81,8 @@ public struct LogPosition: Hashable, Comparable, Sendable, CustomStringConvertib
 
 /// The identity of one replica of a Raft group: a node and its incarnation.
 ///
-/// A node that lost its disk rejoins with the next incarnation, as a different replica, because it no longer knows what
-/// its previous incarnation voted for and acknowledged.
+/// A node that lost its disk rejoins with the next incarnation, as a different replica, because it has lost the record
+/// of its earlier votes and acknowledgements.
 public struct ReplicaID: Hashable, Comparable, Sendable, CustomStringConvertible {
     public let node: UInt32
     public let incarnation: UInt32
@@ -96,7 +96,7 @@ public struct ReplicaID: Hashable, Comparable, Sendable, CustomStringConvertible
         left.node == right.node ? left.incarnation < right.incarnation : left.node < right.node
     }
 
-    /// Returns the identity that the same node takes after it loses its stored state.
+    /// Returns the identity with which this node rejoins after losing its stored state.
     public func nextIncarnation() -> ReplicaID {
         ReplicaID(node: self.node, incarnation: self.incarnation + 1)
     }

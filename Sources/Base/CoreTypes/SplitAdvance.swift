@@ -1,4 +1,4 @@
-/// The stage that a streaming job has reached in reading a split.
+/// The progress of a streaming job in reading a split.
 public enum SplitAdvance: Int, Hashable, Sendable {
     /// The external system has not yet reported anything about the split.
     case unanswered

@@ -1,6 +1,7 @@
-/// A small seeded generator of uniform 64-bit numbers: the only randomness below the platform layer.
+/// A small seeded generator of uniform 64-bit numbers.
 ///
-/// The sequence depends on the seed alone, on every machine and toolchain.
+/// It is the only source of randomness below the platform layer. The sequence depends only on the seed, and is the same
+/// on every machine and toolchain.
 ///
 /// Source: Steele, Lea, Flood, "Fast Splittable Pseudorandom Number Generators", OOPSLA 2014.
 public struct SplitMix64: RandomNumberGenerator, Sendable {

@@ -12,8 +12,9 @@ package struct SplitProgress: Hashable, Sendable {
     /// Whether the split has been read to the end.
     package let isFinished: Bool
 
-    /// The source's timestamp of the last record read, which is used to recognise that record again, or nil if there is
-    /// none.
+    /// The source timestamp of the last record read, or nil if there is none.
+    ///
+    /// It is used to recognise that record later.
     package let recordTime: Int64?
 
     package init(name: String, position: Int64, latest: Int64, isFinished: Bool, recordTime: Int64? = nil) {

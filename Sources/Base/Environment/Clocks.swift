@@ -1,10 +1,10 @@
 /// A clock that never goes backwards, for measurements and deadlines.
 package protocol MonotonicClock: Sendable {
-    /// The time since an arbitrary moment.
+    /// The time elapsed since an arbitrary fixed point.
     var now: Duration { get }
 }
 
-/// A clock for the time of day, which may jump.
+/// A wall clock, which may jump forwards or backwards.
 package protocol WallClock: Sendable {
     /// Milliseconds since 1970, UTC.
     var millisecondsSince1970: Int64 { get }

@@ -1,7 +1,7 @@
-/// The file system operations that storage needs.
+/// The file system operations that the storage layer needs.
 ///
-/// Paths are absolute or relative to the working directory. Every call may block, so do not make one on a thread that
-/// others wait for.
+/// Paths are absolute or relative to the working directory. Every method may block, so do not call them on a thread
+/// that other threads wait for.
 package protocol Disk: Sendable {
     /// Durably creates a directory and its parents.
     ///
@@ -40,7 +40,7 @@ package protocol Disk: Sendable {
 ///
 /// One thread may append while several threads read the existing contents.
 package protocol DiskFile: AnyObject, Sendable {
-    /// The path that messages show for the file.
+    /// The file's path as shown in messages.
     var path: String { get }
 
     /// The size of the file in bytes.

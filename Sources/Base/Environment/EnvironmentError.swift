@@ -2,11 +2,11 @@
 ///
 /// The description names the operation, its object, the cause and the remedy.
 package struct EnvironmentError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The causes that callers distinguish.
+    /// The error causes that callers can handle separately.
     ///
-    /// The other properties are only for display.
+    /// The error's other properties are only for display.
     package enum Reason: Hashable, Sendable {
-        /// The disk or the quota on it is full.
+        /// The disk is full or the disk quota is exceeded.
         case noSpace
         case notFound
         case alreadyExists

@@ -1,4 +1,4 @@
-/// A disk that belongs to another owner and is only read by this process.
+/// A disk that this process does not own and may only read.
 package protocol ReadOnlyDisk: Disk {
     /// Returns the error for an attempt to modify the disk.
     func refusal(_ attempt: String) -> EnvironmentError
@@ -19,7 +19,7 @@ extension ReadOnlyDisk {
     package func synchronizeDirectory(_ path: String) throws(EnvironmentError) { throw self.refusal("write '\(path)'") }
 }
 
-/// A file of a ``ReadOnlyDisk``.
+/// A file on a ``ReadOnlyDisk``.
 package protocol ReadOnlyFile: DiskFile {}
 
 extension ReadOnlyFile {

@@ -1,7 +1,7 @@
 internal import Glibc
 internal import Synchronization
 
-/// The paths that user programs must not access although their process can, such as a node's keys and logs.
+/// The paths that are accessible to the process but forbidden to user programs, such as a node's keys and logs.
 ///
 /// A node sets the paths, and its workers inherit them through an environment variable. Other processes guard no paths.
 package enum GuardedPaths {
@@ -13,10 +13,10 @@ package enum GuardedPaths {
         return unsafe String(cString: text).split(separator: "\n").map { String($0) }
     }
 
-    /// Guards files and directories, which need not exist yet, in this process and in the processes that it starts
-    /// afterwards.
+    /// Forbids user programs to access the given paths, in this process and in any child processes started later.
     ///
-    /// Call this before starting any threads, because they may read the environment.
+    /// The files and directories need not exist yet. Call this before starting any threads, because they may read the
+    /// environment.
     package static func add(_ added: [String]) {
         self.paths.withLock { paths in
             paths += added.map { Self.resolved($0) }
@@ -24,7 +24,7 @@ package enum GuardedPaths {
         }
     }
 
-    /// Returns whether a path resolves to a guarded path or to something inside one, after following symbolic links.
+    /// Returns whether the given path is, or is inside, a guarded path after symbolic links are followed.
     package static func include(_ path: String) -> Bool {
         let paths = self.paths.withLock { $0 }
         guard !paths.isEmpty else { return false }
@@ -32,7 +32,7 @@ package enum GuardedPaths {
         return paths.contains { path == $0 || path.hasPrefix($0 + "/") }
     }
 
-    /// Returns the path with symbolic links, `.` and `..` resolved in the part of it that exists.
+    /// Resolves symbolic links, `.` and `..` in the longest existing prefix of the given path.
     private static func resolved(_ path: String) -> String {
         if let real = PathCalls.real(path.isEmpty ? "." : path) { return real }
         guard let slash = path.lastIndex(of: "/") else { return self.resolved("") + "/" + path }

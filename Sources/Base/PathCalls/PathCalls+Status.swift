@@ -10,7 +10,7 @@ extension PathCalls {
         return self.status(path, &status) == 0 ? status.st_mode & 0o7777 : nil
     }
 
-    /// Returns whether a path leads to a regular file, after symbolic links are followed.
+    /// Returns whether the given path refers to a regular file, following symbolic links.
     package static func isRegularFile(_ path: String) -> Bool {
         var status = stat()
         return self.status(path, &status) == 0 && status.st_mode & S_IFMT == S_IFREG

@@ -19,7 +19,7 @@ package enum PathCalls {
         unsafe self.pass(path, failure: -1) { unsafe rmdir($0) }
     }
 
-    /// Removes a file, or a symbolic link regardless of its target.
+    /// Removes a file or a symbolic link, without following the link.
     package static func unlink(_ path: String) -> Int32 {
         unsafe self.pass(path, failure: -1) { unsafe Glibc.unlink($0) }
     }

@@ -57,7 +57,7 @@ private struct ControlGroupFiles {
         let statistics = read("\(directory)/memory.stat") ?? ""
         let lines = statistics.split(separator: "\n").map { $0.split(separator: " ").map(String.init) }
         let cached = lines.filter { $0.count == 2 && self.reclaimable.contains($0[0]) }.compactMap { Int64($0[1]) }
-        // The files are read at different moments, so the cache may seem larger than the usage.
+        // The files are not read atomically, so the cache may appear larger than the usage.
         return max(0, limit - cached.reduce(usage) { max(0, $0 - $1) })
     }
 

@@ -2,11 +2,10 @@ private import Glibc
 
 /// The commit that this program was built from.
 package enum BuildCommit {
-    /// The abbreviated Git hash, with the suffix `-dirty` if there were uncommitted changes, or nil if it is unknown,
-    /// as in tests.
+    /// The abbreviated Git hash, or nil if it is unknown, as in tests.
     ///
-    /// Only `weir` itself links CCommit, so that a new commit recompiles nothing else. The symbol is therefore looked
-    /// up by name.
+    /// The hash has the suffix `-dirty` if there were uncommitted changes. Only `weir` itself links CCommit, so that a
+    /// new commit recompiles nothing else. The symbol is therefore looked up by name.
     package static var text: String? {
         guard let symbol = unsafe dlsym(nil, "weir_commit") else { return nil }
         let text = unsafe String(cString: symbol.assumingMemoryBound(to: CChar.self))

@@ -17,7 +17,7 @@ package final class ChildProcess: Sendable {
     /// standard error.
     private let errors: Int32
 
-    /// The program that this process runs.
+    /// The path of this process's own executable.
     package static let ownProgram = "/proc/self/exe"
 
     /// Starts `path` with `arguments`, which exclude the program name, and with `variable` added to this process's
@@ -106,10 +106,10 @@ package final class ChildProcess: Sendable {
         return flags & Self.exitingFlag != 0
     }
 
-    /// `PF_EXITING` of the kernel's `include/linux/sched.h`.
+    /// The `PF_EXITING` flag, as defined in the kernel's `include/linux/sched.h`.
     private static let exitingFlag: UInt64 = 4
 
-    /// Waits for the process to end and returns the cause.
+    /// Waits for the process to exit and returns the cause of its termination.
     ///
     /// Call this only once.
     package func wait() -> ProcessEnd {
@@ -162,7 +162,7 @@ extension ProcessOutput {
     }
 }
 
-/// Controls for this process's priority relative to other processes, its output and its exit.
+/// Functions that set this process's priority, redirect its output and terminate it.
 package enum ProcessRank {
     /// Makes this process the preferred victim of the out-of-memory killer.
     ///
@@ -178,6 +178,6 @@ package enum ProcessRank {
     /// Redirects standard output to standard error.
     package static func sendOutputToErrors() { _ = dup2(STDERR_FILENO, STDOUT_FILENO) }
 
-    /// Exits the process immediately, whatever its threads are doing.
+    /// Exits the process immediately, without waiting for other threads.
     package static func endNow(code: Int32) -> Never { _exit(code) }
 }

@@ -7,9 +7,9 @@ struct ControlGroup {
 
     private static let root = "/sys/fs/cgroup"
 
-    /// Returns the groups that limit one resource of a process, from its own group up to the root.
+    /// Returns the control groups that limit a process's use of the given resource, from its own group up to the root.
     ///
-    /// All their limits apply.
+    /// The limits of all these groups apply.
     ///
     /// `controller` names the resource, such as `memory` or `cpu`. `membership` is the contents of `/proc/self/cgroup`,
     /// with lines of the form `NUMBER:CONTROLLERS:PATH`. Version 2 has the number 0 and no controllers.

@@ -2,19 +2,18 @@ package import Environment
 private import Glibc
 internal import PathCalls
 
-/// An exclusive lock on a directory, held until this object is released or the process ends, even if it is killed.
+/// An exclusive lock on a directory, held until this object is released or the process exits or is killed.
 ///
 /// Source: flock(2), on a file in the directory.
 package final class DirectoryLock: Sendable {
     private let descriptor: Int32
 
-    /// A lock that keeps temporary-file cleaners away, because the directory may be in a temporary location.
+    /// A lock that protects the directory from temporary-file cleaners, in case it is in a temporary location.
     private let cleaningLock: LockedDirectory
 
     /// Creates the directory if necessary, and locks it.
     ///
-    /// Returns nil if another process, or another lock in this process, holds the lock for longer than a killed process
-    /// takes to exit.
+    /// Returns nil if the directory is still locked after two seconds, whether by another process or by this one.
     package init?(_ directory: String) throws(EnvironmentError) {
         try LocalDisk().createDirectory(directory)
         let path = "\(directory)/lock"
@@ -30,7 +29,9 @@ package final class DirectoryLock: Sendable {
         return nil
     }
 
-    /// The number of attempts, which take two seconds in total because a process with a lot of memory is slow to exit.
+    /// The number of attempts to acquire the lock.
+    ///
+    /// They take two seconds in total, because a previous holder that uses a lot of memory may be slow to exit.
     private static let attempts = 100
     private static let pauseMicroseconds: UInt32 = 20_000
 

@@ -7,50 +7,52 @@ internal import Synchronization
 /// `WEIR_FAILPOINT=manifest-written` kills the process when it first reaches that point, and `manifest-written:3` when
 /// it reaches the point for the third time. If the variable is not set, a point costs one read of a constant.
 package enum Failpoint: String, CaseIterable, Sendable {
-    /// Barriers are injected at the readers.
+    /// A checkpoint has been triggered, and barriers are being injected at the source readers.
     case checkpointTriggered = "checkpoint-triggered"
 
-    /// A subtask's output for an epoch has been written to a file that does not yet have its final name; then the file
-    /// has that name.
+    /// The two steps of storing a subtask's output for an epoch: the file has been written under a temporary name, and
+    /// it has been given its final name.
     case outboxWritten = "outbox-written"
     case outboxSynced = "outbox-synced"
 
-    /// In order: all parts of a checkpoint have arrived; their blobs have been written; the manifest has been written.
+    /// The three steps of completing a checkpoint: all parts have arrived, their state has been written, and the
+    /// manifest has been written.
     case partsCollected = "parts-collected"
     case stateWritten = "state-written"
     case manifestWritten = "manifest-written"
 
-    /// The output that sinks commit themselves, such as part files, has become visible.
+    /// Sinks that commit their own output, such as part files, have made it visible.
     case sinksCommitted = "sinks-committed"
 
-    /// In order: earlier deliverers are about to be fenced; they have been fenced and the marker has been read.
+    /// The two steps of fencing a sink: earlier writers are about to be fenced, and they have been fenced and the
+    /// commit marker has been read.
     case fenceBegun = "fence-begun"
     case markerRead = "marker-read"
 
-    /// In order: a delivery's transaction is open; it has all its records; it has committed; the commit has been
-    /// recorded next to the manifests.
+    /// The four steps of delivering output: the transaction is open, its records have been written, it has committed,
+    /// and the commit has been recorded next to the manifests.
     case transactionBegun = "transaction-begun"
     case recordsWritten = "records-written"
     case transactionCommitted = "transaction-committed"
     case deliveryRecorded = "delivery-recorded"
 
-    /// One transaction of a job's output to a map, a queue or actors has committed.
+    /// A transaction that writes part of a job's output to a map, a queue or actors has committed.
     case partCommitted = "part-committed"
 
-    /// In order: a superseded checkpoint is about to be removed; it has been removed.
+    /// The points before and after the removal of a superseded checkpoint.
     case removalBegun = "removal-begun"
     case removalEnded = "removal-ended"
 
     /// A job is resuming, and its sinks have been told which output the checkpoint records as written.
     case sinksResumed = "sinks-resumed"
 
-    /// In order: an actor is about to process a message; it has processed the messages of a turn; the turn has been
-    /// committed to the log.
+    /// The three steps of an actor's turn: the actor is about to process a message, it has processed the turn's
+    /// messages, and the turn has been committed to the log.
     case stepBegun = "step-begun"
     case turnEnded = "turn-ended"
     case turnCommitted = "turn-committed"
 
-    /// In order: the top level of a program is about to write to its log; the write has committed.
+    /// The points before and after a program's top-level code commits a write to its log.
     case programWriting = "program-writing"
     case programWritten = "program-written"
 
@@ -74,8 +76,7 @@ package enum Failpoint: String, CaseIterable, Sendable {
         return (point, count)
     }
 
-    /// Records that the process has reached this point, and kills the process if the point is armed and its count is
-    /// reached.
+    /// Counts a hit of this failpoint, and kills the process if it is the hit that `WEIR_FAILPOINT` specifies.
     package func reach() {
         guard let armed = Self.armed, armed.point == self else { return }
         guard Self.reached.add(1, ordering: .relaxed).newValue == armed.count else { return }

@@ -1,9 +1,9 @@
 private import Glibc
 internal import PathCalls
 
-/// The time at which a file's inode last changed, which no copy of the file preserves.
+/// Access to a file's inode change time (ctime), which is not preserved when the file is copied.
 package enum FileChangeTime {
-    /// Returns nanoseconds since 1970, or nil if there is no such file.
+    /// Returns the file's ctime in nanoseconds since 1970, or nil if the file does not exist.
     package static func of(_ path: String) -> Int64? {
         var status = stat()
         guard PathCalls.status(path, &status) == 0 else { return nil }

@@ -9,14 +9,15 @@ package enum HeapMemory {
 
     /// Makes the allocator return large blocks to the kernel as soon as they are freed.
     ///
-    /// Otherwise it retains, for each thread, the combined size of that thread's largest blocks. Call this before
-    /// starting any threads.
+    /// Otherwise the allocator retains the combined size of each thread's largest blocks. Call this before starting any
+    /// threads.
     package static func returnLargeBlocks() {
         weir_return_large_blocks(Int32(self.keptBytes))
     }
 
-    /// Returns freed memory to the kernel, which the allocator otherwise retains until the process exits.
+    /// Returns freed memory to the kernel.
     ///
-    /// This takes milliseconds, during which other threads that allocate may block.
+    /// The allocator would otherwise retain it until the process exits. This takes milliseconds, during which other
+    /// threads that allocate may block.
     package static func returnFree() { weir_return_free_memory() }
 }

@@ -24,7 +24,7 @@ package struct LocalDisk: Disk {
         }
     }
 
-    /// Makes the entry of a new directory durable, because callers that store durable files in it rely on that.
+    /// Syncs a new directory's entry in its parent, so that files stored in the new directory survive a crash.
     private func synchronizeName(of path: String) throws(EnvironmentError) {
         let slash = path.lastIndex(of: "/")
         let parent = slash.map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
@@ -110,7 +110,7 @@ package struct LocalDisk: Disk {
     }
 }
 
-/// An open file of a ``LocalDisk``.
+/// An open file on a ``LocalDisk``.
 package final class LocalFile: DiskFile {
     package let path: String
     private let descriptor: Int32

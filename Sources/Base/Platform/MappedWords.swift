@@ -12,7 +12,7 @@ package final class MappedWords: Sendable {
     private nonisolated(unsafe) let words: UnsafeMutablePointer<UInt64>
     private let count: Int
 
-    /// Opens the file, or creates it filled with zeros.
+    /// Opens and maps the file, creating it zero-filled if it does not exist.
     package init(_ path: String, count: Int) throws(EnvironmentError) {
         let descriptor = PathCalls.open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw .last("open '\(path)'") }

@@ -2,12 +2,12 @@ package import Environment
 private import Glibc
 internal import PathCalls
 
-/// A socket on which a process serves the processes that it has started.
+/// A Unix socket on which a process serves its child processes.
 ///
-/// Its abstract name follows from the identity of the process, so a child needs no argument to find it. The parent
-/// accepts only processes of the same user, and the child checks that it has reached its parent.
+/// The socket's abstract name is derived from the parent's process ID, so a child needs no argument to find it. The
+/// parent accepts only processes of the same user, and the child checks that it has reached its parent.
 package final class ParentSocket: Sendable {
-    /// `SO_PEERCRED` of socket(7), which the Glibc module does not export on every architecture.
+    /// The `SO_PEERCRED` option (see socket(7)), which the Glibc module does not export on every architecture.
     private static let peerCredentials: Int32 = 17
 
     private let descriptor: Int32
@@ -27,7 +27,7 @@ package final class ParentSocket: Sendable {
             let descriptor = Glibc.accept(self.descriptor, nil, nil)
             guard descriptor >= 0 else {
                 guard errno != EINVAL else { return nil }
-                // The process may have run out of descriptors for a moment.
+                // The process may have temporarily run out of descriptors.
                 usleep(10_000)
                 continue
             }
@@ -39,7 +39,7 @@ package final class ParentSocket: Sendable {
 
     package func close() { shutdown(self.descriptor, Int32(SHUT_RDWR)) }
 
-    /// Connects a child to its parent.
+    /// Connects this process to its parent's socket for the given service.
     package static func connect(service: String) throws(EnvironmentError) -> StreamSocket {
         let parent = getppid()
         let descriptor = try unsafe self.open(service, of: parent) { descriptor, address, length in

@@ -6,26 +6,24 @@ private import Synchronization
 /// A set of operating system threads, each pinned to its own processor and running one closure.
 ///
 /// Thread `i` is pinned to the `i`-th processor that this process may use, wrapping around if there are more threads
-/// than
-/// processors. If pinning is not permitted, the threads run unpinned. They are also unpinned if a control group's CPU
-/// quota is
-/// less than the allowed processors, because other processes would be pinned to the same processors.
+/// than processors. If pinning is not permitted, the threads run unpinned. They are also unpinned if a control group's
+/// CPU quota is below the number of allowed processors, because other processes would be pinned to the same ones.
 ///
 /// Threads that libraries create from these threads may run on any processor.
 ///
 /// ## Order of calls
 /// `init` starts the threads. `join` waits for them, and so does destroying the value. The threads are never cancelled,
-/// so their
-/// closures must return.
+/// so their closures must return.
 package struct PinnedThreads: ~Copyable {
     /// The stack size of each thread.
     ///
     /// The space is only reserved, and a page is allocated when it is first touched.
     private static let stackBytes = 8 * 1_024 * 1_024
 
-    /// One-time setup, run before any thread is pinned, that stops new threads from inheriting a pinned processor.
+    /// One-time setup that stops new threads from inheriting the CPU affinity of a pinned thread.
     ///
-    /// If it fails, a new thread competes for the processor of the thread that created it.
+    /// It runs before any thread is pinned. If it fails, a new thread competes for the processor of the thread that
+    /// created it.
     private static let unpinsOthers: Void = { _ = weir_unpin_new_threads() }()
 
     private let threads: [pthread_t]
@@ -113,7 +111,7 @@ package enum DetachedThread {
 
     /// Whether any detached thread is still running.
     ///
-    /// If so, the process must exit without destroying what the threads use.
+    /// If so, the process must exit without destroying the resources that those threads use.
     package static var areRunning: Bool { self.runningCount.load(ordering: .relaxed) > 0 }
 
     /// Starts a detached thread.
@@ -145,8 +143,9 @@ private final class ThreadStart: Sendable {
     private let gate: StartGate
     private let body: @Sendable () -> Void
 
-    /// The nice value of a low-priority thread, which then gets about a quarter of a processor that it shares with a
-    /// busy thread.
+    /// The nice value of a low-priority thread.
+    ///
+    /// Such a thread gets about a quarter of the CPU time when it shares a processor with a busy thread.
     private static let lowPriorityNice: Int32 = 5
 
     init(

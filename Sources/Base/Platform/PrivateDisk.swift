@@ -6,11 +6,11 @@ internal import PathCalls
 ///
 /// An existing directory keeps its permissions unless ``claim(_:)`` changes them.
 package struct PrivateDisk: Disk {
-    /// The result of making a directory private.
+    /// The result of restricting a directory to the current user.
     package enum Claim: Hashable, Sendable {
         case wasPrivate
         case becamePrivate
-        /// Other users have permissions on the directory that cannot be revoked.
+        /// Other users have access to the directory, and their permissions cannot be revoked.
         case isShared(reason: String)
     }
 
@@ -79,7 +79,7 @@ package struct PrivateDisk: Disk {
         return PathCalls.status(path, &status) == 0 && status.st_mode & (S_IRWXG | S_IRWXO) != 0
     }
 
-    /// Restricts the contents of a directory.
+    /// Recursively revokes other users' permissions on the contents of a directory.
     ///
     /// Errors are ignored, because other users cannot enter the directory itself.
     private static func restrictTree(_ path: String) {

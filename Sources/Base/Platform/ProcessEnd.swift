@@ -1,11 +1,10 @@
-/// The cause of a process's termination, in as much detail as callers need.
+/// The cause of a process's termination.
 package enum ProcessEnd: Hashable, Sendable {
     /// ``ChildProcess/end()`` killed the process because it was no longer needed.
     case unneeded
-    /// The node that ran the process on behalf of another node was stopped, so the work should restart elsewhere.
+    /// The process ran on a remote node that was shut down, so its work should restart elsewhere.
     case stoppedWithNode
-    /// Any other cause, as a human-readable phrase such as "was ended by signal 9 (Killed)" or "couldn't be started:
-    /// …".
+    /// Any other cause, as a human-readable phrase such as "was terminated by signal 9 (Killed)".
     case other(String)
 
     /// The phrase that follows the name of the process in messages.
@@ -17,7 +16,9 @@ package enum ProcessEnd: Hashable, Sendable {
         }
     }
 
-    /// The string that nodes send to each other, which older versions compare, so it must never change.
+    /// The representation of the cause in messages between nodes.
+    ///
+    /// It must never change, because older versions compare it.
     package var wireText: String {
         switch self {
         case .unneeded: "was ended, as nobody needed it any more"  // tidy:allow a released protocol string
@@ -26,7 +27,7 @@ package enum ProcessEnd: Hashable, Sendable {
         }
     }
 
-    /// Parses the cause that another node reports for a process that it ran.
+    /// Parses a termination cause received from another node.
     package init(text: String) {
         self = [Self.unneeded, .stoppedWithNode].first { $0.wireText == text } ?? .other(text)
     }

@@ -12,13 +12,13 @@ package struct ProcessUsage: Hashable, Sendable {
     /// The current memory that is not backed by a file, such as the heap, stacks and tables.
     package let anonymousBytes: Int64
 
-    /// The user and system CPU time of all threads, including that of child processes that have ended.
+    /// The user and system CPU time of all threads and of child processes that have exited.
     package let processorTime: Duration
 
-    /// Returns the current anonymous memory by the cheapest method, or 0 if the kernel does not report it.
+    /// Returns the current anonymous memory usage in bytes, or 0 if the kernel does not report it.
     ///
-    /// `/proc/self/statm` has seven page counts. The second is all resident pages, and the third is the file-backed
-    /// pages.
+    /// This reads `/proc/self/statm`, which is the cheapest source. The second of its seven counts is all resident
+    /// pages, and the third is the file-backed pages.
     package static func anonymousBytesNow() -> Int64 {
         let pages = (TextFile.read("/proc/self/statm") ?? "").utf8.split(separator: UInt8(ascii: " "))
             .compactMap { Int64(String(decoding: $0, as: UTF8.self)) }
@@ -71,7 +71,7 @@ enum TextFile {
         return unsafe String(decoding: buffer[0..<filled], as: UTF8.self)
     }
 
-    /// The value of a line such as `VmHWM:   1234 kB`, in bytes.
+    /// Returns the value in bytes of a line such as `VmHWM: 1234 kB`.
     static func kibibytes(_ key: String, in text: String) -> Int64? {
         let start = Array((key + ":").utf8)
         for line in text.utf8.split(separator: UInt8(ascii: "\n")) where line.starts(with: start) {

@@ -17,8 +17,8 @@ package enum Processors {
 
     /// The number of processors that this process can keep busy, at least 1.
     ///
-    /// This is the number that it may use, or fewer if a control group (a container or a systemd unit) sets a lower CPU
-    /// quota.
+    /// This is the number of allowed processors, or fewer if a control group (a container or a systemd unit) sets a
+    /// lower CPU quota.
     package static var count: Int { max(1, min(self.allowed().count, self.quota() ?? .max)) }
 
     /// Returns the CPU quota of this process's control groups as a number of processors, or nil if there is no quota.

@@ -2,9 +2,10 @@ private import Glibc
 
 /// Busy polling of a TCP socket.
 package enum SocketPolling {
-    /// Reads what arrives before the monotonic time `end`; other threads may use the processor meanwhile.
+    /// Busy-polls the socket until data arrives or the monotonic time `end` is reached, yielding the processor between
+    /// polls.
     ///
-    /// - Returns: The number of bytes, or 0 after a timeout, an error or the end of the input.
+    /// - Returns: The number of bytes read, or 0 after a timeout, an error or the end of the input.
     package static func receive(
         from descriptor: Int32,
         into buffer: UnsafeMutableRawBufferPointer,
@@ -22,9 +23,10 @@ package enum SocketPolling {
         return max(0, unsafe recv(descriptor, buffer.baseAddress, buffer.count, flags))
     }
 
-    /// Lets the kernel acknowledge only every second message, until the connection is next idle.
+    /// Enables delayed acknowledgements until the connection next becomes idle.
     ///
-    /// On a connection that carries data in one direction, it otherwise sends a packet for each read.
+    /// The kernel then acknowledges only every second message. Otherwise, on a connection that carries data in one
+    /// direction, it sends a packet for each read.
     package static func delayAcknowledgements(of descriptor: Int32) {
         var isQuick: Int32 = 0
         _ = unsafe setsockopt(

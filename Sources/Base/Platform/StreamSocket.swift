@@ -38,7 +38,7 @@ package final class StreamSocket: Sendable {
         }
     }
 
-    /// Writes all the parts in order.
+    /// Writes all the given buffers in order.
     package func write(_ parts: [UnsafeRawBufferPointer]) throws(EnvironmentError) {
         var vectors = unsafe parts.map { part in
             unsafe iovec(iov_base: UnsafeMutableRawPointer(mutating: part.baseAddress), iov_len: part.count)
@@ -69,10 +69,10 @@ package final class StreamSocket: Sendable {
         }
     }
 
-    /// The maximum number of parts that the kernel accepts in one call.
+    /// The maximum number of buffers that the kernel accepts in one `sendmsg` call.
     private static let partsLimit = 1_024
 
-    /// Returns the rate, in bytes per second, at which the network carries a TCP connection's data.
+    /// Returns the network throughput of a TCP connection in bytes per second.
     ///
     /// Returns nil if the rate is unknown or the sender is slower than the network. `descriptor` must be an open
     /// socket.
@@ -90,8 +90,8 @@ package final class StreamSocket: Sendable {
         unsafe setsockopt(self.descriptor, SOL_SOCKET, SO_RCVTIMEO, &time, socklen_t(MemoryLayout<timeval>.size))
     }
 
-    /// Shuts down the connection immediately for both threads.
+    /// Shuts down the connection immediately in both directions.
     ///
-    /// Any thread may call this, and more than once.
+    /// This may be called from any thread, and more than once.
     package func close() { shutdown(self.descriptor, Int32(SHUT_RDWR)) }
 }

@@ -29,7 +29,7 @@ package struct ThreadProcessorClock: MonotonicClock {
     }
 }
 
-/// The operating system's time of day.
+/// The operating system's wall clock.
 package struct SystemWallClock: WallClock {
     package init() {}
 
@@ -39,7 +39,7 @@ package struct SystemWallClock: WallClock {
     }
 }
 
-/// The operating system's random numbers.
+/// The operating system's random number generator.
 package struct SystemEntropy: Entropy {
     package init() {}
 

@@ -19,9 +19,10 @@ package struct Terminal: Hashable, Sendable {
     }
 }
 
-/// The handling of writes to a closed pipe and of writes beyond the file size limit.
+/// Signal handling for writes to a closed pipe and writes beyond the file size limit.
 package enum FailedWrites {
-    /// Makes such writes fail with EPIPE or EFBIG instead of killing the process, which could then not clean up.
+    /// Ignores SIGPIPE and SIGXFSZ, so that a write fails with EPIPE or EFBIG instead of killing the process before it
+    /// can clean up.
     package static func reportAsErrors() {
         signal(SIGPIPE, SIG_IGN)
         signal(SIGXFSZ, SIG_IGN)

@@ -1,4 +1,4 @@
-/// The time zones of this machine, as the package tzdata installs them.
+/// The time zone files that the tzdata package installs on this machine.
 package enum TimeZoneFiles {
     private static let directory = "/usr/share/zoneinfo"
 

@@ -2,8 +2,8 @@ internal import Glibc
 
 /// An event that wakes one thread, whether the thread is already waiting or is about to wait.
 ///
-/// A signal that arrives while no thread waits is kept, and the next ``wait()`` returns immediately. Several signals
-/// are coalesced into one.
+/// If no thread is waiting, the signal stays pending and the next ``wait()`` returns immediately. Several signals are
+/// coalesced into one.
 ///
 /// Isolation: any thread may signal, and one thread waits.
 @safe

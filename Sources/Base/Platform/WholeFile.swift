@@ -6,8 +6,8 @@ internal import PathCalls
 package enum WholeFile {
     /// Replaces a file atomically and durably.
     ///
-    /// Only one writer at a time may use a `draftSuffix`; see ``DirectoryLock``. A crash may leave the draft, which the
-    /// next call with that suffix removes.
+    /// Only one writer at a time may use a `draftSuffix`; see ``DirectoryLock``. A crash may leave a temporary file
+    /// behind, which the next call with that suffix removes.
     ///
     /// If this throws, the previous file is unchanged, unless the failure was in syncing the directory.
     package static func write(_ bytes: [UInt8], to path: String, draftSuffix: String = ".new") throws(EnvironmentError) {
@@ -66,9 +66,9 @@ package enum WholeFile {
     }
 }
 
-/// The transfer of a file to the owner of its directory, so that a command run as root does not lock a service out.
+/// Changes to file ownership, so that a command run as root does not create files that a service cannot access.
 enum FileOwner {
-    /// Changes the owner of a file to that of its directory.
+    /// Changes a file's owner to the owner of its directory.
     ///
     /// Does nothing unless the process runs as root.
     static func give(_ descriptor: Int32, toOwnerOfDirectoryOf path: String) {

@@ -11,7 +11,7 @@ package final class WorkThread: Sendable {
         var isClosed = false
     }
 
-    /// The state that the thread retains, which is separate so that the owner can be released.
+    /// The work queue, which is a separate object so that the thread does not retain its `WorkThread`.
     private final class Queue: Sendable {
         let state = Mutex(State())
         let wakeup = Wakeup()

@@ -46,7 +46,9 @@ struct NegatedEscapes {
         self.copy(1)
     }
 
-    /// Copies a named class such as `[:alpha:]`, whose bracket does not close the enclosing class.
+    /// Copies a named class such as `[:alpha:]`, and returns false if the remaining pattern does not start with one.
+    ///
+    /// Its closing bracket does not close the enclosing class.
     private mutating func copyNamedClass() -> Bool {
         guard self.rest.starts(with: "[:".utf8) else { return false }
         let name = self.rest.dropFirst(2).prefix { $0 != UInt8(ascii: ":") && $0 != UInt8(ascii: "]") }
@@ -55,8 +57,10 @@ struct NegatedEscapes {
         return true
     }
 
-    /// If the remaining pattern starts with `opening`, copies it up to and including `closing`, or to the end, and
-    /// returns true.
+    /// Copies a section delimited by `opening` and `closing`, and returns false if the remaining pattern does not start
+    /// with one.
+    ///
+    /// An unterminated section extends to the end of the pattern.
     private mutating func copy(through closing: String, from opening: String) -> Bool {
         guard self.rest.starts(with: opening.utf8) else { return false }
         self.copy(opening.utf8.count)

@@ -8,7 +8,7 @@ package struct RegularExpressionMatcher: ~Copyable {
     package enum Outcome: Hashable, Sendable {
         case matched
         case unmatched
-        /// The pattern backtracks more than ``matchLimit`` allows, or needs too much memory.
+        /// The match exceeded the backtracking limit (``matchLimit``) or the memory limit.
         case tooMuchWork
     }
 
@@ -19,7 +19,7 @@ package struct RegularExpressionMatcher: ~Copyable {
     package static let heapLimitKibibytes: UInt32 = 64_000
     private static let jitStackBytesInitial = 32 << 10
     private static let jitStackBytesMaximum = 1 << 20
-    /// The number of groups that are reported.
+    /// The maximum number of capture groups whose ranges are reported.
     ///
     /// Further groups are matched but not reported.
     package static let reportedGroupLimit = 128

@@ -5,7 +5,7 @@ package struct NodeTraces: Sendable {
     package let recorder: SpanRecorder
     package let store: TraceStore
 
-    /// Creates the state.
+    /// Creates the tracing state.
     ///
     /// `export` is called for every span that ends, and must not block.
     package init(entropy: any Entropy, export: @escaping @Sendable (RecordedSpan) -> Void = { _ in }) {

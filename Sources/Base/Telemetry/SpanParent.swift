@@ -1,6 +1,8 @@
 package import CoreTypes
 
-/// The parent of the spans of a unit of work, which is a span started in this process or in another.
+/// The parent span under which new spans are started.
+///
+/// It may belong to this process or to another.
 package struct SpanParent: Sendable {
     package let recorder: SpanRecorder
     package let context: TraceContext

@@ -23,7 +23,7 @@ package final class SpanRecorder: Tracer {
         self.take = take
     }
 
-    /// Sets the process name for the spans that start afterwards.
+    /// Sets the process name that is recorded in subsequent spans.
     package func settle(at place: String) { self.place.withLock { $0 = place } }
 
     /// Starts a child span of `parent`, or a new trace if there is no parent.
@@ -60,8 +60,9 @@ package final class SpanRecorder: Tracer {
         return OpenSpan(span, recorder: self)
     }
 
-    /// Records a span for work that has just ended, using a context that was assigned before it was known whether the
-    /// work would commit.
+    /// Records a completed span that ends now.
+    ///
+    /// The span's context was assigned in advance, before it was known whether the work would commit.
     package func record(
         _ name: String,
         as context: TraceContext,
@@ -84,7 +85,7 @@ package final class SpanRecorder: Tracer {
         self.take(span)
     }
 
-    /// Calls `next` until it returns an ID, because a random 0 is not a valid ID.
+    /// Calls `next` until it returns an ID, retrying in the rare case that the random value is 0, which is invalid.
     private func draw<ID>(_ next: () -> ID?) -> ID {
         while true {
             if let id = next() { return id }
@@ -143,7 +144,7 @@ package final class SpanRecorder: Tracer {
     }
 }
 
-/// The key of the trace context in the instrumentation context that is propagated with a task.
+/// The key under which the trace context is stored in a task's instrumentation context.
 package enum TraceContextKey: InstrumentationContextKey {
     package typealias Value = TraceContext
 

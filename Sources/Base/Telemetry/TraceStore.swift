@@ -4,8 +4,8 @@ package import WireFormat
 
 /// An in-memory store of a node's most recent traces, for users who have no collector.
 ///
-/// A streaming job produces spans indefinitely, so each trace keeps only its first spans, which show how it started,
-/// and its newest.
+/// A streaming job produces spans indefinitely, so each trace retains only its earliest spans, which show how it
+/// started, and its most recent spans.
 ///
 /// Isolation: any thread.
 package final class TraceStore: Sendable {
@@ -68,7 +68,7 @@ package final class TraceStore: Sendable {
 }
 
 extension [RecordedSpan] {
-    /// The encoding in which nodes send spans to each other.
+    /// The spans, encoded for sending to another node.
     package var message: [UInt8] {
         var writer = MessageWriter()
         writer.write(self) { span, writer in span.write(to: &writer) }

@@ -24,7 +24,7 @@ package indirect enum JSONValue: Hashable, Sendable {
 
     package static func count(_ value: some BinaryInteger) -> JSONValue { .integer(Int64(clamping: value)) }
 
-    /// An object with these members in this order.
+    /// Creates an object with the given members, in order.
     ///
     /// A member whose value is nil is omitted.
     package init(_ members: KeyValuePairs<String, JSONValue?>) {

@@ -78,8 +78,8 @@ public final class RecordBatch {
 
     /// Appends a row's header and key, and returns the address at which to write its payload.
     ///
-    /// The batch grows for a row that does not fit even when it is empty. Otherwise, the caller checks ``hasCapacity(_:)``
-    /// first.
+    /// The caller should check ``hasCapacity(_:)`` first. The batch grows if a row is too large even for an empty
+    /// batch.
     @inlinable
     @inline(__always)
     public func append(
@@ -107,7 +107,8 @@ public final class RecordBatch {
         unsafe self.state.pointee.rowCount = 0
     }
 
-    /// Adopts the first `byteCount` bytes at ``base``, which the caller has written, as the rows of the batch.
+    /// Validates the first `byteCount` bytes that the caller has written at ``base``, and makes them the rows of the
+    /// batch.
     ///
     /// Throws if the bytes are not exactly `rowCount` complete rows, in which case the batch stays empty.
     public func accept(byteCount: Int, rowCount: Int) throws(RecordRowError) {

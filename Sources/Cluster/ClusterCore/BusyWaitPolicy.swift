@@ -1,20 +1,20 @@
-/// The policy that decides whether a node polls a connection for the next message instead of sleeping.
+/// The policy that decides whether a node busy-polls a connection for the next message instead of sleeping.
 ///
-/// Waking a sleeping processor takes about as long as a whole call between two nodes of one machine or rack. Polling
-/// delays the node's other work and costs CPU time, so it continues only for as long as it succeeds.
+/// Waking a sleeping processor takes about as long as a round trip between two nodes on the same machine or rack.
+/// Polling delays the node's other work and costs CPU time, so it continues only while it succeeds.
 package struct BusyWaitPolicy: Sendable {
-    /// The longest time for which a connection is polled.
+    /// The maximum duration of one busy poll.
     package static let limitNanoseconds: Int64 = 150_000
 
-    /// The maximum interval between two messages that starts polling.
+    /// The maximum interval between messages for busy polling to be used.
     private static let gapNanoseconds: Int64 = 400_000
 
-    /// The maximum number of messages that pass without polling after a failed poll.
+    /// The maximum backoff after a failed poll, as a number of messages received without polling.
     ///
-    /// The pause doubles with each failure.
+    /// The backoff doubles with each failure.
     private static let pauseLimit = 1_024
 
-    /// The number of consecutive messages that are read without a pass of the event loop.
+    /// The maximum number of consecutive messages that polling may read before the event loop gets a turn.
     private static let consumedLimit = 7
 
     private var consumedCount = 0
@@ -32,9 +32,9 @@ package struct BusyWaitPolicy: Sendable {
         return false
     }
 
-    /// Whether the next poll may read the message.
+    /// Whether the next poll may read the message directly.
     ///
-    /// Otherwise the event loop reads it, and also serves its other sockets.
+    /// If not, the event loop reads it, which gives the loop a chance to serve its other sockets.
     package var mayConsume: Bool { self.consumedCount < Self.consumedLimit }
 
     /// Records the result of a poll.

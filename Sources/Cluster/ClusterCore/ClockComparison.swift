@@ -1,13 +1,13 @@
 package import CoreTypes
 
-/// A detector of large differences between the wall clocks of other nodes and this node.
+/// A detector of clock skew between this node and other nodes.
 ///
 /// The cluster does not depend on wall clocks. They affect only the times that programs and users see.
 package struct ClockComparison: Sendable {
     private struct Peer {
-        /// The largest amount by which the peer's clock was ahead in this period.
+        /// The largest observed offset of the peer's clock from this node's clock in the current period.
         ///
-        /// A delayed message underestimates it.
+        /// Message delays make this an underestimate.
         var lead = Int64.min
 
         /// The number of consecutive periods in which the peer's clock was outside the tolerance.
@@ -20,25 +20,24 @@ package struct ClockComparison: Sendable {
     package static let periodMilliseconds: Int64 = 5_000
     private static let toleranceMilliseconds: Int64 = 5_000
 
-    /// The number of periods before a clock is reported.
+    /// The number of consecutive periods with excessive skew before a clock is reported.
     ///
     /// One period is not enough, because all its messages may have been delayed by a suspended process.
     private static let periodCount = 2
 
     package init() {}
 
-    /// Records that a message sent at `theirs` arrived at `own`.
-    ///
-    /// Both are milliseconds since 1970.
+    /// Records a message's send time (`theirs`) and local arrival time (`own`), both in milliseconds since 1970.
     package mutating func note(_ theirs: UInt64, of node: ReplicaID, at own: Int64) {
         // Older versions do not send their time.
         guard theirs > 0, let theirs = Int64(exactly: theirs), own >= 0 else { return }
         self.peers[node, default: Peer()].lead = max(self.peers[node]?.lead ?? .min, theirs - own)
     }
 
-    /// Returns the nodes whose clocks have been found wrong, with the amount by which each is ahead.
+    /// Returns the nodes with newly detected clock skew, and how far ahead each node's clock is.
     ///
-    /// A node is reported only once until its clock has been correct again. `now` is monotonic time in milliseconds.
+    /// A node is not reported again until its clock has returned to within the tolerance. `now` is monotonic time in
+    /// milliseconds.
     package mutating func tick(now: Int64) -> [(node: ReplicaID, lead: Int64)] {
         guard now >= self.periodEnd else { return [] }
         self.periodEnd = now + Self.periodMilliseconds

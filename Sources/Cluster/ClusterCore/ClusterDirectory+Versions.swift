@@ -1,9 +1,9 @@
 import CoreTypes
 
-/// Tracking of the formats that all members of a cluster can read, which are the only ones that may be written.
+/// Tracking of the format versions that all cluster members can read.
 ///
-/// A release that predates versioning skips commands of newer kinds. Such commands therefore have no effect while any
-/// member may run that release, so that all replicas stay identical.
+/// Only those versions may be written. A release that predates versioning skips newer kinds of command. Such commands
+/// therefore have no effect while any member may run that release, so that all replicas stay identical.
 extension ClusterDirectory {
     /// The nodes that have not left.
     ///
@@ -20,15 +20,15 @@ extension ClusterDirectory {
         return common ?? .unreported
     }
 
-    /// Returns the members that lack a service, ordered by node number.
+    /// Returns the members that do not support the given service, ordered by node number.
     package func nodes(without service: String) -> [Node] {
         self.members.filter { $0.labels.versions[service] == 0 }.sorted { $0.id < $1.id }
     }
 
-    /// Returns a service that has groups and whose common version is newer than a joining node can read, or nil if
-    /// there is none.
+    /// Returns a service whose logs may be too new for a node with the given versions, or nil if there is none.
     ///
-    /// The versions in the logs are not recorded, so any version that all members can read may be present.
+    /// Only services that have groups are considered. The versions used in the logs are not recorded, so any version
+    /// that all members can read may be present.
     package func service(beyond versions: ServiceVersions) -> String? {
         let common = self.commonVersions
         return Set(self.groups.values.map(\.service)).sorted().first { versions[$0] < common[$0] }
@@ -36,7 +36,8 @@ extension ClusterDirectory {
 
     /// Returns the reason to reject a joining node, or nil if it may join.
     ///
-    /// `labels` is nil if the node is admitted by a command that every release can read.
+    /// `labels` is nil if the join uses the original command format, which has no labels and which every release can
+    /// read.
     func refusal(ofJoiningNodeWith labels: NodeLabels?) -> DirectoryOutcome? {
         if labels != nil, let node = self.members.filter({ !$0.labels.haveVersions }).min(by: { $0.id < $1.id }) {
             return .outdated(number: node.id.node)

@@ -6,27 +6,27 @@ package struct ClusterDirectory: StateMachine {
     package struct Node: Hashable, Sendable {
         package enum Status: UInt8, Hashable, Sendable {
             case up
-            /// The voters have declared the node dead, so anything that it still does has no effect.
+            /// The voters have declared the node dead, so any further actions by it have no effect.
             case down
             /// The node left gracefully, and this incarnation will not return.
             case left
             /// The node was asked to leave.
             ///
-            /// It gets no new work, and stops voting as soon as other nodes can take over.
+            /// It is assigned no new work, and stops voting as soon as other nodes can take over.
             case leaving
         }
 
         package var id: ReplicaID
 
-        /// The address for other nodes, as HOST:PORT.
+        /// The address to which other nodes connect, as HOST:PORT.
         ///
-        /// `httpAddress` is the address for clients.
+        /// Clients connect to `httpAddress`.
         package var address: String
         package var httpAddress: String
         package var roles: NodeRoles
         package var status: Status
 
-        /// The log index at which the node got its current status, which is the fencing epoch for work assigned to it.
+        /// The log index of the node's last status change, which is the fencing epoch for work assigned to the node.
         package var since: LogIndex
 
         /// The labels that the node reported, including the versions that it can read.
@@ -78,7 +78,7 @@ package struct ClusterDirectory: StateMachine {
 
     package init() {}
 
-    /// Returns whether a node is a former member, including one whose record has been dropped.
+    /// Returns whether the given node has left the cluster, even if its record has since been dropped.
     package func hasLeft(_ number: UInt32) -> Bool {
         self.nodes[number].map { $0.status == .left } ?? (number <= self.lastNumber)
     }
@@ -192,7 +192,7 @@ package struct ClusterDirectory: StateMachine {
         return writer.bytes
     }
 
-    /// Appends the labels.
+    /// Appends the nodes' labels to a snapshot.
     ///
     /// For compatibility with older versions, writes nothing if there are no labels and no services to write.
     private func appendLabels(to writer: inout ByteWriter) {
@@ -210,9 +210,9 @@ package struct ClusterDirectory: StateMachine {
         self.sortedGroups.filter { $0.group.service != NamelessService.ofGroup($0.name) }
     }
 
-    /// Appends the services of groups.
+    /// Appends the name of each group's service to a snapshot.
     ///
-    /// For compatibility with older versions, writes nothing if all can be derived from the names.
+    /// For compatibility with older versions, writes nothing if every service can be derived from its group's name.
     private func appendServices(to writer: inout ByteWriter) {
         let groups = self.groupsWithServices
         guard !groups.isEmpty else { return }

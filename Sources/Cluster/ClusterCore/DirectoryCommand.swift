@@ -5,8 +5,8 @@ package import WireFormat
 package enum DirectoryCommand: Hashable, Sendable {
     /// Assigns a node number to a joining node.
     ///
-    /// `birth` is the same for all of the node's attempts. `labels` must be nil if any member has not reported its
-    /// versions, because such members cannot read a command with labels.
+    /// `birth` identifies the join request, and is the same for every retry. `labels` must be nil if any member has not
+    /// reported its versions, because such members cannot read a command with labels.
     case admit(birth: IdempotencyKey, address: String, httpAddress: String, roles: NodeRoles, labels: NodeLabels? = nil)
     /// Changes the addresses of a node.
     case move(ReplicaID, address: String, httpAddress: String)
@@ -30,7 +30,7 @@ package enum DirectoryCommand: Hashable, Sendable {
         static let admitWithLabels: UInt8 = 7
     }
 
-    /// The newest command tag that this version knows.
+    /// The highest command tag that this version supports.
     static let newestKind = Tag.admitWithLabels
 
     package var encoded: [UInt8] {
@@ -126,7 +126,7 @@ package enum DirectoryOutcome: Hashable, Sendable {
     case refused
     /// The command was written by another version and cannot be read.
     case unreadable
-    /// Node `number` runs a version that could not read the resulting entries.
+    /// Node `number` runs a version that is too old for the requested change.
     ///
     /// The number 0 denotes the joining node.
     case outdated(number: UInt32)

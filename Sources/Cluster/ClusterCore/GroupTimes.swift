@@ -1,6 +1,6 @@
 import WireFormat
 
-/// The election timeout and heartbeat interval that a group's creator chose, in milliseconds.
+/// The election timeout and heartbeat interval of a Raft group, in milliseconds, as set when the group was created.
 package struct GroupTimes: Hashable, Sendable {
     package let electionTimeout: UInt32
     package let heartbeatInterval: UInt32
@@ -24,7 +24,7 @@ package struct GroupTimes: Hashable, Sendable {
         self.heartbeatInterval = heartbeatInterval
     }
 
-    /// Creates the timeouts, or returns nil if no leader could remain stable with them.
+    /// Creates the timeouts, or returns nil if they are out of range or too short for a stable leader.
     package init?(electionTimeout: UInt32, heartbeatInterval: UInt32) {
         guard heartbeatInterval >= Self.heartbeatMinimum,
             (Self.electionMinimum...Self.limit).contains(electionTimeout),

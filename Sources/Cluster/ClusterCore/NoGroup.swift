@@ -1,6 +1,6 @@
 package import CoreTypes
 
-/// The state machine of a ``ServiceKind`` that has no Raft group and only names the messages of its service.
+/// A placeholder state machine for a service that exchanges messages but has no Raft group.
 package struct NoGroup: StateMachine {
     package init() {}
 

@@ -89,7 +89,7 @@ package struct NodeLabels: Hashable, Sendable, CustomStringConvertible {
     /// Whether the node has reported the versions that it can read.
     var haveVersions: Bool { self.versions != .unreported }
 
-    /// The labels that the user gave the node.
+    /// The user-defined labels, without the internal versions label.
     package var given: NodeLabels { NodeLabels(values: self.values.filter { $0.key != Self.versionsName }) }
 
     /// Returns these labels with the versions label added, or nil if that would exceed the limit on labels.

@@ -5,7 +5,7 @@ package struct NodeRoles: OptionSet, Hashable, Sendable {
     /// The node may become a Raft voter.
     package static let voter = NodeRoles(rawValue: 1)
 
-    /// The node runs worker processes for jobs and stores copies of their state.
+    /// The node runs worker processes for jobs and stores replicas of their state.
     package static let worker = NodeRoles(rawValue: 2)
 
     package static let all: NodeRoles = [.voter, .worker]

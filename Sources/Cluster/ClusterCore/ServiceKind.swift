@@ -1,4 +1,6 @@
-/// The description of a cluster service, such as jobs or maps, that a node needs before the service itself starts.
+/// The static description of a cluster service, such as jobs or maps.
+///
+/// A node needs this description before the service itself starts.
 package struct ServiceKind: Sendable {
     /// The name of the service, which consists of lower-case letters, digits and `-`.
     ///
@@ -6,22 +8,21 @@ package struct ServiceKind: Sendable {
     /// change.
     package let name: String
 
-    /// The newest command format that this program can read.
+    /// The newest command format of the service that this build can read.
     ///
-    /// Its state machine also reads all older formats.
-    ///
-    /// Other nodes may not support it yet, so a proposer must ask its node which version all members can read.
+    /// The state machine also reads all older formats. Other nodes may not support this format yet, so a proposer must
+    /// ask its node which version all members can read.
     package let version: Int
 
-    /// The state machine to which the logs of the service's groups are applied.
+    /// The type of state machine that the service's Raft groups replicate.
     package let machine: any StateMachine.Type
 
     /// The name of the service's internal group.
     ///
-    /// It starts with a dot, which user group names cannot.
+    /// It starts with a dot, which is not allowed in user group names.
     package let ownGroup: String?
 
-    /// Whether all nodes work on their local copy of the state, and therefore need each change immediately.
+    /// Whether every node reads from its local replica of the state, and therefore needs each change immediately.
     package let isFollowed: Bool
 
     package init(
@@ -49,9 +50,9 @@ package struct ServiceKind: Sendable {
     }
 }
 
-/// The services that are derived from a group's name instead of being stored in its directory entry.
+/// The services that are inferred from a group's name instead of being stored in its directory entry.
 ///
-/// The groups of jobs and maps are still written this way, for compatibility with versions that have no other services.
+/// Job and map groups are still stored this way, for compatibility with versions that have no other services.
 package enum NamelessService {
     package static let jobs = "jobs"
     package static let maps = "maps"

@@ -1,8 +1,8 @@
-/// The newest command format that a node can read for each service.
+/// The newest command format of each service that a node can read.
 package struct ServiceVersions: Hashable, Sendable {
-    /// The versions assumed for a node that has reported none.
+    /// The versions assumed for a node that has not reported any.
     ///
-    /// Every release can read version 1 of jobs and maps.
+    /// Every release can read version 1 of the jobs and maps services.
     package static let unreported = ServiceVersions(numbers: [NamelessService.jobs: 1, NamelessService.maps: 1])
 
     private static let numberLimit = 1_000_000
@@ -11,13 +11,13 @@ package struct ServiceVersions: Hashable, Sendable {
 
     private init(numbers: [String: Int]) { self.numbers = numbers }
 
-    /// Creates the versions of a node that has the given services.
+    /// Creates the version set for a node that supports the given services.
     package init(of kinds: some Sequence<ServiceKind>) {
         self = .unreported
         for kind in kinds { self.numbers[kind.name] = kind.version }
     }
 
-    /// The version of a service, or 0 if the node lacks the service.
+    /// The version of the given service, or 0 if the node does not support that service.
     package subscript(service: String) -> Int { self.numbers[service] ?? 0 }
 
     /// Returns the versions that both nodes can read.
@@ -34,11 +34,9 @@ package struct ServiceVersions: Hashable, Sendable {
 
     private static let separator: Character = "_"
 
-    /// The string with which a node reports these versions, such as `data.1_jobs.2`.
+    /// The string form of these versions, such as `data.1_jobs.2`.
     ///
-    /// It is empty for ``unreported``.
-    ///
-    /// The string is stored as a label; see ``NodeLabels/saying(_:)``.
+    /// It is empty for ``unreported``. A node stores the string as a label; see ``NodeLabels/saying(_:)``.
     var text: String {
         self.numbers.filter { $0.value > Self.unreported[$0.key] }.sorted { $0.key < $1.key }
             .map { "\($0.key).\($0.value)" }.joined(separator: String(Self.separator))

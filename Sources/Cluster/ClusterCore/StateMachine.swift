@@ -8,11 +8,11 @@ package protocol StateMachine: Sendable {
 
     /// Applies the command of a log entry and returns the reply for its proposer.
     ///
-    /// Throws if a newer version wrote the command. The replica then stops for good, because other replicas have
-    /// applied a command that it cannot.
+    /// Throws if a newer version wrote the command. The replica then stops permanently, because it would otherwise
+    /// diverge from the replicas that applied the command.
     mutating func apply(_ command: [UInt8], at index: LogIndex) throws(UnreadableCommand) -> [UInt8]
 
-    /// Returns the reply to a query from the current state.
+    /// Evaluates a query against the current state and returns the reply.
     func reply(_ query: [UInt8]) -> [UInt8]
 
     /// Returns a part of the snapshot, numbered from 0, or nil after the last part.
@@ -33,8 +33,8 @@ package struct UnreadableCommand: Error, Hashable {
 
     /// Throws if the first byte of a command, which identifies its kind or format, is greater than `newest`.
     ///
-    /// All releases have skipped commands that are unreadable for other reasons, so every replica of the log must skip
-    /// them too.
+    /// A command that is unreadable for any other reason must be skipped instead, because every earlier release skips
+    /// it and all replicas must agree.
     package static func check(_ command: [UInt8], newest: UInt8) throws(UnreadableCommand) {
         if let first = command.first, first > newest { throw UnreadableCommand() }
     }

@@ -4,8 +4,8 @@ package import CoreTypes
 ///
 /// The leader of the metadata group runs it periodically.
 ///
-/// Gossip suspects a node, this type proposes a change, and the voters commit it. A change takes effect only once it is
-/// in the ``ClusterDirectory``.
+/// When the gossip protocol suspects a node, this type proposes a change, and the voters commit it. A change takes
+/// effect only once it is in the ``ClusterDirectory``.
 package struct ViewKeeper: Sendable {
     package struct Configuration: Hashable, Sendable {
         /// The target number of voters if there are enough nodes.
@@ -13,8 +13,8 @@ package struct ViewKeeper: Sendable {
         /// It must be odd.
         package var voterCount = 3
 
-        /// The time in milliseconds that a voter is down before it is replaced, and that a program's node is down
-        /// before it is marked as left.
+        /// The time in milliseconds after which a down voter is replaced and a down node without roles is marked as
+        /// having left.
         package var replacementDelay: Int64 = 60_000
 
         /// The maximum number of learners, which leaves space in a group for a few more voters.
@@ -27,7 +27,7 @@ package struct ViewKeeper: Sendable {
     package struct View: Sendable {
         package var nodes: [ClusterDirectory.Node]
 
-        /// The nodes that gossip considers unreachable.
+        /// The nodes that the gossip protocol considers unreachable.
         ///
         /// All other nodes are assumed to be alive.
         package var unreachable: Set<ReplicaID>
@@ -36,7 +36,7 @@ package struct ViewKeeper: Sendable {
         package var voters: [ReplicaID]
         package var learners: [ReplicaID]
 
-        /// The node that makes the decisions, which is known to be alive.
+        /// The leader of the metadata group, which runs this policy and is therefore alive.
         package var leader: ReplicaID
 
         package init(
@@ -62,7 +62,7 @@ package struct ViewKeeper: Sendable {
 
     private let configuration: Configuration
 
-    /// The time at which this leader first saw each node down.
+    /// The time at which this leader first observed each node to be down.
     private var downSince: [ReplicaID: Int64] = [:]
 
     package init(configuration: Configuration = Configuration()) {
@@ -73,7 +73,7 @@ package struct ViewKeeper: Sendable {
         self.configuration = configuration
     }
 
-    /// Returns the changes to propose for a view.
+    /// Returns the status and membership changes to propose, given the leader's view of the cluster.
     ///
     /// `now` is monotonic time in milliseconds.
     package mutating func inspect(at view: View, now: Int64) -> [Decision] {
@@ -111,7 +111,7 @@ package struct ViewKeeper: Sendable {
 
     /// Returns the next membership in the transition from `current` to `wanted`, or nil if they are equal.
     ///
-    /// A new voter joins as a learner first, and votes once it has the log.
+    /// A new voter joins as a learner first, and is promoted once it has caught up with the log.
     package static func step(
         from current: (voters: [ReplicaID], learners: [ReplicaID]),
         to wanted: (voters: [ReplicaID], learners: [ReplicaID])
@@ -144,11 +144,11 @@ package struct ViewKeeper: Sendable {
 
     /// Returns the nodes that should vote.
     ///
-    /// These are the current voters without those that left, with dead voters replaced, and with more added up to an
-    /// odd number.
+    /// Starting from the current voters, this removes nodes that have left, replaces dead nodes, and adds nodes up to
+    /// an odd number.
     ///
     /// No voter is removed because others are down, since fewer voters would tolerate fewer failures. If voters have
-    /// left for good and cannot be replaced, an even count is reduced by one, which tolerates as many failures and
+    /// left permanently and cannot be replaced, an even count is reduced by one, which tolerates as many failures and
     /// needs a smaller quorum.
     private func voters(in view: View, _ now: Int64) -> [ReplicaID] {
         let nodes = Dictionary(uniqueKeysWithValues: view.nodes.map { ($0.id, $0) })

@@ -43,12 +43,13 @@ package enum ProtobufError: String, Error, CustomStringConvertible {
 
 /// A decoder of Protocol Buffers fields.
 ///
-/// The generator refuses recursive messages and unknown fields are skipped, so the schema bounds the nesting depth.
+/// The code generator rejects recursive messages, and unknown fields are skipped, so the schema bounds the nesting
+/// depth.
 package struct ProtobufReader {
     private let bytes: [UInt8]
     private var position = 0
 
-    /// The end of the message that is being read.
+    /// The end offset of the message that is being read.
     private var end: Int
 
     fileprivate init(_ bytes: [UInt8]) {

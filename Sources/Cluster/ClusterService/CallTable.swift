@@ -12,14 +12,14 @@ package enum GroupRequest: Hashable, Sendable {
 struct Call {
     enum Caller {
         case local(CheckedContinuation<Result<[UInt8], ClusterError>, Never>)
-        /// A waiting thread, whose closure is called on the event loop.
+        /// A blocked thread, with the completion handler to call on the event loop.
         case thread(@Sendable (Result<[UInt8], ClusterError>) -> Void)
-        /// Another node, with its own number for the call.
+        /// Another node, with the number that it assigned to the call.
         case node(ReplicaID, number: UInt64)
     }
 
     enum Place: Equatable {
-        /// No leader is known.
+        /// The call is waiting for a leader to be discovered.
         case waiting
         /// The call was passed to this node's replica.
         case here

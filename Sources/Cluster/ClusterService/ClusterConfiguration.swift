@@ -15,29 +15,29 @@ package struct ClusterConfiguration: Sendable {
     /// Port 0 selects a free port.
     package var listen = NodeAddress(host: "127.0.0.1", port: 0)
 
-    /// Whether the node accepts no connections and remains the only node.
+    /// Whether the node is standalone and accepts no connections from other nodes.
     package var isAlone = false
 
-    /// The nodes through any of which a new node joins the cluster.
+    /// The seed nodes, any of which can admit a new node to the cluster.
     ///
-    /// If there are none, the node founds a new cluster.
+    /// If there are none, the node bootstraps a new cluster.
     package var seeds: [NodeAddress] = []
 
-    /// The time in milliseconds for which a new node tries to join through the seeds.
+    /// The timeout in milliseconds for joining the cluster through the seeds.
     package var joiningTime: Int64 = 5_000
 
-    /// Whether the node founds a cluster if no seed has admitted it within `joiningTime`.
+    /// Whether the node bootstraps a new cluster if no seed has admitted it within `joiningTime`.
     ///
     /// Set this on only one of the seeds.
     package var foundsUnlessAdmitted = false
 
-    /// The cluster name that a founding node assigns or a joining node expects, or nil for any name.
+    /// The name to give a new cluster or to expect when joining one, or nil to accept any name.
     package var clusterName: String?
 
     /// Additional addresses on which the node accepts connections from other nodes.
     package var moreAddresses: [NodeAddress] = []
 
-    /// The token that `weir cluster token` printed, for joining a cluster with secured connections.
+    /// The token for joining a secured cluster, as printed by `weir cluster token`.
     package var joinToken: JoinToken?
 
     /// The roles of the node, which are fixed when it joins.
@@ -49,9 +49,10 @@ package struct ClusterConfiguration: Sendable {
     /// The maximum number of worker processes that the node runs concurrently for the cluster's jobs.
     package var slotCount = Self.slotStandardCount
 
-    /// The default number of slots.
+    /// The default number of worker slots.
     ///
-    /// It exceeds a typical machine's processor count, because most streaming jobs usually wait for input.
+    /// It exceeds a typical machine's processor count, because streaming jobs spend most of their time waiting for
+    /// input.
     package static let slotStandardCount = 16
     package var raft = RaftConfiguration()
     package var gossip = GossipConfiguration()

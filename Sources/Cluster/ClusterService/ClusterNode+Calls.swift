@@ -9,7 +9,7 @@ import Synchronization
 
 /// Requests to replicated groups, from clients of this node and from other nodes.
 extension ClusterNode {
-    /// Sends a request to the leader of a group, wherever it is, and returns the reply.
+    /// Sends a request to the group's leader, which may be on another node, and returns the reply.
     package func call(_ request: GroupRequest, group: String) async throws(ClusterError) -> [UInt8] {
         let result: Result<[UInt8], ClusterError> = await withCheckedContinuation { continuation in
             self.begin(request, group: group, caller: .local(continuation))
@@ -17,7 +17,7 @@ extension ClusterNode {
         return try result.get()
     }
 
-    /// Blocking variant of ``call(_:group:)``.
+    /// Sends a request like ``call(_:group:)``, but blocks the calling thread until the reply arrives.
     ///
     /// The node must not be shut down during the call.
     package nonisolated func callAndWait(
@@ -29,7 +29,7 @@ extension ClusterNode {
         return try reply.take().get()
     }
 
-    /// Callback variant of ``call(_:group:)``.
+    /// Sends a request like ``call(_:group:)``, but passes the result to a completion handler.
     ///
     /// `give` is called once, on the node's event loop.
     package func call(
@@ -99,8 +99,8 @@ extension ClusterNode {
         self.scheduleFlush()
     }
 
-    /// Schedules a flush, so that all calls that arrive before it runs share one step, one write and one message per
-    /// follower.
+    /// Schedules a flush, so that all calls that arrive before it runs share one Raft step, one disk write and one
+    /// message per follower.
     private func scheduleFlush() {
         guard !self.isFlushScheduled else { return }
         self.isFlushScheduled = true
@@ -145,7 +145,7 @@ extension ClusterNode {
         }
     }
 
-    /// Retries a call that has had no effect, at the next tick at the earliest.
+    /// Queues a call that has had no effect, to be retried no earlier than the next tick.
     func tryAgain(_ number: UInt64, _ leader: ReplicaID?) {
         guard let call = self.calls[number] else { return }
         if case .node(let caller, _) = call.caller { return self.finish(number, notLeader: leader, to: caller) }
@@ -206,14 +206,16 @@ extension ClusterNode {
         }
     }
 
-    /// Handles the loss of the connection on which calls were sent.
+    /// Handles the loss of a connection that has calls in flight.
     ///
     /// Commands that were sent have an unknown outcome, and queries are retried.
     func callsLost(to node: ReplicaID, wereSent: Bool) {
         self.abandon(self.calls.numbers { $0.place == .sent(to: node) }, wereSent: wereSent)
     }
 
-    /// Stops waiting for unreachable nodes that no longer lead, because a silent connection stays open for seconds.
+    /// Abandons the calls that were sent to unreachable former leaders.
+    ///
+    /// Otherwise they would wait for an unresponsive connection to close, which takes seconds.
     func abandonCallsToLostLeaders() {
         guard !self.unreachable.isEmpty else { return }
         let lost = self.calls.numbers { call in

@@ -23,7 +23,7 @@ extension ClusterNode {
         self.bulkLinks[node]?.address = address
     }
 
-    /// Passes the known nodes to gossip if they have changed.
+    /// Passes the list of cluster nodes to the gossip protocol if the list has changed.
     func introduce() {
         let known = Set(self.addresses.keys)
         guard known != self.introduced else { return }
@@ -160,7 +160,7 @@ extension ClusterNode {
 
     /// Handles a message from another node.
     ///
-    /// Throws if the message violates the protocol, and the connection is then closed.
+    /// Throws if the message violates the protocol, which closes the connection.
     func receive(_ message: Weir_Cluster_ClusterMessage, from sender: ReplicaID) throws(TransportError) {
         guard !self.isStopped else { return }
         switch message.payload {
@@ -197,7 +197,7 @@ extension ClusterNode {
         }
     }
 
-    /// Counts and logs a connection that is being closed because of what the peer sent.
+    /// Counts and logs a connection that is being closed because the peer sent invalid data.
     func refuse(_ error: any Error, from address: String) {
         // A peer that sends nothing is only checking whether the port is open.
         let isHarmless =
@@ -242,13 +242,15 @@ final class InboundConnection: ChannelInboundHandler {
     /// It is set before anything is read from a secured connection.
     private var proven: AuthenticatedPeer?
 
-    /// The timer that closes a silent connection, or the connection of a joining node after its reply.
+    /// The timer that closes the connection if the peer stays silent, or if a joining node keeps it open too long.
     private var deadline: Scheduled<Void>?
     private static let silenceLimit = TimeAmount.seconds(10)
     private static let replyTimeout = TimeAmount.seconds(60)
     private var hasAskedToJoin = false
 
-    /// Whether a message was rejected, in which case the messages that arrived with it are ignored.
+    /// Whether a message has been rejected.
+    ///
+    /// If so, any further messages that were already received are ignored.
     private var isRefused = false
     private var address = "an unknown address"
     private let poller = ConnectionPoller()
@@ -350,7 +352,7 @@ final class InboundConnection: ChannelInboundHandler {
     }
 }
 
-/// The handler for a connection on which this node sends.
+/// The handler for an outbound connection to another node.
 ///
 /// The peer replies only if this node was removed from the cluster.
 private final class OutboundConnection: ChannelInboundHandler {

@@ -35,10 +35,10 @@ extension ClusterNode {
 
     // MARK: Renewal
 
-    /// Renews the certificate for another year once half of its validity period has passed.
+    /// Renews this node's certificate for another year once half of its validity period has passed.
     ///
-    /// A node that has the authority's key issues its own certificate. Other nodes send a request to all members, one
-    /// of which has the key.
+    /// A node that has the certificate authority's key issues its own certificate. Other nodes send a request to all
+    /// members, one of which has the key.
     func renewCertificateIfDue() async {
         guard let credentials = self.credentials, credentials.certificate.isRenewalDue(at: self.time) else { return }
         let (store, time) = (self.store, self.time)
@@ -61,7 +61,7 @@ extension ClusterNode {
         }
     }
 
-    /// Issues a new certificate to a member that requests one, if this node has the authority's key.
+    /// Issues a new certificate to the requesting member if this node has the certificate authority's key.
     func renewCertificate(of node: ReplicaID, _ request: Weir_Cluster_JoinRequest) async {
         guard self.credentials != nil, let request = CertificateRequest(bytes: Array(request.certificateRequest)) else {
             return
@@ -95,7 +95,8 @@ extension ClusterNode {
 
     // MARK: Joining
 
-    /// Adds the token's secret and a certificate request to a join request, and creates the key for the certificate.
+    /// Adds the join token's secret and a certificate request to the given join request, and returns the private key
+    /// for the certificate.
     func prepareJoining(_ request: inout Weir_Cluster_JoinRequest) throws(ClusterError) -> PrivateKey? {
         guard let token = self.configuration.joinToken else { return nil }
         do {
@@ -145,7 +146,7 @@ extension ClusterNode {
         }
     }
 
-    /// Redeems the token for a node, and adds the node's certificate to the reply.
+    /// Redeems a joining node's token, and adds its new certificate to the reply.
     func certify(
         _ id: ReplicaID,
         _ request: Weir_Cluster_JoinRequest,

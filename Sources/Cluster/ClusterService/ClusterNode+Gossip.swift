@@ -20,9 +20,9 @@ extension ClusterNode {
         )
     }
 
-    /// Increments and returns the stored start counter.
+    /// Increments and returns the persistent count of this node's starts.
     ///
-    /// Returns 0 if the counter cannot be written, because a full disk must not keep the node from starting.
+    /// Returns 0 if the counter cannot be written, because a full disk must not prevent the node from starting.
     private func countStart() -> UInt64 {
         let store = CredentialsStore(dataDirectory: self.configuration.directory)
         do {
@@ -33,7 +33,7 @@ extension ClusterNode {
         }
     }
 
-    /// Advances the failure detector, and returns whether it has found another node unreachable.
+    /// Advances the failure detector, and returns true if more nodes are unreachable than before.
     func tickGossip(now: Int64) -> Bool {
         // Only voters monitor each other: they run the actors and manage the jobs, and their number is bounded.
         let voters = self.hosts[Self.metadataGroup]?.replica?.membership.voters ?? []
@@ -85,7 +85,8 @@ extension ClusterNode {
         self.notifyMembersChanged()
     }
 
-    /// The largest phi that is reported, because a long silence makes it infinite.
+    /// The upper limit on the reported suspicion level (phi), which would otherwise become infinite after a long
+    /// silence.
     private static let phiLimit = 100.0
 
     func countGossip(into metrics: inout NodeMetrics) {

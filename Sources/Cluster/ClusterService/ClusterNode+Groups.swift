@@ -12,7 +12,7 @@ extension ClusterNode {
     static let groupsFolder = "groups"
     static let metadataFolder = "metadata"
 
-    /// This node's copy of the directory, which contains only committed changes but may be out of date.
+    /// This node's replica of the cluster directory, which contains only committed changes but may be out of date.
     package var directory: ClusterDirectory {
         self.hosts[Self.metadataGroup]?.machine as? ClusterDirectory ?? ClusterDirectory()
     }
@@ -78,13 +78,15 @@ extension ClusterNode {
         }
     }
 
-    /// Returns whether this node supports the service and the group name is valid for it.
+    /// Returns whether this node supports the given service and the group name is valid for that service.
     private func mayHave(_ group: String, of service: String) -> Bool {
         guard let kind = self.kinds[service] else { return false }
         return Self.isGroupName(group) || group == kind.ownGroup
     }
 
-    /// Creates the groups folder, whose existence shows from now on that the metadata must exist too.
+    /// Creates the groups folder.
+    ///
+    /// On later starts, the presence of this folder implies that the metadata must also exist.
     private func noteMetadata() {
         do {
             try self.disk.createDirectory("\(self.configuration.directory)/\(Self.groupsFolder)")
@@ -123,7 +125,7 @@ extension ClusterNode {
         }
     }
 
-    /// Logs which leader was silent and whether this node itself was delayed, so that an operator can diagnose leader
+    /// Logs a leader timeout together with this node's own timer delay, so that an operator can diagnose leader
     /// changes.
     private func noteMissing(_ leader: ReplicaID, of host: ReplicaHost, _ silence: Int64) {
         let (delay, worked) = self.ticker?.worst ?? (.zero, .zero)
@@ -140,7 +142,7 @@ extension ClusterNode {
         return self.kinds[service]?.ownGroup == host.group ? "the \(service)" : "the group '\(host.group)'"
     }
 
-    /// The time in milliseconds for which a failure of the metadata replica is reported.
+    /// The duration in milliseconds that a metadata replica failure remains visible in the node's status.
     ///
     /// A failed replica is reopened every second.
     private static let failureMilliseconds: Int64 = 5_000
@@ -206,10 +208,10 @@ extension ClusterNode {
 
     /// Removes a node from the cluster permanently.
     ///
-    /// Members then refuse its connections, whatever certificate it has.
+    /// Members then refuse its connections, even if it has a valid certificate.
     ///
-    /// A node that is up gets no new work, exits once other nodes have taken over its votes, and is only then marked as
-    /// left.
+    /// A node that is up is assigned no new work, exits once other nodes have replaced it as a voter, and is only then
+    /// marked as having left.
     package func remove(_ number: UInt32) async throws(ClusterError) {
         guard let node = self.directory.nodes[number], node.status != .left else {
             throw .refused("cannot remove node \(number): the cluster has no such node; 'weir nodes' lists them")
@@ -233,11 +235,11 @@ extension ClusterNode {
         if self.identity.hasLeft { action() }
     }
 
-    /// The time in milliseconds that a leaving node waits after it stops voting, so that the other nodes also learn of
-    /// the change.
+    /// The delay in milliseconds before a leaving node exits after it stops voting, so that the other nodes can learn
+    /// of the change.
     private static let idleMilliseconds: Int64 = 1_000
 
-    /// Leaves the cluster if this node was asked to and is no longer a voter.
+    /// Leaves the cluster if this node has been asked to leave and is no longer a voter.
     private func leaveIfAsked() {
         guard self.directory.nodes[self.id.node]?.status == .leaving, self.onRemoval != nil else { return }
         // A replica that is still being opened may turn out to be a voter.
@@ -262,7 +264,7 @@ extension ClusterNode {
         }
     }
 
-    /// Returns the replica that a message is for, and creates it if another node has added this node to the group.
+    /// Returns the local replica of the given group, creating it if another node has added this node to the group.
     func host(ofGroup name: String) -> ReplicaHost? {
         if let host = self.hosts[name] { return host }
         guard let group = self.directory.groups[name], !group.founders.contains(self.id) else { return nil }
@@ -270,8 +272,8 @@ extension ClusterNode {
         return self.hosts[name]
     }
 
-    /// The time in milliseconds without a leader after which a replica may have been removed from its group without
-    /// being notified.
+    /// The time in milliseconds without a leader after which a replica is suspected of having been silently removed
+    /// from its group.
     private static let leaderlessMilliseconds: Int64 = 1_000
 
     /// Returns a node that may know the leader of a group, or nil if the local replica has recently heard from a
@@ -283,8 +285,9 @@ extension ClusterNode {
         return candidates.isEmpty ? nil : candidates[self.random.next(in: 0..<candidates.count)]
     }
 
-    /// Returns the reply of this node's replica to a query, which may be stale, or nil if the node has no usable
-    /// replica.
+    /// Evaluates a query on this node's replica, which may be stale.
+    ///
+    /// Returns nil if the node has no usable replica.
     package func localReply(to query: [UInt8], in group: String) -> [UInt8]? {
         guard let host = self.hosts[group] else { return nil }
         // A replica that was removed from its group would return its last state forever. If the cluster has no leader
@@ -300,7 +303,7 @@ extension ClusterNode {
         return self.hosts[Self.metadataGroup]?.replica?.membership.voters ?? []
     }
 
-    /// Returns whether a group exists, asking the leader if the local directory does not list it.
+    /// Returns whether the given group exists, querying the leader if the local directory does not list it.
     package func hasGroup(_ name: String) async throws(ClusterError) -> Bool {
         if self.directory.groups[name] != nil { return true }
         return try await !self.call(.query(Array(name.utf8)), group: Self.metadataGroup).isEmpty
@@ -343,7 +346,7 @@ extension ClusterNode {
         }
     }
 
-    /// Returns the voters of the cluster, waiting until a starting node has loaded them.
+    /// Returns the cluster's voters, waiting for them to be loaded if this node is still starting.
     ///
     /// Returns an empty array after a timeout.
     private func knownVoters() async -> [ReplicaID] {
@@ -413,7 +416,7 @@ extension ClusterNode {
         self.perform(metadata.step(.propose([proposal])), of: metadata)
     }
 
-    /// Proposes this node's current addresses and labels if the directory's copy is out of date.
+    /// Proposes this node's current addresses and labels if its directory entry is out of date.
     private func introduceIfNeeded() {
         let own = self.directory.nodes[self.id.node].flatMap { $0.id == self.id ? $0 : nil }
         if let own, own.address != self.address.description || own.httpAddress != self.httpAddress {

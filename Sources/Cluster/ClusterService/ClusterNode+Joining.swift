@@ -10,7 +10,7 @@ import Platform
 import RaftCore
 import SecureChannels
 
-/// Joining or founding a cluster.
+/// Joining or bootstrapping a cluster.
 extension ClusterNode {
     static let protocolVersion: UInt32 = 2
     private static let joinPauseMilliseconds: Int64 = 500
@@ -52,7 +52,7 @@ extension ClusterNode {
 
     /// Checks that the metadata still exists.
     ///
-    /// Without it, the first node would found a second cluster, and any other node would forget its votes.
+    /// Without it, the first node would bootstrap a second cluster, and any other node would forget its votes.
     private func checkMetadataIsThere() throws(ClusterError) {
         let directory = self.configuration.directory
         let names: [String]
@@ -65,7 +65,7 @@ extension ClusterNode {
         )
     }
 
-    /// Logs that a new cluster is being created, because a mistyped data directory looks like a new one.
+    /// Logs that a new cluster is being bootstrapped, so that the user notices if the data directory was mistyped.
     private func logFounding() {
         let directory = self.configuration.directory
         let own = [IdentityFile.name, Self.groupsFolder, "credentials", "lock"]
@@ -82,8 +82,8 @@ extension ClusterNode {
 
     /// The initial state of this node's metadata replica.
     ///
-    /// The first node founds the group, and all other nodes start empty and receive the log. The first node is in the
-    /// directory before any other can ask to join.
+    /// The first node bootstraps the group, and all other nodes start empty and receive the log. The first node is in
+    /// the directory before any other node can ask to join.
     private var foundingState: RecoveredState {
         guard ReplicaID(self.identity.id) == Self.firstNode,
             let birth = IdempotencyKey(bytes: Array(self.identity.birth))
@@ -252,8 +252,8 @@ private final class JoiningConnection: ChannelInboundHandler {
         context.fireChannelActive()
     }
 
-    /// Sends the request once the peer has proved that it belongs to the token's cluster, so that no other peer sees
-    /// the secret.
+    /// Sends the join request once the peer has proved that it belongs to the token's cluster, so that the secret is
+    /// not revealed to any other peer.
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if event is AuthenticatedPeer { self.ask(context) }
         context.fireUserInboundEventTriggered(event)

@@ -20,9 +20,9 @@ struct NodeRequestTable {
     /// Further requests are rejected.
     static let limit = 1_024
 
-    /// Creates a table.
+    /// Creates an empty table whose request numbers are derived from `start`.
     ///
-    /// `start` must be random, as in ``CallTable``.
+    /// `start` must be random, so that a reply from before a restart does not match a new request.
     init(start: UInt64) { self.lastNumber = start >> 2 }
 
     mutating func add(_ request: NodeRequest) -> UInt64 {
@@ -84,7 +84,7 @@ extension ClusterNode {
         return try result.get()
     }
 
-    /// Callback variant of ``ask(_:of:_:milliseconds:)``.
+    /// Sends a request like ``ask(_:of:_:milliseconds:)``, but passes the result to a completion handler.
     ///
     /// `give` is called once, on the node's event loop.
     package func ask(

@@ -7,7 +7,7 @@ import RaftCore
 
 /// Notifications to this node's services, and messages between services on different nodes.
 extension ClusterNode {
-    /// Attaches a service that observes the groups of a kind and receives its messages.
+    /// Attaches a service that observes the groups and receives the messages of the given ``ServiceKind``.
     package func attach(_ service: any NodeService, as kind: ServiceKind) {
         self.attach(service, observing: kind, receiving: kind)
     }
@@ -39,7 +39,7 @@ extension ClusterNode {
         self.loop.execute { self.assumeIsolated { action($0) } }
     }
 
-    /// Like ``post(_:)``, but runs `action` immediately if the caller is on the event loop.
+    /// Runs an action on this node's event loop, immediately if the caller is already on it.
     package nonisolated func runOrPost(_ action: @escaping @Sendable (isolated ClusterNode) -> Void) {
         if self.loop.inEventLoop { self.assumeIsolated(action) } else { self.post(action) }
     }
@@ -69,10 +69,10 @@ extension ClusterNode {
         )
     }
 
-    /// The time in milliseconds without a leader after which a node stops working for a group.
+    /// The time in milliseconds without a leader after which a node suspends its work for a group.
     ///
-    /// Elections take less time. A voter that cannot reach a majority stops earlier, before the other nodes take over
-    /// its work.
+    /// This is longer than an election takes. A voter that cannot reach a majority stops earlier, before the other
+    /// nodes take over its work.
     private static let cutOffMilliseconds: Int64 = 3_000
 
     /// Checks which groups have lost or regained their leader, and notifies their services.
@@ -119,9 +119,9 @@ extension ClusterNode {
         self.flushLinks()
     }
 
-    /// Wraps a service message.
+    /// Wraps a service message in a cluster message payload.
     ///
-    /// Job messages use their own fields, because versions that predate services expect them there.
+    /// Job messages use dedicated protobuf fields, because versions that predate services expect them there.
     private static func payload(
         _ message: [UInt8],
         of service: String
@@ -138,7 +138,7 @@ extension ClusterNode {
         self.deliver(Array(message.body), from: node, to: message.service)
     }
 
-    /// Delivers a job message that arrived in its own field.
+    /// Delivers a job message that arrived in a dedicated protobuf field instead of as a generic service message.
     func takeJobMessage(_ payload: Weir_Cluster_ClusterMessage.OneOf_Payload, from node: ReplicaID) {
         var message = Weir_Cluster_ClusterMessage()
         message.payload = payload

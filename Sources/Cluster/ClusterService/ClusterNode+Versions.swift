@@ -4,10 +4,11 @@ import CoreTypes
 
 /// Tracking of the formats that nodes of different versions can read, which allows rolling upgrades.
 extension ClusterNode {
-    /// Returns the newest command format of a service that all members can read, or 0 if any member lacks the service.
+    /// Returns the newest command format of the given service that all members can read, or 0 if any member does not
+    /// support the service.
     ///
     /// Never propose a newer format, because replicas that cannot read it would stop. The version only increases,
-    /// unless a node is downgraded. A node that does not know the members, because it is new or has no replica of the
+    /// unless a node is downgraded. A node that has no member list, because it is new or has no replica of the
     /// directory, returns the version of the oldest release.
     package func version(of kind: ServiceKind) -> Int { self.commonVersions[kind.name] }
 
@@ -16,8 +17,9 @@ extension ClusterNode {
         self.configuration.labels.saying(ServiceVersions(of: self.kinds.values)) ?? self.configuration.labels
     }
 
-    /// Logs a warning if there is no space for the versions label, in which case other nodes must treat this node as an
-    /// older version.
+    /// Logs a warning if the label limit leaves no room for the versions label.
+    ///
+    /// Other nodes must then assume that this node runs an older version.
     func warnIfLabelsAreFull() {
         guard self.configuration.labels.saying(ServiceVersions(of: self.kinds.values)) == nil else { return }
         self.log(
@@ -50,7 +52,7 @@ extension ClusterNode {
 
     /// Asks the voters to admit a joining node, and returns its identity.
     ///
-    /// Throws if the node could not read the cluster's data, or if the cluster is full.
+    /// Throws if the node's version is too old to read the cluster's data, or if the cluster is full.
     func takeIn(
         _ request: Weir_Cluster_JoinRequest,
         as birth: IdempotencyKey

@@ -10,7 +10,7 @@ import Platform
 import RaftCore
 import SecureChannels
 
-/// One node of a cluster, with its replicas, its connections to other nodes and its knowledge of them.
+/// One node of a cluster, with its replicas, its connections and its view of the other nodes.
 ///
 /// The node performs the effects that ``RaftReplica``, ``GossipMember`` and ``ViewKeeper`` return. The metadata group
 /// holds the ``ClusterDirectory``. Every node is a member of that group, and a few nodes are voters.
@@ -49,24 +49,24 @@ package actor ClusterNode {
     var bulkLinks: [ReplicaID: PeerLink] = [:]
     var addresses: [ReplicaID: NodeAddress] = [:]
 
-    /// The addresses that the directory listed at its last change.
+    /// The node addresses as of the last change to the cluster directory.
     var listedAddresses: [ReplicaID: String] = [:]
     var gossip: GossipMember
 
     /// The signer and verifier of gossip, or nil if this node has no credentials.
     var authenticator: GossipAuthenticator?
 
-    /// The nodes from which bytes have arrived since the last tick of gossip.
+    /// The nodes from which data has been received since the last gossip tick.
     var recentSenders: Set<ReplicaID> = []
 
-    /// Whether the service that received the last message of the current read expects another one immediately.
+    /// Whether the service that received the most recent message expects another message immediately.
     var expectsNextMessage = false
 
     /// Whether this node is a voter that cannot reach a majority of the voters.
     var isInMinority = false
     var statusChangeCounts: [MemberRecord.Status: Int] = [:]
 
-    /// The nodes that have been passed to gossip.
+    /// The nodes that have been registered with the gossip protocol.
     var introduced: Set<ReplicaID> = []
     var unreachable: Set<ReplicaID> = []
     var keeper: ViewKeeper
@@ -79,14 +79,18 @@ package actor ClusterNode {
     let kinds: [String: ServiceKind]
     var services: [any NodeService] = []
 
-    /// The service that observes the groups of a kind, and the one that receives its messages, by the kind's name.
+    /// The services that observe groups, by service kind name.
+    ///
+    /// `receivers` similarly holds the services that receive messages.
     var groupObservers: [String: any NodeService] = [:]
     var receivers: [String: any NodeService] = [:]
 
     /// The members of the cluster, as last reported to the services.
     package internal(set) var members: [ClusterMember] = []
 
-    /// The nodes that have announced their address since this node started, which is more recent than the directory's.
+    /// The nodes that have announced their address since this node started.
+    ///
+    /// Such an address is more recent than the one in the directory.
     var greeters: Set<ReplicaID> = []
 
     /// The versions that all members can read, according to the directory.
@@ -107,8 +111,9 @@ package actor ClusterNode {
     private var tickCount = 0
     var isStopped = false
 
-    /// The last failure of the metadata replica, or a permanent failure of any replica, and the time at which it
-    /// expires.
+    /// The failure to report in the node's status, and the time at which the report expires.
+    ///
+    /// It is either the last failure of the metadata replica or a permanent failure of any replica.
     var failure: (reason: String, end: Int64)?
 
     /// The action to run once when this node has been asked to leave and is no longer needed.
@@ -117,10 +122,10 @@ package actor ClusterNode {
     /// Whether a member of a cluster has replied to this node's join request.
     var hasFoundMember = false
 
-    /// The last time at which this node was still a voter after it was asked to leave.
+    /// The last time this node was still a voter after being asked to leave.
     var decidedAt = Int64.min / 2
 
-    /// The voters as last logged.
+    /// The list of voters that was most recently written to the operator's log.
     var loggedVoters: [ReplicaID] = []
 
     /// The name of the group that holds the ``ClusterDirectory``.
@@ -132,7 +137,7 @@ package actor ClusterNode {
     private static let ticksPerGossip = 5
     private static let ticksPerViewCheck = 20
 
-    /// The interval between checks for certificate renewal, which is ten minutes.
+    /// The number of ticks between certificate renewal checks (ten minutes).
     private static let ticksPerRenewal = 60_000
 
     package nonisolated var unownedExecutor: UnownedSerialExecutor {
@@ -167,7 +172,7 @@ package actor ClusterNode {
 
     // MARK: Lifecycle
 
-    /// Starts the node with its stored identity, as a new member of a cluster, or as the founder of a new cluster.
+    /// Starts the node, which restores its stored identity, joins a cluster or bootstraps a new one.
     ///
     /// - Parameter httpAddress: The address for clients, which is announced to the other nodes.
     /// - Throws: An error if the node cannot restore its identity or is not admitted. The caller must then stop it.
@@ -206,7 +211,8 @@ package actor ClusterNode {
         }
     }
 
-    /// Makes the data directory private, because it contains keys and programs with passwords.
+    /// Restricts the data directory to the current user, because it contains keys and programs that may include
+    /// passwords.
     private func claimDirectory() throws(EnvironmentError) {
         let directory = self.configuration.directory
         switch try PrivateDisk.claim(directory) {
@@ -229,7 +235,7 @@ package actor ClusterNode {
         for address in self.configuration.moreAddresses { _ = try await self.listen(on: address) }
     }
 
-    /// If the configured port is 0, listens on the port that this node used last, because other nodes expect it there.
+    /// Listens on this node's previous port if the configured port is 0, because other nodes still use that port.
     ///
     /// Returns the port, or nil if there is no previous port or it is in use.
     private func listenAgain(on address: NodeAddress) async throws(ClusterError) -> Int? {
@@ -319,7 +325,7 @@ package actor ClusterNode {
 
     // MARK: Identity
 
-    /// Stores the currently known node addresses for the next start.
+    /// Saves the current node addresses in the identity file for the next start.
     func noteIdentity() {
         var addresses = self.addresses
         addresses[self.id] = self.address

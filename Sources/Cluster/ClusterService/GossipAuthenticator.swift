@@ -8,7 +8,7 @@ import GossipCore
 /// A record is authentic if its origin signed it, or if its origin is the sender, which TLS has authenticated. The
 /// second rule supports nodes of older versions, so no mode is needed in which unsigned relayed records are accepted.
 struct GossipAuthenticator {
-    /// A received message without the parts that could not be attributed to their origin.
+    /// The result of verification, which is the received message with its unauthenticated parts removed.
     struct Verdict {
         var message: GossipMessage
 
@@ -20,10 +20,12 @@ struct GossipAuthenticator {
     private let signer: MessageSigner
     private var verifier: MessageVerifier
 
-    /// The latest record about each member that was signed or verified here, because gossip repeats records.
+    /// A cache of the most recently signed or verified record for each member.
+    ///
+    /// It avoids repeated work, because the same record is gossiped many times.
     private var known: [NodeID: MemberRecord] = [:]
 
-    /// The maximum number of records that are cached, and that are read from one message.
+    /// The maximum number of records in the cache, and the maximum number read from one message.
     private static let recordLimit = GossipConfiguration().membersLimit
 
     private(set) var validCount = 0
@@ -107,7 +109,7 @@ struct GossipAuthenticator {
 }
 
 extension MemberRecord {
-    /// The content to sign, or nil for an accusation without an accuser.
+    /// The content to sign, or nil if the record suspects a node but does not name the accuser.
     fileprivate var content: SignedContent? {
         let values = [UInt64(self.status.rawValue), self.refutation]
         return self.origin.map { SignedContent(.memberRecord, origin: $0, subject: self.id, values: values) }

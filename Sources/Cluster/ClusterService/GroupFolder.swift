@@ -16,8 +16,7 @@ struct GroupFolder: Hashable {
         self.service = service
     }
 
-    /// Parses a folder name, or returns nil if it does not belong to a group, such as a folder that was still being
-    /// created.
+    /// Parses a folder name, or returns nil if it is not a group's folder, for example if its creation was interrupted.
     init?(name: String) {
         guard !name.hasSuffix(".new") else { return nil }
         let parts = name.split(separator: Self.separator, maxSplits: 1, omittingEmptySubsequences: false).map(

@@ -73,7 +73,9 @@ struct IdentityFile: Sendable {
     }
 }
 
-/// The JSON mapping of proto3 for `NodeIdentity`, in which a missing field has its default value.
+/// A node's identity in the proto3 JSON mapping of `NodeIdentity`.
+///
+/// A missing field has its default value.
 private struct StoredIdentity: Codable {
     struct ID: Codable {
         let node: UInt32
@@ -117,7 +119,8 @@ private struct StoredIdentity: Codable {
 
     /// Decodes the identity.
     ///
-    /// An unknown field is an error, because ignoring a damaged field name would make the node forget its identity.
+    /// An unknown field is an error, because silently skipping a corrupted field name would make the node lose its
+    /// identity.
     init(from decoder: any Decoder) throws {
         let fields = try decoder.container(keyedBy: CodingKeys.self)
         guard try decoder.container(keyedBy: Key.self).allKeys.count == fields.allKeys.count else {

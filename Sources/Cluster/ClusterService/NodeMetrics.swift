@@ -9,9 +9,9 @@ package struct NodeMetrics: Sendable {
 
     package var text: String { self.lines.joined(separator: "\n") + "\n" }
 
-    /// Adds a metric with one sample per label set, written as `name="value"`.
+    /// Adds a metric with one sample per label set.
     ///
-    /// Adds nothing if there are no samples.
+    /// Labels have the form `name="value"`. Nothing is added if there are no samples.
     package mutating func add<Value: CustomStringConvertible>(
         _ name: String,
         _ help: String,

@@ -6,11 +6,12 @@ package import CoreTypes
 /// The node manages the replicas of the service's groups and the connections to other nodes, and notifies the service
 /// through this protocol. Every function except ``stop()`` is called on the node's event loop and must not block.
 package protocol NodeService: AnyObject, Sendable {
-    /// Called when the local state of one of the service's groups, its leader or the set of its voters that are up has
-    /// changed.
+    /// Called when the local state, the leader or the set of live voters changes in one of the service's groups.
     func changed(_ group: GroupView)
 
-    /// Called when this node has seen no leader of a group for long enough that other nodes may take over its work.
+    /// Called when a group has had no leader, as seen from this node, for so long that other nodes may take over this
+    /// node's work.
+    ///
     /// ``changed(_:)-(GroupView)`` is called when the group has a leader again.
     func lostLeader(of group: String)
 
@@ -19,12 +20,12 @@ package protocol NodeService: AnyObject, Sendable {
     /// If `wereSent` is false, the queued messages were definitely not sent.
     func lostConnection(to node: ReplicaID, wereSent: Bool)
 
-    /// Called when the members of the cluster have changed.
+    /// Called when the cluster's membership has changed.
     ///
-    /// They are in ascending order.
+    /// The members are sorted by ID.
     func changed(_ members: [ClusterMember])
 
-    /// Called with a message from this service on any node, including this one.
+    /// Called when a message arrives from an instance of this service on any node, including this one.
     ///
     /// See ``ClusterNode/notify(_:to:of:)``.
     func received(_ message: [UInt8], from node: ReplicaID)
@@ -33,12 +34,12 @@ package protocol NodeService: AnyObject, Sendable {
     /// worthwhile.
     var expectsNextMessage: Bool { get }
 
-    /// Called with a request from this service on any node, including this one.
+    /// Called when a request arrives from an instance of this service on any node, including this one.
     ///
     /// The reply closure may be called later, on any thread.
     func asked(_ request: [UInt8], by node: ReplicaID, reply: @escaping @Sendable ([UInt8]) -> Void)
 
-    /// Called on every tick of the node, a few milliseconds apart.
+    /// Called on every tick of the node's timer, which fires every few milliseconds.
     func ticked(_ node: isolated ClusterNode)
 
     /// Returns whether this node, as the leader of one of the service's groups, may serve a request now.
@@ -46,10 +47,12 @@ package protocol NodeService: AnyObject, Sendable {
     /// Otherwise the request waits.
     func admits(_ request: GroupRequest, at now: Int64) -> Bool
 
-    /// Adds the service's metrics.
+    /// Adds the service's metrics to `metrics`.
     func count(into metrics: inout NodeMetrics)
 
-    /// Ends the service's work before the node shuts down. It may block, so it is not called on the event loop.
+    /// Stops the service before the node shuts down.
+    ///
+    /// This may block, so it is not called on the event loop.
     func stop()
 }
 
@@ -71,9 +74,9 @@ extension NodeService {
 package struct GroupView: Sendable {
     package let name: String
 
-    /// The state machine, of the type that the service's ``ServiceKind`` names.
+    /// The group's state machine, whose type is specified by the service's ``ServiceKind``.
     ///
-    /// Retaining it forces the replica to copy whatever it changes.
+    /// Retaining this value triggers copy-on-write when the replica next changes its state.
     package let state: any StateMachine
 
     /// The node that hosts the replica.
@@ -82,10 +85,10 @@ package struct GroupView: Sendable {
     /// Whether this node leads the group.
     package let isLeader: Bool
 
-    /// The nodes that have a vote in the group and are up.
+    /// The group's voters that are currently up.
     package let voters: [ReplicaID]
 
-    /// The nodes that have a vote in the group, including those that are down.
+    /// All of the group's voters, including those that are down.
     package let allVoters: [ReplicaID]
 
     /// The incarnation of this node, which changes each time the cluster declares the node down.

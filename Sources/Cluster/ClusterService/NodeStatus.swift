@@ -16,7 +16,7 @@ package struct NodeStatus: Codable, Hashable, Sendable {
         /// Whether the queried node can reach this node, or nil if the queried node runs an older version.
         package var reachable: Bool?
 
-        /// The released name of ``reachable``, which all versions send.
+        /// The original name of ``reachable``, which all versions still send for compatibility.
         package var answers: Bool
         package var votes: Bool
         package var leads: Bool
@@ -31,7 +31,7 @@ package struct NodeStatus: Codable, Hashable, Sendable {
     package struct Group: Codable, Hashable, Sendable {
         package var name: String
 
-        /// The leader of the group, or nil if the queried node does not know one.
+        /// The leader of the group, or nil if it is unknown to the queried node.
         package var leader: UInt32?
         package var term: UInt64
         package var voters: [UInt32]
@@ -48,7 +48,7 @@ package struct NodeStatus: Codable, Hashable, Sendable {
     package var node: UInt32
     package var nodes: [Node]
 
-    /// The groups of which the queried node has a replica.
+    /// The groups that have a replica on the queried node.
     package var groups: [Group]
 
     /// The problem that keeps the queried node from participating in the cluster, or nil if there is none.

@@ -95,9 +95,9 @@ extension RaftMessage {
 
     // MARK: Decoding
 
-    /// The highest term that is accepted, which no real cluster reaches.
+    /// The highest Raft term that is accepted in a message.
     ///
-    /// A term near the maximum integer would prevent further elections.
+    /// No real cluster reaches it, and a term near the maximum integer would prevent further elections.
     private static let termLimit: UInt64 = 1 << 60
 
     /// Decodes a message, or returns nil if a number is out of range or the body is missing.
@@ -154,8 +154,8 @@ extension RaftMessage {
         }
     }
 
-    /// Decodes an append request, and checks that its entries are consecutive from `previous`, which the Raft core
-    /// relies on.
+    /// Decodes an append request, or returns nil unless its entries follow `previous` without gaps, as the Raft core
+    /// requires.
     private static func decoded(_ request: Weir_Cluster_RaftMessage.Append) -> Body? {
         let previous = LogPosition(request.previous)
         var entries: [LogEntry] = []
@@ -199,8 +199,9 @@ extension RaftMessage {
 // MARK: Parts of messages
 
 extension LogIndex {
-    /// Creates an index from a received number, clamped to a value that no log reaches so that arithmetic cannot
-    /// overflow.
+    /// Creates an index from a number received from a peer.
+    ///
+    /// The number is clamped to a limit that no real log reaches, so that arithmetic cannot overflow.
     init(received rawValue: UInt64) {
         self.init(rawValue: min(rawValue, 1 << 60))
     }

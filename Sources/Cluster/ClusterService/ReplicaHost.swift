@@ -5,8 +5,10 @@ import Platform
 import RaftCore
 import RaftStorage
 
-/// The driver of one replica, which steps the Raft core, performs its storage and state machine effects, and returns
-/// the other effects to the node.
+/// The driver of one Raft replica.
+///
+/// It passes inputs to the Raft core, performs the resulting storage and state machine effects, and returns the other
+/// effects to the node.
 ///
 /// Isolation: the event loop of its node, which never blocks because storage has its own thread.
 final class ReplicaHost {
@@ -45,23 +47,27 @@ final class ReplicaHost {
 
     /// The additional time in milliseconds to wait for a silent leader while its connection is open.
     ///
-    /// On an overloaded machine, either node's event loop may be delayed by more than 100 ms. A process that has ended
-    /// is detected by its closed connections.
+    /// On an overloaded machine, either node's event loop may be delayed by more than 100 ms. A leader that has exited
+    /// is detected sooner, because its connections close.
     private static let silenceGrace: Int64 = 450
 
     /// The durations of the batched log writes.
     private(set) var writeTimes = DurationHistogram()
 
-    /// The last time at which the replica knew a leader.
+    /// The last time the replica had a known leader.
     private(set) var ledAt: Int64
 
     /// Whether the group's service has been notified that the group has no leader.
     var isCutOff = false
 
-    /// The replies for proposers by log index, which are kept only while a batch is being applied.
+    /// The results of applied commands, by log index.
+    ///
+    /// They are retained only while a batch is being applied.
     private var results: [LogIndex: [UInt8]] = [:]
 
-    /// Starts the thread that opens the storage; `report` may be called from any thread.
+    /// Creates the host and starts the thread that opens the replica's storage.
+    ///
+    /// `report` may be called from any thread.
     init(
         group: String,
         service: String?,
@@ -100,7 +106,7 @@ final class ReplicaHost {
         self.thread = nil
     }
 
-    /// Applies the election timeout and heartbeat interval that the group's creator chose.
+    /// Applies the group's configured election timeout and heartbeat interval.
     func use(_ times: GroupTimes) {
         var configuration = self.configuration
         configuration.electionTimeout = Int64(times.electionTimeout)

@@ -11,7 +11,7 @@ import WireFormat
 /// results.
 ///
 /// All pending log writes become durable together. Snapshots are written part by part between log writes, so that they
-/// delay none.
+/// do not delay the log.
 final class ReplicaStorage: Sendable {
     enum Request: Sendable {
         case write(LogWrite)
@@ -48,9 +48,10 @@ final class ReplicaStorage: Sendable {
         self.wakeup.signal()
     }
 
-    /// Opens the storage and serves requests until it is stopped or fails, which it reports as the last event.
+    /// Opens the storage and serves requests until it is stopped or fails.
     ///
-    /// If the storage does not exist yet, it is initialised with `founding`.
+    /// The last event reports which of the two happened. If the storage does not exist yet, it is initialised with
+    /// `founding`.
     func run(
         disk: any Disk,
         directory: String,
@@ -67,7 +68,7 @@ final class ReplicaStorage: Sendable {
         }
     }
 
-    /// Serves the pending requests, or waits for some.
+    /// Serves the pending requests, or waits if there are none.
     ///
     /// Returns false after a stop request.
     private func serve(_ worker: inout StorageWorker) throws(RaftStorageError) -> Bool {
@@ -84,18 +85,18 @@ final class ReplicaStorage: Sendable {
         return try worker.perform(requests)
     }
 
-    /// The idle time in milliseconds after which the end of the log is recorded.
+    /// The idle time in milliseconds after which the log's end position is saved.
     private static let idleMilliseconds: Int64 = 1_000
 }
 
-/// The state of the thread of a ``ReplicaStorage``.
+/// The state owned by the storage thread of a ``ReplicaStorage``.
 private struct StorageWorker {
     private let store: RaftLogStore
     private let clock = SystemMonotonicClock()
     private let machineType: any StateMachine.Type
     private let report: @Sendable (ReplicaStorage.Event) -> Void
 
-    /// A snapshot of this replica's own state that is being written.
+    /// The local snapshot that is currently being written.
     private var saving: (writer: SnapshotFile.Writer, metadata: SnapshotMetadata, machine: any StateMachine, part: Int)?
 
     /// The snapshot that is being received from the leader, and the last log index that it covers.
@@ -142,7 +143,7 @@ private struct StorageWorker {
         _ directory: String
     ) throws(RaftStorageError) {
         let (parent, name) = Self.split(directory)
-        // No group name contains a tilde, so the draft cannot be the folder of another group.
+        // No group name contains a tilde, so the temporary directory cannot be the folder of another group.
         let draft = "\(directory)~.new"
         do {
             try disk.createDirectory(parent)
@@ -226,9 +227,9 @@ private struct StorageWorker {
         self.report(.stored(through: last.id, took: self.clock.now - begin))
     }
 
-    /// Records the end of the log.
+    /// Saves the log's end position.
     ///
-    /// This is called when the replica has been idle for a while.
+    /// This is called when the replica is idle.
     func noteEnd() throws(RaftStorageError) {
         do { try self.store.noteEnd() } catch { throw .disk(error) }
     }
@@ -246,7 +247,9 @@ private struct StorageWorker {
         self.saving = (writer, metadata, machine, 0)
     }
 
-    /// Writes the next part of the snapshot in progress, and returns whether there was one.
+    /// Writes the next part of the snapshot in progress.
+    ///
+    /// Returns false if no snapshot is in progress.
     mutating func continueSnapshot() throws(RaftStorageError) -> Bool {
         guard var saving = self.saving else { return false }
         do {

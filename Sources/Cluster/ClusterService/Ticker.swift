@@ -2,8 +2,9 @@ import Environment
 import NIOCore
 import Platform
 
-/// A periodic timer for a node that measures how late each tick is, because heartbeats and replies are delayed by the
-/// same amount.
+/// A node's periodic timer, which also measures how late each tick fires.
+///
+/// Heartbeats and replies are delayed by the same amount.
 ///
 /// Isolation: the event loop of its node.
 final class Ticker {
@@ -21,7 +22,7 @@ final class Ticker {
     private var oldest = 0
     private var workedBefore = Duration.zero
 
-    /// The number of ticks that ``worst`` considers, which covers about one second.
+    /// The number of recent ticks that ``worst`` considers, equivalent to about one second.
     private static let newestCount = 100
 
     /// Starts calling `tick` on the event loop.

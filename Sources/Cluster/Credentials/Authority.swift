@@ -1,18 +1,19 @@
 package import CoreTypes
 
-/// The certificate of a cluster's certificate authority, which is all that is needed to recognise the cluster's nodes.
+/// The certificate of a cluster's certificate authority, which is sufficient to authenticate the cluster's nodes.
 package struct AuthorityCertificate: Hashable, Sendable {
     /// The DER-encoded X.509 certificate.
     package let bytes: [UInt8]
     package let cluster: ClusterID
 
-    /// The fingerprint of the certificate, which join tokens carry.
+    /// The fingerprint of the certificate, which is included in join tokens.
     package let fingerprint: Digest
     let key: PublicKey
 
-    /// Parses a certificate, which must be a self-signed authority certificate.
+    /// Parses a self-signed authority certificate.
     ///
-    /// Only its ``fingerprint`` or its source shows whether it is the right authority.
+    /// This does not check that it is the expected authority. The caller must compare its ``fingerprint`` or trust its
+    /// source.
     package init(bytes: [UInt8]) throws(CertificateError) {
         guard let content = CertificateContent(reading: bytes) else { throw .unreadable }
         let prefix = "weir://"
@@ -25,7 +26,7 @@ package struct AuthorityCertificate: Hashable, Sendable {
         self.key = content.key
     }
 
-    /// Parses and verifies a certificate that a peer presents as a node of this cluster.
+    /// Parses a peer's certificate and verifies that it is valid for a node of this cluster.
     ///
     /// `time` is in milliseconds since 1970.
     package func verify(_ bytes: [UInt8], at time: Int64) throws(CertificateError) -> NodeCertificate {
@@ -64,29 +65,29 @@ package struct NodeCertificate: Hashable, Sendable {
 
     /// Returns whether half of the validity period has passed.
     ///
-    /// Renewing then allows a cluster to be offline for the other half.
+    /// Renewing at that point lets a cluster stay offline for half the period without its certificates expiring.
     package func isRenewalDue(at time: Int64) -> Bool {
         time >= self.validity.lowerBound + (self.validity.upperBound - self.validity.lowerBound) / 2
     }
 }
 
-/// A cluster's certificate authority, with the private key that decides which nodes belong to the cluster.
+/// A cluster's certificate authority, including the private key that signs node certificates.
 package struct Authority: Sendable {
     package let certificate: AuthorityCertificate
     package let key: PrivateKey
 
-    /// The validity of an authority in days.
+    /// The validity period of an authority's certificate in days.
     ///
     /// It must outlast the cluster, because an authority cannot be replaced yet.
     private static let authorityDays: Int64 = 36_500
 
-    /// The validity of a node certificate in days.
+    /// The validity period of a node certificate in days.
     ///
     /// It is long enough for a cluster that is offline for months, and short enough that a lost disk does not remain a
     /// risk forever.
     private static let nodeDays: Int64 = 365
 
-    /// The number of days by which a node's clock may lag the authority's and still accept a new certificate.
+    /// The number of days by which new certificates are backdated, so that nodes with slow clocks accept them.
     private static let clockDifferenceDays: Int64 = 1
 
     /// Creates an authority, or returns nil if the key does not match the certificate.

@@ -2,9 +2,9 @@ internal import CCrypto
 
 /// The unverified contents of a certificate.
 struct CertificateContent: Hashable, Sendable {
-    /// The maximum size of a certificate that is parsed.
+    /// The maximum size of a certificate that can be parsed.
     ///
-    /// Weir's certificates have about 400 bytes.
+    /// Weir's certificates are about 400 bytes long.
     static let byteLimit = 2_048
 
     let key: PublicKey
@@ -50,7 +50,7 @@ struct CertificateContent: Hashable, Sendable {
         return plan
     }
 
-    /// Whether the owner of `key` signed the certificate.
+    /// Returns whether the certificate was signed by the owner of `key`.
     static func isIssued(_ bytes: [UInt8], by key: PublicKey) -> Bool {
         guard bytes.count <= Self.byteLimit else { return false }
         return unsafe weir_is_issued_by(bytes, bytes.count, key.bytes) == 1

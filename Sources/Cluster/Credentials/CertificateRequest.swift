@@ -16,7 +16,7 @@ package struct CertificateRequest: Hashable, Sendable {
     private static let version: UInt8 = 1
     private static let headerBytes = 1 + PublicKey.byteCount + PublicKey.signatureByteCount
 
-    /// Creates a request from the owner of `key` to the authority with the given fingerprint.
+    /// Creates a request, signed with `key`, for the authority with the given fingerprint.
     package init(name: NodeName, key: PrivateKey, authority: Digest) {
         self.key = key.publicKey
         self.name = name

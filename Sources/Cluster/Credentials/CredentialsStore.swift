@@ -30,8 +30,8 @@ package struct CredentialsStore: Sendable {
 
     /// Returns this node's credentials, or nil if it has none yet.
     ///
-    /// A node that has the authority's key renews its own certificate here if that is due, even after it has expired.
-    /// Times are in milliseconds since 1970.
+    /// If the node has the authority's key and its certificate is due for renewal or has expired, this also renews the
+    /// certificate. Times are in milliseconds since 1970.
     package func load(at time: Int64) throws(CredentialsError) -> NodeCredentials? {
         guard let bytes = try self.read("node.der") else { return nil }
         guard let authority = try self.authorityCertificate(), let key = try self.key("node-key.der") else {
@@ -118,7 +118,7 @@ package struct CredentialsStore: Sendable {
         }
     }
 
-    /// Replaces the node's certificate with its renewal from the authority.
+    /// Replaces the node's certificate with the given renewed certificate.
     package func renew(_ certificate: [UInt8], at time: Int64) throws(CredentialsError) -> NodeCredentials {
         try self.locked { () throws(CredentialsError) in
             guard let authority = try self.authorityCertificate(), let key = try self.key("node-key.der") else {
@@ -237,7 +237,7 @@ package enum CredentialsError: Error, Hashable, Sendable, CustomStringConvertibl
     case disk(EnvironmentError)
     case certificate(CertificateError)
     case token(JoinRefusal)
-    /// A file has contents that Weir did not write.
+    /// A credentials file is corrupt.
     case damaged(String)
     case incomplete(directory: String)
     case alreadyMember(directory: String)

@@ -1,8 +1,9 @@
-/// A single-use token that admits one machine to a cluster, which users copy as a single word.
+/// A single-use token that admits one machine to a cluster.
 ///
-/// It is `weir1` followed by 84 base-32 characters. These encode the fingerprint of the authority's certificate (32
-/// bytes), the secret (16 bytes) and a checksum (the first 4 bytes of a digest of both). The joining node uses the
-/// fingerprint to authenticate the cluster before it sends the secret. The checksum detects copying errors.
+/// Its text form is a single word: `weir1` followed by 84 base-32 characters. These encode the fingerprint of the
+/// authority's certificate (32 bytes), the secret (16 bytes) and a checksum (the first 4 bytes of a digest of both).
+/// The joining node uses the fingerprint to authenticate the cluster before it sends the secret. The checksum detects
+/// copying errors.
 ///
 /// Source: docs/decisions/0021-a-cluster-has-one-certificate-authority-and-uses-ed25519-keys.md
 package struct JoinToken: Hashable, Sendable, CustomStringConvertible, CustomReflectable {

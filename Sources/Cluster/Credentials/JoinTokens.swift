@@ -1,8 +1,8 @@
 package import CoreTypes
 
-/// The join tokens of a cluster that can still be redeemed, each stored only as the digest of its secret.
+/// A cluster's redeemable join tokens, each stored only as the digest of its secret.
 ///
-/// The type reads no clock, so it can be stored in a file or in a replicated log.
+/// This type never reads a clock, so it can be stored in a file or in a replicated log.
 package struct JoinTokens: Hashable, Sendable {
     /// The maximum number of unexpired tokens.
     package static let countLimit = 1_000
@@ -85,7 +85,7 @@ package enum JoinRefusal: Error, Hashable, Sendable, CustomStringConvertible {
 // MARK: - Text
 
 extension JoinTokens {
-    /// An upper bound on the size of ``text`` with the maximum number of tokens.
+    /// An upper bound on the size of ``text``, in bytes.
     static let byteLimit = 256 * Self.countLimit
 
     private static let title = "weir join tokens 1"

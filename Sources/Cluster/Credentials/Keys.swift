@@ -16,7 +16,7 @@ package struct PublicKey: Hashable, Sendable, CustomStringConvertible {
         self.bytes = Array(bytes)
     }
 
-    /// Whether the key's owner signed these fields, in this order.
+    /// Returns whether `signature` is a valid signature of the given fields for this key.
     package func verifies(_ signature: [UInt8], of fields: SignedFields) -> Bool {
         guard signature.count == Self.signatureByteCount else { return false }
         return unsafe weir_is_signed(self.bytes, fields.bytes, fields.bytes.count, signature) == 1

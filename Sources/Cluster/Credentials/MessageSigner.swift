@@ -9,14 +9,14 @@ package enum MessagePurpose: String, CaseIterable, Sendable {
     case probeResponse = "weir probe response 1"
 }
 
-/// The content of a message whose origin can be verified by any node, however it was relayed.
+/// The signed content of a message, which lets any node verify the message's origin even if it was relayed.
 package struct SignedContent: Hashable, Sendable {
     package let purpose: MessagePurpose
     package let origin: ReplicaID
     private let subject: ReplicaID
     private let values: [UInt64]
 
-    /// Creates the content.
+    /// Creates the content to sign.
     ///
     /// `subject` is the node that the message is about.
     package init(_ purpose: MessagePurpose, origin: ReplicaID, subject: ReplicaID, values: [UInt64]) {
@@ -52,12 +52,14 @@ package struct MessageSigner: Sendable {
     }
 }
 
-/// A verifier that checks that a message was signed by its origin.
+/// A verifier that checks that a message was signed by the node on which it originated.
 ///
-/// It does not check validity periods, because a relayed message may predate the renewal of its certificate, which
-/// keeps the key.
+/// It does not check validity periods, because a relayed message may carry a certificate that has since been renewed
+/// with the same key.
 package struct MessageVerifier: Sendable {
-    /// The number of cached certificates at which the cache is emptied.
+    /// The maximum number of cached certificates.
+    ///
+    /// The cache is cleared when it is full.
     private static let certificateLimit = 4_096
 
     private let authority: AuthorityCertificate
@@ -65,7 +67,8 @@ package struct MessageVerifier: Sendable {
 
     package init(authority: AuthorityCertificate) { self.authority = authority }
 
-    /// Returns whether the authority issued `certificate` to the origin and `signature` was made with its key.
+    /// Returns whether `certificate` is a valid certificate of the message's origin and `signature` was created with
+    /// its key.
     package mutating func verifies(_ signature: [UInt8], of content: SignedContent, certificate: [UInt8]) -> Bool {
         guard let signer = self.read(certificate), signer.identity.id == content.origin else { return false }
         return signer.key.verifies(signature, of: content.fields(in: self.authority.cluster))

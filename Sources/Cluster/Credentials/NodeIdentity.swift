@@ -63,7 +63,7 @@ package struct NodeIdentity: Hashable, Sendable, CustomStringConvertible {
     /// The URI that appears in the certificate: `weir://CLUSTER/NODE/INCARNATION/NAME`.
     var uri: String { "\(Self.uri(of: self.cluster))/\(self.id.node)/\(self.id.incarnation)/\(self.name)" }
 
-    /// Returns the name of a cluster's authority, `weir://CLUSTER`.
+    /// Returns the URI of a cluster's certificate authority, `weir://CLUSTER`.
     static func uri(of cluster: ClusterID) -> String { "weir://\(cluster)" }
 
     /// Parses the format of ``uri``.

@@ -1,19 +1,19 @@
-/// The permissions of the holder of an HTTP token.
+/// The permissions that an HTTP access token grants.
 package struct TokenGrant: Hashable, Sendable {
     /// An access level.
     ///
-    /// Each role includes those before it.
+    /// `admin` includes `write`, and `write` includes `read`.
     package enum Role: String, CaseIterable, Sendable {
         case read, write, admin
 
         package func includes(_ other: Role) -> Bool { self == other || self == .admin || other == .read }
     }
 
-    /// The name of the token in logs.
+    /// The name that identifies the token in logs.
     package let name: String
     package let role: Role
 
-    /// The only program that the token can access, or nil if it is not restricted to one.
+    /// The only program that the token can access, or nil if it can access all programs.
     package let program: String?
 }
 
@@ -24,9 +24,9 @@ package struct TokenGrant: Hashable, Sendable {
 package struct TokenList: Sendable {
     private struct LineError: Error { let reason: String }
 
-    /// The grants by token digest.
+    /// The permissions of each token, keyed by the token's digest.
     ///
-    /// Comparing digests keeps the lookup time from revealing anything about a token.
+    /// Comparing digests prevents timing attacks on the lookup.
     private var grants: [Digest: TokenGrant] = [:]
 
     /// The errors for invalid lines, whose tokens are not accepted.
@@ -38,7 +38,9 @@ package struct TokenList: Sendable {
     package static let fileBytesLimit = 1 << 20
     private static let tokenBytesMinimum = 16
 
-    /// The maximum number of errors, and of warnings, that are kept.
+    /// The maximum number of errors to record.
+    ///
+    /// The same limit applies to warnings.
     private static let messagesLimit = 10
     private static let blanks = Array(" \t\r".utf8)
     private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]

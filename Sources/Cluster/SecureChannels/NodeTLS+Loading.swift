@@ -2,7 +2,7 @@ internal import Credentials
 package import Environment
 
 extension NodeTLS {
-    /// Loads a node's TLS configuration for a process that acts as that node, such as a process that runs a job.
+    /// Loads a node's TLS configuration for a process that acts on the node's behalf, such as a job's worker process.
     ///
     /// - Parameters:
     ///   - dataDirectory: The node's data directory.

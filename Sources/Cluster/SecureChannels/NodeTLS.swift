@@ -93,7 +93,8 @@ package struct JoiningTLS: Sendable {
         try channel.pipeline.secure(self.client, authentication)
     }
 
-    /// Finds the authority by its fingerprint, and verifies the node's certificate with it.
+    /// Verifies that the chain ends with the authority named in the join token, and that this authority issued the
+    /// peer's certificate.
     private func judge(_ chain: [[UInt8]]) throws(PeerRefusal) -> NodeCertificate {
         guard let bytes = chain.last, Digest(of: bytes) == self.token.authority else { throw .otherCluster }
         do {

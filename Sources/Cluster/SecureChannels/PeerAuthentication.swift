@@ -7,11 +7,12 @@ package enum AuthenticatedPeer: Hashable, Sendable {
     ///
     /// The caller must still check that it is a member.
     case node(NodeCertificate)
-    /// A peer without a certificate, which may only ask to join.
+    /// A peer without a certificate, which may only send a join request.
     case newcomer
 }
 
-/// A channel handler that verifies a peer's certificate and reports either its identity or the reason for refusing it.
+/// A channel handler that verifies a peer's certificate and reports either the peer's identity or the reason for
+/// refusing it.
 ///
 /// It follows the TLS handler in the pipeline, and converts TLS errors that concern the peer to ``PeerRefusal``.
 final class PeerAuthentication: ChannelInboundHandler {

@@ -4,7 +4,7 @@ package import Credentials
 /// The reason why a connection between nodes was refused.
 package enum PeerRefusal: Error, Hashable, Sendable, CustomStringConvertible {
     case certificate(CertificateError)
-    /// The peer does not belong to the cluster that the join token is for.
+    /// The peer does not belong to the cluster that issued the join token.
     case otherCluster
     /// The peer that connected has no certificate.
     case noCertificate
@@ -12,7 +12,7 @@ package enum PeerRefusal: Error, Hashable, Sendable, CustomStringConvertible {
     case otherNode(NodeIdentity, expected: ReplicaID)
     /// The peer does not support TLS 1.3.
     case notTLS13
-    /// The peer rejected this node's certificate, or its lack of one.
+    /// The peer rejected this node's certificate, or required one that this node did not present.
     case refusedByPeer
     /// The handshake timed out.
     case silent

@@ -13,12 +13,12 @@ package struct GossipConfiguration: Hashable, Sendable {
     /// The number of members that are asked to probe indirectly.
     package var indirectProbeCount = 3
 
-    /// The duration of a suspicion that others confirm, in probe intervals.
+    /// The timeout of a suspicion that other members have confirmed, in probe intervals.
     ///
     /// It is multiplied by the logarithm of the member count.
     package var suspicionMultiplier: Int64 = 4
 
-    /// The factor by which an unconfirmed suspicion lasts longer than a confirmed one.
+    /// The ratio of an unconfirmed suspicion's timeout to that of a confirmed one.
     package var suspicionFactorMaximum: Int64 = 6
 
     /// The maximum local health score.
@@ -32,16 +32,18 @@ package struct GossipConfiguration: Hashable, Sendable {
     /// The heartbeat delay that is tolerated without being treated as evidence of a failure.
     package var toleratedPause: Int64 = 800
 
-    /// The phi at which a monitored member is declared unreachable.
+    /// The suspicion level (phi) at which a monitored member is declared unreachable.
     ///
-    /// With regular heartbeats, this is after 1.5 s of silence.
+    /// With regular heartbeats, it is reached after 1.5 s of silence.
     package var phiThreshold = 8.0
 
-    /// The phi at which a monitored member no longer contributes to this member's majority, 0.2 s before it is declared
-    /// unreachable.
+    /// The suspicion level (phi) at which a monitored member is treated as lost when checking for a majority.
+    ///
+    /// It is reached 0.2 s before the member is declared unreachable.
     package var minorityPhiThreshold = 3.0
 
-    /// The time without an acknowledged heartbeat after which a monitored member is unreachable, whatever its phi.
+    /// The time without an acknowledged heartbeat after which a monitored member is declared unreachable, regardless of
+    /// its suspicion level.
     package var acknowledgementTimeout: Int64 = 5_000
 
     /// Whether a relayed acknowledgement is valid only with the signature of the probed member.

@@ -4,7 +4,9 @@ import CoreTypes
 ///
 /// A heartbeat is an ordinary ping, so members of older versions acknowledge it.
 extension GossipMember {
-    /// The sequence number of direct heartbeats, which no probe uses.
+    /// The sequence number reserved for direct heartbeats.
+    ///
+    /// Probes never use it.
     static let heartbeatSequence: UInt64 = 0
 
     /// The suspicion level of each monitored member, ordered by ID.
@@ -12,9 +14,9 @@ extension GossipMember {
         self.heartbeats.nodes.map { ($0, self.heartbeats.phi(of: $0)) }
     }
 
-    /// Whether this member and the monitored members that still respond fail to form a majority.
+    /// Whether this member and the monitored members that still respond are too few to form a majority.
     ///
-    /// It becomes true shortly before the others declare this member unreachable.
+    /// This becomes true shortly before the other members declare this member unreachable.
     package var isInMinority: Bool {
         let levels = self.suspicionLevels
         return 2 * levels.count { $0.phi >= self.configuration.minorityPhiThreshold } > levels.count
@@ -38,9 +40,9 @@ extension GossipMember {
         self.requestProbes(of: node, sequence: sequence)
     }
 
-    /// Sends a heartbeat with the accusations that the receiver should refute.
+    /// Sends a heartbeat that carries any accusations for the receiver to refute.
     ///
-    /// Heartbeats carry no other updates: they would spend all transmissions of an update on the same few members.
+    /// Heartbeats carry no other updates, because that would use up an update's transmissions on the same few members.
     mutating func ping(_ node: NodeID, about accusations: [MemberRecord]) {
         self.send(.ping(sequence: Self.heartbeatSequence), to: node, updates: accusations)
     }

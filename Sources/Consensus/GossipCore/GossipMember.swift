@@ -3,35 +3,35 @@ import CoreTypes
 /// The gossip protocol of one cluster member, as a pure state machine.
 ///
 /// It probes the other members in turn, suspects those that do not respond, and exchanges updates with all of them. Its
-/// results
-/// are only suspicions, because the voters decide which nodes are down. Monitored members also get heartbeats, which a
-/// phi accrual
-/// detector evaluates.
+/// results are only suspicions, because the voters decide which nodes are down. Monitored members are also sent
+/// heartbeats, which a phi accrual detector evaluates.
 ///
 /// ## Order of calls
 /// Inputs may arrive in any order. The first tick sets the clock, and there must be several ticks per probe timeout.
 ///
 /// Source: Das, Gupta, Motivala, "SWIM: Scalable Weakly-consistent Infection-style Process Group Membership Protocol",
-/// DSN
-/// 2002; Dadgar, Phillips, Currey, "Lifeguard: Local Health Awareness for More Accurate Failure Detection", DSN-W 2018.
+/// DSN 2002; Dadgar, Phillips, Currey, "Lifeguard: Local Health Awareness for More Accurate Failure Detection",
+/// DSN-W 2018.
 package struct GossipMember: Sendable {
     package enum Input: Sendable {
         /// Advances the clock to `now`, which is monotonic time in milliseconds.
         case tick(now: Int64)
         case received(GossipMessage)
-        /// Asks seed nodes, whose state is still unknown, for their members.
+        /// Requests the member list from the given seed nodes, whose own status is still unknown.
         case join([NodeID])
         /// Makes this node leave gracefully.
         case leave
         /// A connection was reset or refused, so the machine is reachable but the process is gone.
         case refused(NodeID)
-        /// The voters removed a member from the cluster, so it is forgotten.
+        /// The voters removed a member from the cluster, so its record is deleted.
         case removed(NodeID)
         /// Replaces the set of members that are monitored with heartbeats.
         case monitor([NodeID])
         /// Other traffic arrived from a member, which shows that it is alive.
         case traffic(from: NodeID)
-        /// A relayed record arrived without a signature. It is only a reason to ask its member directly.
+        /// A relayed record arrived without a signature.
+        ///
+        /// It is not trusted, but may prompt a direct ping to the member that it describes.
         case unverified(MemberRecord)
     }
 
@@ -70,8 +70,9 @@ package struct GossipMember: Sendable {
         let deadline: Int64
     }
 
-    /// The maximum amount by which one accusation can advance a refutation number, so that no accuser can exhaust the
-    /// numbers.
+    /// The maximum amount by which one accusation can advance a refutation number.
+    ///
+    /// The limit prevents an accuser from exhausting the range of numbers.
     static let refutationStepLimit: UInt64 = 1 << 32
 
     package let id: NodeID
@@ -103,8 +104,8 @@ package struct GossipMember: Sendable {
 
     /// Creates a member.
     ///
-    /// `startCount` is the number of this start of the process. Each start has its own range of refutation numbers, so
-    /// its first record overrides all records of earlier starts.
+    /// `startCount` is the number of times that the process has started. Each start has its own range of refutation
+    /// numbers, so its first record overrides all records from earlier starts.
     package init(
         id: NodeID,
         configuration: GossipConfiguration = GossipConfiguration(),
@@ -123,12 +124,12 @@ package struct GossipMember: Sendable {
     /// The other members, ordered by ID.
     package var members: [MemberRecord] { self.peers.values.map(\.record).sorted { $0.id < $1.id } }
 
-    /// This member's record about itself.
+    /// The record that describes this member.
     package var ownRecord: MemberRecord {
         MemberRecord(id: self.id, status: self.hasLeft ? .left : .alive, refutation: self.refutation)
     }
 
-    /// Applies one input and returns the effects it causes, in the order to perform them.
+    /// Applies one input and returns the resulting effects, in the order in which they must be performed.
     package mutating func step(_ input: Input) -> [Effect] {
         switch input {
         case .tick(let now): self.tick(now)
@@ -164,7 +165,8 @@ package struct GossipMember: Sendable {
         }
     }
 
-    /// Scales a time by the local health score, so that an unhealthy member is slower to suspect others (Lifeguard).
+    /// Scales a timeout or interval by the local health score, so that an unhealthy member is slower to suspect others
+    /// (Lifeguard).
     private func stretched(_ time: Int64) -> Int64 { time * Int64(self.awareness + 1) }
 
     private mutating func adjustAwareness(_ change: Int) {
@@ -255,7 +257,8 @@ package struct GossipMember: Sendable {
         if self.peers[node]?.record.status == .suspect { self.confirm(record) } else { self.set(record) }
     }
 
-    /// Returns this member's own accusation, or nil if the member is unknown or not considered reachable.
+    /// Returns an accusation of the given node by this member, or nil if the node is unknown or already considered
+    /// unreachable.
     private func accusation(_ status: MemberRecord.Status, of node: NodeID) -> MemberRecord? {
         guard let known = self.peers[node]?.record, known.status == .alive || known.status == .suspect else {
             return nil
@@ -331,7 +334,7 @@ package struct GossipMember: Sendable {
         min(refutation, .max - 1 - Self.refutationStepLimit) + Self.refutationStepLimit
     }
 
-    /// Asks an accused member directly if another member claims that it has refuted the accusation.
+    /// Pings an accused member directly if an unsigned record claims that it has refuted the accusation.
     private mutating func verify(_ record: MemberRecord) {
         guard record.status == .alive, let known = self.peers[record.id]?.record, known.isAccusation,
             record.overrides(known)
@@ -375,7 +378,7 @@ package struct GossipMember: Sendable {
 
     /// Exchanges the full state with a random member.
     ///
-    /// Unreachable members and seeds are included, so that a partition heals however long it lasted.
+    /// Unreachable members and seeds are included, so that a network partition heals regardless of its duration.
     private mutating func syncWithRandomMember() {
         let known = self.peers.values.filter { $0.record.status != .left }.map(\.record.id)
         let candidates = Set(known + self.seeds).sorted()
@@ -457,9 +460,10 @@ package struct GossipMember: Sendable {
         self.effects.append(.send(message))
     }
 
-    /// Returns the updates to attach to a message.
+    /// Returns the updates to piggyback on a message.
     ///
-    /// A suspected receiver always gets its own accusation, so that it learns of it early (Lifeguard's buddy system).
+    /// A suspected receiver is always sent the accusation against it, so that it can refute it early (Lifeguard's buddy
+    /// system).
     private mutating func freshUpdates(for receiver: NodeID) -> [MemberRecord] {
         let times = Int(
             (Double(self.configuration.transmitMultiplier) * Logarithm.ofTen(self.memberCount + 1)).rounded(.up)

@@ -1,9 +1,9 @@
 import CoreTypes
 
-/// The phi accrual detectors for the members that one member monitors with heartbeats.
+/// A set of phi accrual failure detectors, one for each member that is monitored with heartbeats.
 ///
-/// Silence is measured on a clock that stops while this member is not running, so a local pause does not make other
-/// members suspect.
+/// Silence is measured on a clock that stops while this member is not running, so a local pause does not cause other
+/// members to be suspected.
 struct HeartbeatMonitor: Sendable {
     private struct Peer: Sendable {
         var detector: PhiAccrualDetector
@@ -20,12 +20,12 @@ struct HeartbeatMonitor: Sendable {
 
     /// The maximum number of milliseconds that the clock advances in one tick.
     ///
-    /// A longer gap is a local pause.
+    /// A longer gap is treated as a pause of this process.
     private static let tickLimit: Int64 = 200
 
-    /// The number of relayed heartbeats that are remembered.
+    /// The maximum number of outstanding relayed heartbeats that are tracked per member.
     ///
-    /// Acknowledgements of older ones are ignored.
+    /// Acknowledgements of older heartbeats are ignored.
     private static let relayedLimit = 8
 
     private let configuration: GossipConfiguration
@@ -41,7 +41,8 @@ struct HeartbeatMonitor: Sendable {
     /// Returns the suspicion level of a member, or 0 if it is not monitored.
     func phi(of node: NodeID) -> Double { self.peers[node]?.detector.phi(at: self.clock) ?? 0 }
 
-    /// Whether direct heartbeats are overdue, so that other members should relay them.
+    /// Returns whether direct heartbeats to the given member are overdue, in which case other members should relay
+    /// them.
     func needsRelay(to node: NodeID) -> Bool {
         self.peers[node].map { self.clock - $0.acknowledgedAt > self.configuration.probeTimeout } ?? false
     }
@@ -68,7 +69,7 @@ struct HeartbeatMonitor: Sendable {
 
     mutating func noteTraffic(from node: NodeID) { self.peers[node]?.detector.noteActivity(at: self.clock) }
 
-    /// Ends an outage, whose length must not enter the statistics.
+    /// Resets a member's detector after an outage, so that the outage does not distort the interval statistics.
     mutating func restart(_ node: NodeID) {
         self.peers[node]?.reachableAt = self.clock
         self.peers[node]?.detector.restart(at: self.clock)

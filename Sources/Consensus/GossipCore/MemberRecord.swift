@@ -1,11 +1,12 @@
 package import CoreTypes
 
-/// The identity of a member: a node and its incarnation, as for a replica.
+/// The identity of a gossip member, which consists of a node number and an incarnation.
 package typealias NodeID = ReplicaID
 
-/// A signature that proves which member created a record, and that other members relay unchanged.
+/// A signature that proves which member created a record.
 ///
-/// The gossip core treats it as opaque. The I/O layer signs what this member originates, and verifies what it receives.
+/// Other members relay it unchanged, and the gossip core treats it as opaque. The I/O layer signs the records that this
+/// member creates, and verifies the records that it receives.
 package struct OriginSignature: Hashable, Sendable {
     package var certificate: [UInt8]
     package var bytes: [UInt8]
@@ -25,7 +26,7 @@ package struct RelayedProbe: Hashable, Sendable {
 
     /// The sequence number of the probe.
     ///
-    /// The requester starts at a random number and uses each one once.
+    /// The requester starts at a random number and never reuses a number.
     package var sequence: UInt64
     package var signature: OriginSignature?
 
@@ -57,7 +58,7 @@ package struct MemberRecord: Hashable, Sendable {
     /// A counter that only the member itself increases, to refute accusations (SWIM's incarnation number).
     package var refutation: UInt64
 
-    /// The member that got no response.
+    /// The member that accused this one of not responding.
     ///
     /// Several independent accusers are better evidence than one whose accusation is repeated.
     package var accuser: NodeID?
@@ -96,7 +97,7 @@ package struct GossipMessage: Hashable, Sendable {
         case pingRequest(target: NodeID, sequence: UInt64)
         /// The indirect probe also failed.
         ///
-        /// Receiving this shows the requester that it is healthy itself (Lifeguard, LHA-Probe).
+        /// Receiving this message confirms that the requester itself is healthy (Lifeguard, LHA-Probe).
         case negativeAcknowledgement(sequence: UInt64)
         /// A full exchange of membership state.
         case sync(isReply: Bool)

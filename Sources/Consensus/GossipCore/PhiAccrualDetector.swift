@@ -7,7 +7,7 @@ import Glibc
 /// Source: Hayashibara et al., "The φ Accrual Failure Detector", SRDS 2004; the logistic approximation of the normal
 /// distribution is the one that Akka uses.
 package struct PhiAccrualDetector: Hashable, Sendable {
-    /// The number of intervals that are remembered.
+    /// The maximum number of heartbeat intervals in the sliding window.
     private static let sampleLimit = 1_000
 
     /// The minimum standard deviation in milliseconds, because smaller variations are normal on any network.
@@ -43,10 +43,12 @@ package struct PhiAccrualDetector: Hashable, Sendable {
         self.noteActivity(at: now)
     }
 
-    /// Ends the current silence without recording an interval, because other traffic has no regular pace.
+    /// Records other traffic from the member, which resets the silence timer.
+    ///
+    /// No interval is recorded, because such traffic is irregular.
     package mutating func noteActivity(at now: Int64) { self.last = max(now, self.last ?? now) }
 
-    /// Starts a new silence, and leaves the time since the last heartbeat out of the statistics.
+    /// Resets the silence timer, and excludes the time since the last heartbeat from the statistics.
     package mutating func restart(at now: Int64) {
         self.lastHeartbeat = nil
         self.noteActivity(at: now)

@@ -1,8 +1,8 @@
 import CoreTypes
 
-/// The timer within which a suspected member must refute.
+/// The timer that limits how long a suspected member has to refute the suspicion.
 ///
-/// It gets shorter as other members confirm the suspicion.
+/// The timeout shrinks as other members confirm the suspicion.
 ///
 /// Source: Lifeguard, §IV-B (LHA-Suspicion).
 struct Suspicion: Hashable, Sendable {
@@ -10,10 +10,10 @@ struct Suspicion: Hashable, Sendable {
     let minimum: Int64
     let maximum: Int64
 
-    /// The number of confirmations at which the minimum duration applies.
+    /// The number of confirmations that reduces the timeout to its minimum.
     let expectedCount: Int
 
-    /// The other members that suspect the member independently.
+    /// The members that have independently confirmed the suspicion.
     private(set) var confirmers: Set<NodeID>
     private let accuser: NodeID
 
@@ -32,7 +32,9 @@ struct Suspicion: Hashable, Sendable {
         return Int64(Double(configuration.suspicionMultiplier * configuration.probeInterval) * scale)
     }
 
-    /// Records a confirmation, and returns whether it is new and was counted.
+    /// Records a confirmation of the suspicion.
+    ///
+    /// Returns false if it was ignored because it is a duplicate or there are already enough.
     @discardableResult
     mutating func confirm(_ member: NodeID) -> Bool {
         guard member != self.accuser, self.confirmers.count < self.expectedCount else { return false }

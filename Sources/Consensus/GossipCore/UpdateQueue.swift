@@ -1,6 +1,6 @@
 import CoreTypes
 
-/// A queue of records to attach to outgoing messages, with the least transmitted first.
+/// A queue of records to piggyback on outgoing messages, in which the least transmitted records come first.
 struct UpdateQueue: Sendable {
     private struct Entry: Sendable {
         var record: MemberRecord
@@ -23,7 +23,7 @@ struct UpdateQueue: Sendable {
         self.entries.insert(Entry(record: record), at: 0)
     }
 
-    /// Returns up to `count` records to send, and drops those that have then been sent `times` times.
+    /// Returns up to `count` records to send, and removes each record once it has been sent `times` times.
     mutating func take(_ count: Int, times: Int) -> [MemberRecord] {
         self.entries.sort { $0.sentCount < $1.sentCount }
         let taken = self.entries.prefix(count).map(\.record)

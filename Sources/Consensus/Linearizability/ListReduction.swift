@@ -1,4 +1,4 @@
-/// A minimiser that removes elements from a failing list for as long as it still fails (delta debugging).
+/// A minimiser that removes elements from a failing test input while preserving the failure (delta debugging).
 ///
 /// Source: Zeller, Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 2002.
 package struct ListReduction {
@@ -10,11 +10,9 @@ package struct ListReduction {
         self.tryLimit = tryLimit
     }
 
-    /// Returns the smallest sublist found that still fails.
+    /// Returns the smallest sublist found for which `fails` still returns true.
     ///
-    /// Given enough tries, every element of it is necessary.
-    ///
-    /// `fails` is called with candidate sublists.
+    /// If the try limit is not reached, no single element can be removed from the result.
     package mutating func reduce<Element>(_ list: [Element], fails: ([Element]) -> Bool) -> [Element] {
         var list = list
         var partCount = 2

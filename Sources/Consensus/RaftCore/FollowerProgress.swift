@@ -33,9 +33,9 @@ struct FollowerProgress: Sendable {
     /// Whether a probe is in flight.
     var isProbeSent = false
 
-    /// The last index that the probe carried.
+    /// The index of the last entry sent with the probe.
     ///
-    /// Those entries need not be sent again once the probe is accepted.
+    /// The entries up to it need not be sent again once the probe is accepted.
     private var probeThrough = LogIndex.zero
 
     /// The unacknowledged requests, in order.
@@ -84,9 +84,9 @@ struct FollowerProgress: Sendable {
         self.drop(count)
     }
 
-    /// Frees the slot of the oldest request, which may have been lost.
+    /// Frees the in-flight slot of the oldest request, which may have been lost.
     ///
-    /// The reply to the next request will reveal that.
+    /// If it was, the reply to the next request will reveal the gap.
     mutating func releaseOldest() { self.drop(min(1, self.inflight.count)) }
 
     mutating func becomeProbe(next: LogIndex) {

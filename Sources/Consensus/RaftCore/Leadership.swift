@@ -28,7 +28,7 @@ struct Leadership: Sendable {
 
     /// The index of this term's first entry.
     ///
-    /// Once it is committed, the leader knows the commit index (Raft §8).
+    /// Once that entry is committed, the leader's commit index is up to date (Raft §8).
     var firstIndex = LogIndex.zero
     var transfer: Transfer?
 
@@ -44,12 +44,14 @@ struct Leadership: Sendable {
     }
 }
 
-/// A proposal of this replica whose outcome has not been reported yet.
+/// A proposal made on this replica whose outcome has not been reported yet.
 struct PendingProposal: Sendable {
     let id: ProposalID
     let position: LogPosition
     let byteCount: Int
 
-    /// Whether the proposal entered a joint configuration, and so completes only when that configuration has been left.
+    /// Whether the proposal started a joint configuration.
+    ///
+    /// If so, it completes only when the group has left that configuration.
     var isJoint = false
 }

@@ -9,7 +9,7 @@ package struct LogEntry: Hashable, Sendable {
         case empty
         /// A command for the state machine, which is opaque to the Raft core.
         case command([UInt8])
-        /// A membership, which takes effect on a replica as soon as it is in that replica's log (Raft §6).
+        /// A membership change, which takes effect on a replica as soon as it is in that replica's log (Raft §6).
         case membership(Membership)
     }
 
@@ -40,7 +40,7 @@ package struct HardState: Hashable, Sendable {
     package var term = Term.zero
     package var votedFor: ReplicaID?
 
-    /// The end of the log before part of it was found damaged, or nil if nothing is missing.
+    /// The position at which the log ended before damage was detected, or nil if no entries are missing.
     ///
     /// The replica votes as if its log still ended there, and does not campaign until its log has caught up, because
     /// entries may have been committed on the strength of its acknowledgements.
@@ -83,9 +83,9 @@ package struct LogWrite: Hashable, Sendable {
     /// The new hard state, or nil if it is unchanged.
     package var hardState: HardState?
 
-    /// The entries to append, which replace anything stored at or after their first index.
+    /// The entries to append, which replace any stored entries at or after the index of the first.
     ///
-    /// Entries that the log has since been asked to discard are skipped.
+    /// Entries that have been discarded from the log in the meantime are skipped.
     package var entries: [LogEntry]
 
     /// If set, the position of an installed snapshot, after which the log restarts empty.
@@ -124,7 +124,7 @@ package struct RecoveredState: Hashable, Sendable {
     /// The intact part of the log, in order and without gaps, truncated at the first damaged entry.
     package var entries: [LogEntry] = []
 
-    /// The index that the state machine stored with its state, which is at least the snapshot's index.
+    /// The last applied index that the state machine stored, which is at least the snapshot's index.
     ///
     /// If the log was damaged before this index, the entries up to it are applied again and the state machine skips
     /// them.
@@ -143,7 +143,7 @@ package struct RecoveredState: Hashable, Sendable {
 
     package init() {}
 
-    /// Returns the initial storage contents of a founding replica, which are the same for all founders of a group.
+    /// Returns the state with which a new group is bootstrapped, which is the same for all its initial replicas.
     ///
     /// The membership is an ordinary entry, so that a log without a snapshot is complete.
     package static func founding(_ membership: Membership) -> RecoveredState {

@@ -17,7 +17,7 @@ package struct Membership: Hashable, Sendable {
 
     /// The members that receive the log but do not vote.
     ///
-    /// One that is still an outgoing voter becomes a learner when the change completes.
+    /// A member that is also an outgoing voter becomes a learner only when the change completes.
     package private(set) var learners: [ReplicaID]
 
     package init(voters: [ReplicaID], learners: [ReplicaID] = []) {
@@ -58,7 +58,7 @@ package struct Membership: Hashable, Sendable {
             && (self.outgoingVoters.isEmpty || Self.hasMajority(self.outgoingVoters, agrees))
     }
 
-    /// Returns the membership that a leader appends to move towards `target`, or nil if nothing changes.
+    /// Returns the next membership for a leader to append in order to reach `target`, or nil if no change is needed.
     ///
     /// Adding or removing one voter is safe in one step, because any two majorities then overlap (Ongaro's thesis
     /// §4.1). Any other change goes through a joint configuration (§4.3).
@@ -69,7 +69,7 @@ package struct Membership: Hashable, Sendable {
         return Membership(voters: target.voters, outgoingVoters: self.voters, learners: target.learners)
     }
 
-    /// Returns the configuration that follows a joint one.
+    /// Returns the configuration that results from leaving this joint configuration.
     package func leavingJoint() -> Membership {
         Membership(voters: self.voters, learners: self.learners)
     }
@@ -88,7 +88,8 @@ package struct Membership: Hashable, Sendable {
 }
 
 extension Membership {
-    /// Turns a replica into a learner regardless of its role, to simulate a wrongly restored snapshot (planted bug 10).
+    /// Returns this membership with the given replica demoted to a learner, to simulate an incorrectly restored
+    /// snapshot (planted bug 10).
     func demoting(_ replica: ReplicaID) -> Membership {
         Membership(
             voters: self.voters.filter { $0 != replica },

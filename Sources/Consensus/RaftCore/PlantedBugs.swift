@@ -1,8 +1,8 @@
 /// Known bugs from other Raft implementations, which can be enabled deliberately to check that the simulation finds
 /// them.
 ///
-/// Each flag is tested at one point in the core or the storage. The numbers refer to the list by which the simulator is
-/// evaluated.
+/// Each flag is checked at one point in the core or the storage. The numbers refer to the list of bugs used to evaluate
+/// the simulator.
 package struct PlantedBugs: OptionSet, Hashable, Sendable {
     package let rawValue: UInt32
 
@@ -51,7 +51,7 @@ package struct PlantedBugs: OptionSet, Hashable, Sendable {
     /// Bug 13: the acknowledgement of a write is credited to entries that have since replaced the written ones.
     package static let acknowledgesReplacedEntries = PlantedBugs(rawValue: 1 << 13)
 
-    /// Bug 14: votes are granted although the current leader is in contact.
+    /// Bug 14: a replica grants votes while it is still in contact with the current leader.
     package static let ignoresLeaderContact = PlantedBugs(rawValue: 1 << 14)
 
     /// Bug 15: a new leader serves reads before it has committed an entry of its term.

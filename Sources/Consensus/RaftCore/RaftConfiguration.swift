@@ -14,11 +14,12 @@ package struct RaftConfiguration: Hashable, Sendable {
 
     /// Whether followers are notified of a commit immediately instead of with the next entry or heartbeat.
     ///
-    /// This is for groups whose members all work on their local state.
+    /// This is for groups whose members all read from their local replica.
     package var notifiesCommits = false
 
-    /// The time after which a write that is still not durable makes a leader step down, and keeps a replica from
-    /// campaigning.
+    /// The timeout for a write to become durable.
+    ///
+    /// After it expires, a leader steps down, and other replicas do not campaign.
     package var storageStallLimit: Int64 = 2_000
 
     /// The maximum size of a leader's uncommitted entries.
@@ -36,9 +37,9 @@ package struct RaftConfiguration: Hashable, Sendable {
     package var inflightMessagesLimit = 64
     package var inflightBytesLimit = 16 << 20
 
-    /// The maximum number of entries in one apply effect.
+    /// The maximum number of entries passed to the state machine in one batch.
     ///
-    /// The next effect follows once they have been applied.
+    /// The next batch follows once they have been applied.
     package var entriesPerApplyLimit = 1_024
 
     /// The size of a snapshot chunk.
@@ -46,18 +47,18 @@ package struct RaftConfiguration: Hashable, Sendable {
     /// The next chunk is sent once the previous one has arrived.
     package var snapshotChunkBytes = 256 << 10
 
-    /// The number of entries applied since the last snapshot at which a new snapshot is saved.
+    /// The number of newly applied entries that triggers a snapshot.
     package var snapshotThreshold = 10_000
 
-    /// The size of the entries applied since the last snapshot at which a new snapshot is saved.
+    /// The total size of newly applied entries that triggers a snapshot.
     ///
     /// This bounds the log in memory and on disk. If the state is larger, the log may grow to the size of the state.
     package var snapshotBytesThreshold = 16 << 20
 
-    /// The number of entries that are kept although a snapshot covers them, so that a slightly lagging follower needs
-    /// no snapshot.
+    /// The number of entries to retain in the log after a snapshot covers them, so that a slightly lagging follower
+    /// needs no snapshot.
     ///
-    /// They may take up to a quarter of the byte threshold for snapshots.
+    /// They may occupy up to a quarter of `snapshotBytesThreshold`.
     package var trailingEntryCount = 1_000
 
     /// The maximum number of pending reads.
@@ -65,7 +66,7 @@ package struct RaftConfiguration: Hashable, Sendable {
     /// Further reads are refused.
     package var readsLimit = 4_096
 
-    /// The maximum number of messages that wait for a write.
+    /// The maximum number of outgoing messages that can wait for a write to become durable.
     ///
     /// Further messages are dropped, as a network might drop them.
     package var heldMessagesLimit = 1_024
@@ -80,9 +81,9 @@ package struct RaftConfiguration: Hashable, Sendable {
     /// A lagging voter raises the quorum size without helping to reach a quorum (Ongaro's thesis §4.2.1).
     package var promotionLagLimit = 1_000
 
-    /// The bugs to enable when testing the tests.
+    /// The bugs to enable deliberately, to check that the tests detect them.
     ///
-    /// It is empty otherwise.
+    /// The set is empty in production.
     package var plantedBugs: PlantedBugs = []
 
     package init() {}

@@ -1,6 +1,6 @@
 import CoreTypes
 
-/// The in-memory log after the snapshot.
+/// The in-memory part of the Raft log, which follows the snapshot.
 ///
 /// It has no gaps, and its terms never decrease.
 struct RaftLog: Sendable {
@@ -35,7 +35,8 @@ struct RaftLog: Sendable {
     /// Returns the entry at an index, which must be in the log.
     func entry(at index: LogIndex) -> LogEntry { self.entries[self.offset(of: index)] }
 
-    /// Returns as many entries from `first` through `last` as the limits allow, but at least one whatever its size.
+    /// Returns as many entries from `first` through `last` as the limits allow, but at least one, regardless of its
+    /// size.
     func entries(from first: LogIndex, through last: LogIndex, countLimit: Int, bytesLimit: Int = .max) -> [LogEntry] {
         guard first <= last, first > self.base.index, first <= self.lastIndex else { return [] }
         let start = self.offset(of: first)
@@ -87,7 +88,9 @@ struct RaftLog: Sendable {
         self.entries.removeSubrange(self.offset(of: index)...)
     }
 
-    /// Discards the entries through `index`, which a snapshot covers and which must be in the log.
+    /// Discards the entries up to and including `index`.
+    ///
+    /// The index must be in the log and covered by a snapshot.
     mutating func discard(through index: LogIndex) {
         guard index > self.base.index, let term = self.term(at: index) else { return }
         self.entries.removeSubrange(0...self.offset(of: index))

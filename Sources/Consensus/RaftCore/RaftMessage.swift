@@ -24,7 +24,8 @@ package struct RaftMessage: Hashable, Sendable {
         case preVote(isGranted: Bool)
         /// Requests a vote.
         ///
-        /// `isTransfer` means that the leader itself asked for the election, so it is not a disruption.
+        /// `isTransfer` means that the leader itself requested the election to transfer leadership, so the request is
+        /// not treated as disruptive.
         case requestVote(lastEntry: LogPosition, isTransfer: Bool)
         case vote(isGranted: Bool)
         case append(AppendRequest)
@@ -34,8 +35,9 @@ package struct RaftMessage: Hashable, Sendable {
         /// `hint` is the follower's newest position at or before `previous` that can match the leader's log.
         ///
         /// `hasLostEntries` means that the follower has accepted nothing in this session since it started, so entries
-        /// that it accepted earlier may be missing. It cannot always distinguish a damaged end of its log from one that
-        /// was never written.
+        /// that it accepted earlier may be missing. A follower cannot always distinguish a damaged log tail from
+        /// entries
+        /// that were never written.
         case appendRejected(
             session: ReplicationSession,
             previous: LogIndex,
@@ -47,14 +49,15 @@ package struct RaftMessage: Hashable, Sendable {
         case snapshotChunk(SnapshotChunk)
         /// Reports how many bytes of the snapshot at `position` have been received.
         case snapshotProgress(session: ReplicationSession, position: LogPosition, receivedBytes: Int)
-        /// Notifies the receiver that the term that it leads is over.
+        /// Notifies a stale leader that a newer term has started.
         case newerTerm
         /// Instructs the receiver to campaign immediately (thesis §3.10).
         case timeoutNow
     }
 }
 
-/// The identifier of a period of replication from a leader to one follower, carried by each request and reply.
+/// The identifier of a replication session between a leader and one follower, which is included in each request and
+/// reply.
 ///
 /// A new session starts with each term, when a removed follower is added again, and when a follower has lost entries.
 /// Replies from earlier sessions do not reflect the follower's current log. Within a session, the follower's log only

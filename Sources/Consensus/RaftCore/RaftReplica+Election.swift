@@ -8,9 +8,9 @@ extension RaftReplica {
         self.electionGrace = grace
     }
 
-    /// Cancels the grace period if the lost member is the leader.
+    /// Handles a lost connection by cancelling the election grace period if the peer is the leader.
     ///
-    /// Its process may have ended, so waiting would only delay the election.
+    /// The leader's process may have exited, so waiting would only delay the election.
     mutating func connectionLost(to member: ReplicaID) {
         guard member == self.leader, self.role == .follower else { return }
         self.electionDeadline -= self.electionGrace
@@ -32,11 +32,11 @@ extension RaftReplica {
             && self.storage.isHardStateDurable && !self.isStorageStalled
     }
 
-    /// Whether the group may need this replica as a candidate.
+    /// Whether the group may need this replica to stand for election.
     ///
-    /// That is the case for a voter, for a replica whose removal is uncommitted (no other may have that entry), and for
-    /// one that has refused a candidate with an older log. In the last two cases its own vote is not counted (thesis
-    /// §4.2.2).
+    /// This applies to a voter, to a replica whose removal is uncommitted (it may be the only one with that entry), and
+    /// to a replica that has rejected a candidate with an older log. In the last two cases its own vote is not counted
+    /// (thesis §4.2.2).
     private var mayBeNeeded: Bool {
         guard !self.configuration.plantedBugs.contains(.leavesBeforeCommit) else {
             return self.memberships.mayVote(self.id, from: self.memberships.currentIndex)
@@ -78,7 +78,7 @@ extension RaftReplica {
         }
     }
 
-    /// Becomes a follower in a newer term, or in the current term if another replica turned out to lead it.
+    /// Becomes a follower in a newer term, or in the current term if another replica has won the election.
     mutating func becomeFollower(_ term: Term, leader: ReplicaID?) {
         if self.role == .leader { self.stopLeading() }
         if term > self.term {
@@ -104,9 +104,9 @@ extension RaftReplica {
         return self.leader != nil && self.now - self.lastLeaderContactAt < self.configuration.electionTimeout
     }
 
-    /// Returns whether a request would disrupt a leader that is in contact.
+    /// Returns whether the message is a vote request that would disrupt an active leader.
     ///
-    /// Such a request is ignored whatever its term (thesis §4.2.3).
+    /// Such a request is ignored regardless of its term (thesis §4.2.3).
     func isDisruption(_ body: RaftMessage.Body) -> Bool {
         switch body {
         case .requestVote(_, let isTransfer): !isTransfer && self.isLeaderInContact
@@ -140,11 +140,11 @@ extension RaftReplica {
         !self.configuration.plantedBugs.contains(.learnerRefusesVote) || self.membership.isVoter(self.id)
     }
 
-    /// Returns whether a candidate's log is at least as up to date as this replica's log has ever been, including lost
-    /// entries.
+    /// Returns whether a candidate's log is at least as up to date as this replica's log, including any entries lost to
+    /// damage.
     ///
-    /// The candidate considers this replica a voter. If it is refused because of its log, no candidate with that log
-    /// may ever win, so this replica must campaign itself regardless of its own membership.
+    /// The candidate considers this replica a voter. If the candidate is rejected because of its log, it may be that no
+    /// candidate with that log can ever win, so this replica must itself campaign regardless of its own membership.
     private mutating func isUpToDate(_ candidateEnd: LogPosition) -> Bool {
         let isUpToDate = candidateEnd >= max(self.log.last, self.hardState.repairFloor ?? .zero)
         if !isUpToDate { self.hasRefusedOlderLog = true }

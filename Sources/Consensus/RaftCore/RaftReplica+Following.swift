@@ -1,14 +1,14 @@
 import CoreTypes
 
-/// The acknowledgement that this replica owes the current leader once the log is durable through an index.
+/// A pending acknowledgement to the current leader, which is sent once the matching entries are durable.
 struct OwedAcceptance: Sendable {
     let leader: ReplicaID
     let session: ReplicationSession
 
-    /// The index through which the log matches the leader's.
+    /// The highest index at which the log is known to match the leader's.
     var matchIndex: LogIndex
 
-    /// The index through which durability has been acknowledged to the leader.
+    /// The highest index that has been acknowledged to the leader as durable.
     var acknowledgedIndex: LogIndex
 }
 
@@ -40,7 +40,7 @@ extension RaftReplica {
         self.acceptWhatIsDurable()
     }
 
-    /// Handles a request that starts before the commit index.
+    /// Handles an append request whose entries start before the commit index.
     ///
     /// Committed entries match every later leader's log, so they are neither compared nor replaced.
     private mutating func acceptCommitted(_ request: AppendRequest, from leader: ReplicaID) {
@@ -103,7 +103,9 @@ extension RaftReplica {
         self.sendAcceptance(evenIfSent: true)
     }
 
-    /// Acknowledges the entries that a write has made durable, with one reply for many requests.
+    /// Acknowledges newly durable entries to the leader.
+    ///
+    /// One reply may cover many requests.
     mutating func acceptWhatIsDurable() { self.sendAcceptance(evenIfSent: false) }
 
     private mutating func sendAcceptance(evenIfSent: Bool) {
@@ -116,8 +118,9 @@ extension RaftReplica {
 
     // MARK: Commit index
 
-    /// Advances the commit index to `index`, which is the part of the leader's commit index that is known to match this
-    /// log.
+    /// Advances the commit index to `index`.
+    ///
+    /// The caller must have limited the leader's commit index to the entries that are known to match this log.
     mutating func advanceCommit(reported index: LogIndex) {
         let known = min(index, self.log.lastIndex)
         guard known > self.commitIndex, !self.isInstalling else { return }

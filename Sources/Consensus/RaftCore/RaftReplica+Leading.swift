@@ -1,6 +1,6 @@
 import CoreTypes
 
-/// Leading: Raft §5.3, §5.4.2 and §8; pipelining and parallel writes: thesis §10.2.
+/// The leader's logic (Raft §5.3, §5.4.2 and §8), including pipelining and parallel writes (thesis §10.2).
 extension RaftReplica {
     mutating func becomeLeader() {
         self.role = .leader
@@ -17,9 +17,10 @@ extension RaftReplica {
         self.replicateToAll()
     }
 
-    /// Gives up leadership.
+    /// Steps down as leader.
     ///
-    /// Pending reads are refused, and proposals that are not known to be committed get an unknown outcome.
+    /// Pending reads are refused, and proposals that are not known to be committed are reported with an unknown
+    /// outcome.
     mutating func stopLeading() {
         self.refuseAllReads()
         let isCommitted = self.proposals.partition { $0.position.index <= self.commitIndex && !$0.isJoint }
@@ -96,15 +97,16 @@ extension RaftReplica {
         self.repeatSnapshotChunks()
     }
 
-    /// The time within which a leader must hear from a quorum.
+    /// The time after which a leader without responses from a quorum steps down.
     ///
-    /// It is no shorter than the followers' timeout, or the leader would step down before any follower wanted to
-    /// replace it.
+    /// It is no shorter than the followers' election timeout, or the leader would step down before any follower tried
+    /// to replace it.
     private var quorumTimeout: Int64 { self.configuration.electionTimeout + self.silenceGrace }
 
     /// Whether a quorum has responded recently.
     ///
-    /// A leader without a quorum cannot commit and must release its clients (check-quorum, thesis §6.2).
+    /// A leader without a quorum cannot commit, and must step down so that its clients stop waiting (check-quorum,
+    /// thesis §6.2).
     private var hasQuorumContact: Bool {
         let since = self.now - self.quorumTimeout
         return self.membership.hasQuorum { voter in
@@ -248,10 +250,10 @@ extension RaftReplica {
         self.replicate(to: index)
     }
 
-    /// Returns the newest index at which this log can match a follower's, or an index before the log's base if a
+    /// Returns the highest index at which this log can match a follower's, or an index before the log's base if a
     /// snapshot is needed.
     ///
-    /// This takes one round trip per differing term (Raft §5.3).
+    /// Finding the actual match takes one round trip per conflicting term (Raft §5.3).
     private func lastAgreeing(with hint: LogPosition) -> LogIndex {
         let agreeing = self.log.lastPosition(before: hint.index, termAtMost: hint.term)
         let isKnown = agreeing.index <= hint.index && agreeing.term <= hint.term
@@ -286,8 +288,9 @@ extension RaftReplica {
         self.notifyCommits()
     }
 
-    /// Sends the commit index to followers so that they can apply their entries, unless an upcoming entry will carry
-    /// it.
+    /// Sends the commit index to followers so that they can apply their entries.
+    ///
+    /// Nothing is sent if an upcoming entry will carry the index anyway.
     private mutating func notifyCommits() {
         guard self.configuration.notifiesCommits, self.role == .leader, self.commitIndex == self.log.lastIndex else {
             return
@@ -308,7 +311,7 @@ extension RaftReplica {
 
     /// Returns the highest index that a quorum has stored durably.
     ///
-    /// In a joint configuration, that is a majority of both sets.
+    /// In a joint configuration, a quorum is a majority of both the old and the new voters.
     private func quorumIndex() -> LogIndex {
         let index = self.majorityIndex(of: self.membership.voters)
         guard self.membership.isJoint else { return index }

@@ -1,6 +1,6 @@
 import CoreTypes
 
-/// Membership changes: Raft §6, thesis chapter 4; and leadership transfers: thesis §3.10.
+/// Membership changes (Raft §6, thesis chapter 4) and leadership transfers (thesis §3.10).
 extension RaftReplica {
     mutating func changeMembership(_ id: ProposalID, to target: Membership) {
         if let refusal = self.refusal(of: target) {
@@ -43,8 +43,8 @@ extension RaftReplica {
         return nil
     }
 
-    /// Whether this leader has committed an entry of its own term, after which it knows all committed entries (Raft
-    /// §8).
+    /// Whether this leader has committed an entry in its own term, which guarantees that its commit index is up to date
+    /// (Raft §8).
     package var hasCommittedInTerm: Bool {
         self.role == .leader && self.commitIndex >= self.leadership.firstIndex
     }
@@ -70,7 +70,7 @@ extension RaftReplica {
         }
     }
 
-    /// Starts a replication session, in which nothing is known yet about the follower's log.
+    /// Starts a new replication session with the given member, and returns its initial progress.
     mutating func makeProgress(of member: ReplicaID) -> FollowerProgress {
         self.leadership.sessionCount += 1
         return FollowerProgress(
@@ -81,9 +81,9 @@ extension RaftReplica {
         )
     }
 
-    /// Acts on a committed membership.
+    /// Handles a committed membership change.
     ///
-    /// A joint configuration is left immediately, and a leader that is no longer a voter steps down.
+    /// The group leaves a joint configuration immediately, and a leader that is no longer a voter steps down.
     mutating func membershipMayBeCommitted() {
         guard self.role == .leader, self.memberships.currentIndex <= self.commitIndex, self.hasCommittedInTerm else {
             return
@@ -138,7 +138,8 @@ extension RaftReplica {
         self.completeTransferIfReady()
     }
 
-    /// Asks the target to campaign once it has the whole log, without which it could not win.
+    /// Instructs the target of a leadership transfer to campaign once it has the whole log, which it needs to win the
+    /// election.
     mutating func completeTransferIfReady() {
         guard let transfer = self.leadership.transfer, !transfer.isAsked,
             self.matchIndex(of: transfer.target) == self.log.lastIndex

@@ -36,9 +36,9 @@ extension RaftReplica {
         self.confirmReads()
     }
 
-    /// Confirms the current batch of reads once a quorum has acknowledged its round.
+    /// Confirms the current batch of reads once a quorum has acknowledged its heartbeat round.
     ///
-    /// The round started after the reads arrived, so that quorum knew of no newer leader at that time.
+    /// The round started after the reads arrived, so no newer leader can have been elected before they arrived.
     mutating func confirmReads() {
         guard let batch = self.leadership.confirming else { return }
         let isConfirmed = self.membership.hasQuorum { voter in

@@ -8,16 +8,18 @@ struct IncomingSnapshot: Sendable {
     var receivedBytes = 0
 }
 
-/// Log compaction and snapshots: Raft §7, in chunks.
+/// Log compaction and chunked snapshot transfer (Raft §7).
 extension RaftReplica {
     // MARK: Saving
 
-    /// The maximum size of the log after a snapshot.
+    /// The size to which the log may grow before the next snapshot is taken.
     ///
     /// It grows with the state, because repeatedly writing the snapshot of a large state would cost more than it saves.
     private var logBytesLimit: Int { max(self.configuration.snapshotBytesThreshold, self.snapshot.byteCount) }
 
-    /// The maximum number of entries after a snapshot, which is at least 1,000 per mebibyte of state.
+    /// The number of entries to which the log may grow before the next snapshot is taken.
+    ///
+    /// It is at least 1,000 per mebibyte of state.
     private var logEntriesLimit: Int {
         max(self.configuration.snapshotThreshold, 1_000 * (self.snapshot.byteCount >> 20))
     }
@@ -57,9 +59,9 @@ extension RaftReplica {
         self.effects.append(.discardLog(through: index))
     }
 
-    /// Handles a failed snapshot.
+    /// Handles a failure to save a snapshot.
     ///
-    /// The log still has all entries, and the snapshot is retried after another threshold.
+    /// The log still has all entries, and the snapshot is retried when the threshold is next reached.
     mutating func snapshotFailed() {
         self.isSavingSnapshot = false
         self.isLogSparse = false
@@ -106,9 +108,9 @@ extension RaftReplica {
         self.sendChunk(to: index, transfer)
     }
 
-    /// Resends chunks, because a chunk or its reply may have been lost.
+    /// Resends unacknowledged snapshot chunks, because a chunk or its reply may have been lost.
     ///
-    /// The transfer to a silent follower is abandoned, so that it does not block new snapshots.
+    /// The transfer to an unresponsive follower is abandoned, so that it does not block new snapshots.
     mutating func repeatSnapshotChunks() {
         for index in self.leadership.followers.indices {
             let follower = self.leadership.followers[index]

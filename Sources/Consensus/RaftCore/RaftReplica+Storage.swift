@@ -6,7 +6,7 @@ struct StorageProgress: Sendable {
         let id: WriteID
         let startedAt: Int64
 
-        /// The last entry that the write makes durable.
+        /// The index of the last entry that the write makes durable.
         ///
         /// It is lowered if entries are replaced before they are durable.
         var throughIndex: LogIndex
@@ -18,12 +18,12 @@ struct StorageProgress: Sendable {
     private(set) var acknowledgedWrite = WriteID.zero
     private(set) var pending: [PendingWrite] = []
 
-    /// The changes that the next write will contain.
+    /// Whether the next write must include the hard state.
     var isHardStateDirty = false
     private(set) var dirtyFrom: LogIndex?
     private(set) var resetTo: LogPosition?
 
-    /// The newest write that contains the hard state.
+    /// The most recent write that includes the hard state.
     var hardStateWrite = WriteID.zero
 
     init(durableIndex: LogIndex) {
@@ -39,9 +39,10 @@ struct StorageProgress: Sendable {
         self.dirtyFrom = min(self.dirtyFrom ?? index, index)
     }
 
-    /// Records that the entries from `index` on are being replaced.
+    /// Records that the entries at and after `index` are being replaced.
     ///
-    /// A write in progress does not make their replacements durable, even if those are equal again (the ABA problem).
+    /// A write that is already in progress does not make the replacements durable, even if they equal the original
+    /// entries (the ABA problem).
     mutating func truncated(from index: LogIndex, isClamping: Bool) {
         self.durableIndex = min(self.durableIndex, index.previous())
         guard isClamping else { return }
@@ -115,8 +116,9 @@ extension RaftReplica {
         self.acceptWhatIsDurable()
     }
 
-    /// Sends a message, or holds it until the hard state is durable, because every message implies that its term was
-    /// reached.
+    /// Sends a message, or defers it until the hard state is durable.
+    ///
+    /// Every message carries a term, which must not be lost in a crash once it has been announced.
     mutating func send(_ body: RaftMessage.Body, to receiver: ReplicaID, term: Term? = nil) {
         let message = RaftMessage(sender: self.id, receiver: receiver, term: term ?? self.term, body: body)
         guard !self.storage.isHardStateDurable else {
@@ -134,7 +136,7 @@ extension RaftReplica {
         self.held.removeFirst(count)
     }
 
-    /// Clears the repair floor once entries from a leader have made the log as up to date as it was before the damage.
+    /// Clears the record of lost entries (`repairFloor`) once the log is as up to date as it was before it was damaged.
     private mutating func clearRepairFloor() {
         guard let floor = self.hardState.repairFloor,
             let term = self.log.term(at: self.storage.durableIndex),
@@ -143,9 +145,9 @@ extension RaftReplica {
         self.changeHardState { $0.repairFloor = nil }
     }
 
-    /// Whether storage is too slow for this replica to lead.
+    /// Whether storage is too slow for this replica to act as leader.
     ///
-    /// Commits would stall while heartbeats hid the problem.
+    /// Commits would stall, while heartbeats would prevent a new election.
     var isStorageStalled: Bool {
         guard let oldest = self.storage.pending.first else { return false }
         return self.now - oldest.startedAt > self.configuration.storageStallLimit

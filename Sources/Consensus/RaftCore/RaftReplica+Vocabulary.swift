@@ -1,6 +1,6 @@
 package import CoreTypes
 
-/// The identifier of a proposal until its outcome is reported.
+/// The identifier that matches a proposal with its outcome.
 ///
 /// The caller chooses it and must not reuse it.
 package struct ProposalID: RawRepresentable, Hashable, Sendable {
@@ -11,7 +11,7 @@ package struct ProposalID: RawRepresentable, Hashable, Sendable {
     }
 }
 
-/// The identifier of a read until it is served or refused.
+/// The identifier that matches a read request with its result.
 ///
 /// The caller chooses it and must not reuse it.
 package struct ReadID: RawRepresentable, Hashable, Sendable {
@@ -74,20 +74,20 @@ extension RaftReplica {
 
     /// An action that the caller must perform, in the order returned.
     package enum Effect: Hashable, Sendable {
-        /// Write this after all earlier writes, and reply with `stored`.
+        /// Perform the write after all earlier writes, and reply with `stored`.
         ///
         /// Later effects do not wait for the write.
         case persist(LogWrite)
         case send(RaftMessage)
-        /// Send this part of the snapshot.
+        /// Send a chunk of the snapshot.
         ///
-        /// The caller adds the bytes, which the core never sees.
+        /// The caller reads and adds the bytes, which the Raft core never handles.
         case sendSnapshotChunk(SnapshotChunkCommand)
         /// Apply the entries in order, and reply with `applied`.
         case apply([LogEntry])
         /// Report the outcome of a proposal or a membership change.
         ///
-        /// This occurs once for each.
+        /// Each outcome is reported exactly once.
         case resolve(ProposalID, ProposalOutcome)
         /// Serve the reads from the current state of the state machine.
         case serveReads([ReadID], at: LogIndex)
@@ -97,7 +97,7 @@ extension RaftReplica {
         case refuseReads([ReadID], leader: ReplicaID?)
         /// Take a snapshot of the current state before it changes, write it, and reply with `snapshotSaved`.
         case saveSnapshot(SnapshotMetadata)
-        /// Store the chunk with those received before.
+        /// Append the chunk to the snapshot that is being received.
         ///
         /// A chunk at offset 0 starts a new snapshot.
         case storeSnapshotChunk(SnapshotChunk)
@@ -117,7 +117,7 @@ extension RaftReplica {
         ///
         /// Start a new replica from storage.
         case storageFailed
-        /// A message contradicts what the replica knows to be committed.
+        /// A message conflicts with the replica's committed state.
         ///
         /// The node must not continue with this state.
         case inconsistent(String)
@@ -145,14 +145,14 @@ package enum Refusal: Hashable, Sendable {
     ///
     /// Retry later.
     case transferring
-    /// The previous change is not complete, or the leader has not committed an entry of its term.
+    /// The previous membership change is not complete, or the leader has not committed an entry in its term.
     ///
     /// Retry later.
     case changeInProgress
     case unchanged
     case noVoters
     case tooManyMembers
-    /// A new voter lags too far.
+    /// A new voter is too far behind the leader.
     ///
     /// Add it as a learner, and retry when it has caught up.
     case notCaughtUp(ReplicaID)
@@ -186,7 +186,7 @@ package struct SnapshotChunkCommand: Hashable, Sendable {
         self.byteCount = byteCount
     }
 
-    /// Returns the message to send, given the bytes of the snapshot from `offset` on.
+    /// Returns the message to send, given the snapshot bytes that start at `offset`.
     package func message(with bytes: [UInt8]) -> RaftMessage {
         let chunk = SnapshotChunk(session: self.session, snapshot: self.snapshot, offset: self.offset, bytes: bytes)
         return RaftMessage(sender: self.sender, receiver: self.receiver, term: self.term, body: .snapshotChunk(chunk))

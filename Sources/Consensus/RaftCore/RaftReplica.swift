@@ -3,17 +3,16 @@ package import CoreTypes
 /// One replica of a Raft group, as a pure state machine.
 ///
 /// ``step(_:)`` never blocks and never reads a clock, a disk or a socket. It changes the replica and returns the
-/// effects
-/// that the caller performs, in order.
+/// effects that the caller must perform, in order.
 ///
 /// ## Order of calls
 /// Inputs may arrive in any order. Storage writes are asynchronous. A message that depends on a write is held until
-/// `stored`
-/// reports that the write is durable, but heartbeats and ticks wait for none. The caller replies once to each `apply`,
-/// `saveSnapshot` and `installSnapshot`, and the next effect of the same kind follows only after that reply.
+/// `stored` reports that the write is durable, but heartbeats and ticks never wait for writes. The caller replies once
+/// to each `apply`, `saveSnapshot` and `installSnapshot`, and the next effect of the same kind follows only after that
+/// reply.
 ///
-/// - Important: Perform writes in the order of their IDs, and acknowledge one only when it and all before it are
-///   durable.
+/// - Important: Perform writes in the order of their IDs, and acknowledge a write only when it and all earlier writes
+///   are durable.
 ///
 /// Source: Ongaro, Ousterhout, "In Search of an Understandable Consensus Algorithm", 2014; Ongaro, "Consensus: Bridging
 /// Theory and Practice", 2014 (the thesis).
@@ -21,9 +20,9 @@ package struct RaftReplica: Sendable {
     package let id: ReplicaID
     package private(set) var configuration: RaftConfiguration
 
-    /// The time, in addition to the election timeout, to wait for a silent member whose connection is still open.
+    /// The grace period added to the election timeout for a silent member whose connection is still open.
     ///
-    /// Its process is running and may only be waiting for a processor.
+    /// The member's process is running and may only be waiting for a processor.
     let silenceGrace: Int64
     package internal(set) var hardState: HardState
     package internal(set) var role = Role.follower
@@ -33,7 +32,7 @@ package struct RaftReplica: Sendable {
     package internal(set) var commitIndex: LogIndex
     package internal(set) var appliedIndex: LogIndex
 
-    /// The newest snapshot that is durable here.
+    /// The newest snapshot that this replica has stored durably.
     package internal(set) var snapshot: SnapshotMetadata
 
     var log: RaftLog
@@ -46,7 +45,7 @@ package struct RaftReplica: Sendable {
     // Elections.
     var electionDeadline: Int64 = 0
 
-    /// The part of the time until `electionDeadline` that applies only while the leader is connected.
+    /// The grace period included in `electionDeadline`, which is cancelled if the connection to the leader is lost.
     var electionGrace: Int64 = 0
     var lastLeaderContactAt = Int64.min / 2
     var votesGranted: [ReplicaID] = []
@@ -72,7 +71,9 @@ package struct RaftReplica: Sendable {
     /// The size of the entries applied since the last snapshot was started.
     var appliedBytes = 0
 
-    /// Whether the log files are mostly empty space, which a snapshot that keeps no trailing entries will free.
+    /// Whether the log files are mostly empty space.
+    ///
+    /// If so, the next snapshot retains no trailing entries, so that the space is freed.
     var isLogSparse: Bool
     var isSavingSnapshot = false
     var snapshotRetryIndex = LogIndex.zero
@@ -137,7 +138,8 @@ package struct RaftReplica: Sendable {
     /// Each takes effect the next time that it is used.
     package mutating func use(_ configuration: RaftConfiguration) { self.configuration = configuration }
 
-    /// Returns the log after the snapshot, and its former end if part of it is missing.
+    /// Returns the recovered log that follows the snapshot, and the position at which it originally ended if entries
+    /// are missing.
     private static func recoveredLog(
         _ recovered: RecoveredState,
         _ snapshot: SnapshotMetadata
@@ -161,7 +163,7 @@ package struct RaftReplica: Sendable {
         return (log, recovered.damagedEnd)
     }
 
-    /// Applies one input and returns the effects it causes, in the order to perform them.
+    /// Applies one input and returns the resulting effects, in the order in which they must be performed.
     package mutating func step(_ input: Input) -> [Effect] {
         guard !self.isHalted else { return [] }
         switch input {
@@ -262,8 +264,8 @@ extension RaftReplica {
     /// Returns the term at an index, or nil if the entry has been discarded or does not exist yet.
     package func term(at index: LogIndex) -> Term? { self.log.term(at: index) }
 
-    /// Returns the index through which a member's log is known to match this leader's, or nil if this is not the
-    /// leader.
+    /// Returns the highest index at which a member's log is known to match the leader's, or nil if this replica is not
+    /// the leader.
     package func matchIndex(of member: ReplicaID) -> LogIndex? {
         guard self.role == .leader else { return nil }
         if member == self.id { return self.storage.durableIndex }

@@ -1,8 +1,9 @@
 import Environment
 
 extension Disk {
-    /// Creates a temporary file that the caller renames once it is complete, replacing any such file that an earlier
-    /// process left.
+    /// Creates a temporary file, replacing any leftover file at the same path.
+    ///
+    /// The caller renames the file once it is complete.
     func createDraft(_ path: String) throws(EnvironmentError) -> any DiskFile {
         do {
             try self.remove(path)

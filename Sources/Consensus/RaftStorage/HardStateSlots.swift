@@ -7,11 +7,11 @@ import WireFormat
 /// The file that stores the hard state, in two slots that are written alternately so that a torn write leaves the other
 /// intact.
 ///
-/// Each slot holds its content twice, one block apart, so that a damaged block loses nothing. The newest readable copy
-/// is used.
+/// Each slot holds two copies of its content, one block apart, so that no data is lost if a block is damaged. The
+/// newest readable copy is used.
 ///
-/// A copy consists of ``magic``, its sequence number, the term, a vote flag and the vote, a repair floor flag and the
-/// floor, the known end of the log, and a CRC-32 of all these.
+/// A copy consists of ``magic``, its sequence number, the term, a vote flag and the vote, a flag and the value of
+/// `repairFloor`, the known end of the log, and a CRC-32 of all these.
 struct HardStateSlots {
     struct Content: Hashable {
         var hardState = HardState()
@@ -30,7 +30,7 @@ struct HardStateSlots {
     private var number: UInt64 = 0
     private let file: any DiskFile
 
-    /// Creates a new file, which replaces any existing one.
+    /// Creates a new hard state file, replacing any existing file.
     init(_ content: Content, number: UInt64, disk: any Disk, directory: String) throws(EnvironmentError) {
         let draft = "\(directory)/\(Self.draftName)"
         self.file = try disk.createDraft(draft)

@@ -18,13 +18,13 @@ import WireFormat
 /// | 32 | 4 | CRC-32 of the preceding 32 bytes and the payload |
 /// | 36 | | payload, padded with zeros to a multiple of 4 |
 ///
-/// Each record includes the checksum of the previous one, so an intact but stale record, such as one in a block that
-/// was never
-/// overwritten, is detected.
+/// Each record includes the checksum of the previous one. This detects a record that is intact but stale, such as one
+/// in
+/// a block that was never overwritten.
 struct LogRecord: Hashable {
     enum Content: Hashable {
         case entry(LogEntry)
-        /// The log restarts empty after the position of an installed snapshot.
+        /// A marker that clears the log, which then continues from the position of an installed snapshot.
         case reset(LogPosition)
     }
 
@@ -86,7 +86,7 @@ struct LogRecord: Hashable {
         }
     }
 
-    /// A record that is intact in itself, whether or not it belongs at this point in the log.
+    /// A record with a valid checksum, which may or may not belong at this point in the log.
     struct Found: Hashable {
         var record: LogRecord
         var checksum: UInt32

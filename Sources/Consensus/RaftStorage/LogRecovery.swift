@@ -1,16 +1,16 @@
 import CoreTypes
 import RaftCore
 
-/// The last recorded point up to which the log was durable.
+/// The most recently saved end position of the durable part of the log.
 struct KnownEnd: Hashable {
-    /// The record number below which all records were durable.
+    /// The number of the first record that is not known to be durable.
     var nextRecord: UInt64 = 1
 
-    /// The position at which the log ended with those records.
+    /// The log position of the last durable record.
     var position = LogPosition.zero
 }
 
-/// The reconstruction of the log from the bytes of its segments, which distinguishes a torn tail from damage.
+/// The recovery of the log from its segment files, which distinguishes a torn tail from corruption.
 ///
 /// A batch starts at a ``blockBytes`` boundary, and only after the previous batch is durable. An unreadable batch is
 /// therefore torn and was never acknowledged, unless part of a later batch exists, in which case it was durable once
@@ -23,33 +23,37 @@ struct KnownEnd: Hashable {
 /// Source: Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018 (distinguishing crashes
 /// from corruption).
 struct LogRecovery {
-    /// The unit in which disks and page caches write, which is a multiple of the unit in which a disk may tear a write.
+    /// The block size of disk and page cache writes.
+    ///
+    /// It is a multiple of the sector size at which a write may be torn.
     static let blockBytes = 4_096
 
-    /// The entries recovered before the first missing one.
+    /// The recovered entries, up to the first missing entry.
     private(set) var entries: [LogEntry] = []
 
     /// The position of the next record, which starts a new batch.
     private(set) var next = LogRecord.Place()
 
-    /// The former end of the log if part of it is damaged.
+    /// The position at which the log originally ended, or nil if it is not damaged.
     ///
-    /// The entries end before the damaged part.
+    /// The recovered entries end before the damaged part.
     private(set) var damagedEnd: LogPosition?
 
     /// The number of segments that contain the recovered entries.
     private(set) var usedCount = 0
 
-    /// The input segments, updated with their largest indexes.
+    /// The segments that were read, each updated with the highest log index that it contains.
     private(set) var segments: [LogSegment]
 
-    /// The position of the last reset.
+    /// The snapshot position in the most recent reset record.
     private var base = LogPosition.zero
 
     /// The end of the recovered log.
     var lastPosition: LogPosition { self.entries.last?.position ?? self.base }
 
-    /// The position and number of the last readable record, however much is missing before it.
+    /// The log position of the last readable record, even if earlier records are missing.
+    ///
+    /// `newestNumber` is its record number.
     private var newest = LogPosition.zero
     private var newestNumber: UInt64 = 0
 
@@ -115,8 +119,8 @@ struct LogRecovery {
         return false
     }
 
-    /// Returns the next record of the open batch, or the first record of the next batch, which starts at the next
-    /// block.
+    /// Returns the next record of the current batch, or the first record of the next batch, which starts at the next
+    /// block boundary.
     private func record(_ bytes: [UInt8], at offset: Int, in openBatch: UInt64?) -> LogRecord.Found? {
         let start = openBatch == nil ? Self.blockStart(from: offset) : offset
         guard let found = LogRecord.read(bytes, at: start) else { return nil }
@@ -156,8 +160,7 @@ struct LogRecovery {
 
     // MARK: Scanning past unreadable data
 
-    /// Returns the intact records at or after `offset` that start a block, and the records of their batches that follow
-    /// them.
+    /// Scans the blocks at or after `offset` and returns the intact records of each batch that starts in one of them.
     private static func batches(in bytes: [UInt8], from offset: Int) -> [LogRecord.Found] {
         var found: [LogRecord.Found] = []
         var start = Self.blockStart(from: offset)

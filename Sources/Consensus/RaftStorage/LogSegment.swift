@@ -1,12 +1,14 @@
 import CoreTypes
 
-/// A segment file of the log, whose name holds its number and the numbers of its first batch and first record.
+/// A segment file of the log.
+///
+/// Its name encodes the segment number and the numbers of its first batch and first record.
 struct LogSegment: Hashable, Comparable {
     var number: UInt64
     var firstBatch: UInt64
     var firstRecord: UInt64
 
-    /// The largest known index in the segment.
+    /// The highest log index that the segment is known to contain.
     var lastIndex = LogIndex.zero
 
     private static let prefix = "log"

@@ -13,12 +13,10 @@ import WireFormat
 ///
 /// ## Order of calls
 /// Alternate `write` and `synchronize`. Everything passed to one `write` becomes durable together (group commit). A
-/// batch
-/// starts only after the previous one is durable, which ``LogRecovery`` relies on.
+/// batch starts only after the previous one is durable, which ``LogRecovery`` relies on.
 ///
-/// - Important: After an error, call nothing else and reopen the store, because it is unknown what is durable after a
-///   failed
-///   sync. Reopening makes the recovered data durable by rewriting it.
+/// - Important: After an error, reopen the store before making any other call, because it is unknown what is durable
+///   after a failed sync. Reopening makes the recovered data durable by rewriting it.
 ///
 /// Isolation: a single thread.
 package final class RaftLogStore {
@@ -26,8 +24,7 @@ package final class RaftLogStore {
         /// The size above which a new segment is started.
         package var segmentBytes = 16 << 20
 
-        /// The number of bytes by which a segment is extended with zeros ahead of the data, or 0 to disable
-        /// preallocation.
+        /// The number of zero bytes to preallocate at the end of a segment, or 0 to disable preallocation.
         ///
         /// A sync is faster if the file's length has not changed.
         package var preparedBytes = 1 << 20
@@ -58,16 +55,18 @@ package final class RaftLogStore {
     /// The segments on disk, oldest first, up to and including ``current``.
     private var segments: [LogSegment]
 
-    /// The segments after a damaged part, which are removed before anything is written.
+    /// The segments that follow a damaged part of the log.
+    ///
+    /// They are removed before anything is written.
     private var stale: [LogSegment]
     private var current: OpenSegment?
     private var next: LogRecord.Place
     private var lastPosition: LogPosition
 
-    /// The reset to write with the next batch, because the recovered log does not continue from the snapshot.
+    /// The reset record to write with the next batch if the recovered log does not continue from the snapshot.
     private var pendingReset: LogPosition?
 
-    /// Whether the log was truncated and the hard state slots do not record that yet.
+    /// Whether the log was truncated during recovery and the hard state file does not record that yet.
     private var isCut: Bool
     private var isBatchOpen = false
     private var hasNewName = false
@@ -77,7 +76,9 @@ package final class RaftLogStore {
 
     // MARK: Opening
 
-    /// Creates the storage of a new replica, either with a founding member's initial state or empty.
+    /// Creates the storage of a new replica.
+    ///
+    /// `state` is the bootstrap state for an initial member of a group, and is empty otherwise.
     package static func create(
         _ state: RecoveredState,
         disk: any Disk,
@@ -227,7 +228,7 @@ package final class RaftLogStore {
         return try file.read(at: 0, count: Int(try file.size))
     }
 
-    /// Rewrites a segment into a new file that replaces it.
+    /// Rewrites a segment into a new file, which then replaces the original.
     ///
     /// After a failed sync, Linux still returns the unwritten data and lets later syncs succeed, so only data that this
     /// process has written is known to be durable.
@@ -312,9 +313,10 @@ package final class RaftLogStore {
         self.isBatchOpen = true
     }
 
-    /// Returns the number of zeros to preallocate after a batch at the end of a segment's file.
+    /// Returns the number of zero bytes to preallocate after a batch that extends a segment file.
     ///
-    /// A large batch gets none, because writing that space twice would cost more time than it saves.
+    /// Nothing is preallocated after a large batch, because writing that space twice would cost more time than it
+    /// saves.
     private func preparedCount(after batchBytes: Int, from start: Int) -> Int {
         guard batchBytes <= self.configuration.preparedBytes / 16 else { return 0 }
         let end = min(start + self.configuration.preparedBytes, self.configuration.segmentBytes)
@@ -361,7 +363,7 @@ package final class RaftLogStore {
 
     /// Removes the log and snapshot of a replica that is no longer a member.
     ///
-    /// Its vote and the former end of its log are kept.
+    /// Its vote and the last position of its log are retained.
     package func erase() throws(EnvironmentError) {
         precondition(!self.isBatchOpen, "the last batch must be durable before the log is erased")
         let floor = max(self.lastPosition, self.snapshot?.metadata.position ?? .zero)

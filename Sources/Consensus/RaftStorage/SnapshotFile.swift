@@ -136,9 +136,7 @@ package struct SnapshotFile: Sendable {
             try self.file.append(writer.bytes)
         }
 
-        /// Completes the file and makes it durable.
-        ///
-        /// It still has its temporary name.
+        /// Completes the file and makes it durable, but does not rename it from its temporary name.
         mutating func finish(_ position: LogPosition, _ membership: Membership) throws(EnvironmentError) {
             if !self.open.isEmpty { try self.writeChunk(self.open[...]) }
             self.open = []
@@ -163,7 +161,7 @@ extension RaftLogStore {
         SnapshotFile.Writer(try self.disk.createDraft("\(self.directory)/\(SnapshotFile.draftName)"))
     }
 
-    /// Makes a written snapshot the current one, and removes all others.
+    /// Installs a fully written snapshot as the current snapshot, and removes all others.
     package func install(
         _ writer: SnapshotFile.Writer,
         position: LogPosition,
@@ -187,9 +185,10 @@ extension RaftLogStore {
         }
     }
 
-    /// Opens the newest intact snapshot, and returns the position of a newer, damaged one if there is any.
+    /// Opens the newest intact snapshot.
     ///
-    /// A damaged snapshot is left on disk, because it shows that the log is incomplete.
+    /// Returns the position of a newer snapshot that is damaged, or nil if there is none. A damaged snapshot is left on
+    /// disk, because it shows that the log is incomplete.
     func findSnapshot(_ names: [String]) throws(EnvironmentError) -> LogPosition? {
         var damaged: LogPosition?
         let positions = names.compactMap { SnapshotFile.position($0) }.sorted { $0.index > $1.index }

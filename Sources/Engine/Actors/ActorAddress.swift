@@ -1,4 +1,4 @@
-/// The identity of an actor, which is stable across moves, restarts and later versions of its program.
+/// The identity of an actor, which is stable across migrations, restarts and upgrades of its program.
 package struct ActorAddress: Hashable, Sendable {
     /// The name under which the actor's program runs, such as `shop.fl`.
     package let program: String
@@ -22,8 +22,9 @@ package struct ActorAddress: Hashable, Sendable {
     }
 }
 
-/// A request from a client that is not an actor and waits for the reply, such as the top level of a program or a
-/// service.
+/// The identifier of a request from a client that waits for the reply.
+///
+/// A client is a caller other than an actor, such as a service or a program's top-level code.
 package struct ActorRequest: Hashable, Sendable {
     package let client: Int64
     package let number: Int64
@@ -38,7 +39,7 @@ package struct ActorRequest: Hashable, Sendable {
 package enum ActorTarget: Hashable, Sendable {
     case actor(ActorAddress)
 
-    /// A client, for which the message is the reply to its request.
+    /// A client that receives the message as the reply to its request.
     case client(ActorRequest)
 }
 
@@ -47,7 +48,7 @@ package enum ActorTarget: Hashable, Sendable {
 extension ActorAddress {
     /// The encoded value that represents the address in programs.
     ///
-    /// Two encodings are equal exactly if the addresses are equal.
+    /// Two encodings are equal if and only if the addresses are equal.
     package var encoding: [UInt8] {
         var buffer = ByteBuffer()
         buffer.append(ValueCodec.Mark.map)
@@ -66,7 +67,7 @@ extension ActorAddress {
         return buffer.bytes.array
     }
 
-    /// Decodes an address, or returns nil if the bytes are not one.
+    /// Decodes an address, or returns nil if the bytes are not a valid address.
     package init?(encoding: [UInt8]) {
         var arena = Arena(limitBytes: ActorLimits.valueBytes * 4, firstBytes: 512)
         guard let value = try? ValueCodec.decode(encoding, in: &arena),

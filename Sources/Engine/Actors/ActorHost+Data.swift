@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// Access to the store from an actor's functions, as part of the transaction of the actor's turn.
+/// Access to the transactional store from an actor's functions, within the transaction of the actor's current turn.
 extension ActorHost {
     mutating func performOnData(
         _ builtin: Builtin,
@@ -18,7 +18,7 @@ extension ActorHost {
         return try self.performDeferred(builtin, arguments, on: collection, at: range, in: &arena)
     }
 
-    /// Reads eventually consistent data, or adds a write that is applied after the turn has committed.
+    /// Reads eventually consistent data, or queues a write to be applied after the actor's turn has committed.
     private mutating func performDeferred(
         _ builtin: Builtin,
         _ arguments: [Value],
@@ -67,7 +67,7 @@ extension ActorHost {
         throw EvaluationError(.host(message: message), at: range)
     }
 
-    /// Resolves a handle to a collection.
+    /// Returns the distributed collection to which a handle refers, or nil if the value is not such a handle.
     ///
     /// The program's references are numbered first, then those created while handling this message.
     func dataReference(_ value: Value) -> DataReference? {
@@ -102,7 +102,7 @@ extension ActorHost {
 
     /// Starts a nested transaction.
     ///
-    /// The turn is already a transaction, so this only allows the nested changes to be rolled back on failure.
+    /// The actor's turn is already a transaction, so this only acts as a savepoint for rolling back on failure.
     mutating func beginTransaction(
         _ limit: Value,
         for builtin: Builtin,
@@ -130,7 +130,7 @@ extension ActorHost {
 }
 
 extension Value {
-    /// The value as a constant for an option, or nil if options cannot have its type.
+    /// The value converted to an option constant, or the nil constant if its type is not valid for an option.
     fileprivate var word: Constant {
         switch self.tag {
         case .boolean: .boolean(self.isTruthy)

@@ -1,8 +1,12 @@
 package import FluentSyntax
 
-/// Named timers: an actor's messages to itself, which it can replace or cancel until it has received them.
+/// Named timers, which are delayed messages from an actor to itself.
+///
+/// The actor can replace or cancel a timer until its message is received.
 extension ActorHost {
-    /// Performs `send-after` with `:name`, whose arguments are the name, the time, the actor and the message.
+    /// Returns the timer change for a `send-after` call with `:name`.
+    ///
+    /// The arguments are the name, the delay, the actor and the message.
     func timer(
         _ arguments: UnsafeBufferPointer<Value>,
         of itself: ActorAddress,
@@ -28,7 +32,7 @@ extension ActorHost {
         return .set(name: name, content: message.content, delayMilliseconds: delay)
     }
 
-    /// Returns the canonical encoding of a name, so that names are equal if they would be equal as keys of a map.
+    /// Returns the canonical encoding of a timer name, so that names are compared in the same way as map keys.
     static func timerName(
         _ value: Value,
         of itself: ActorAddress,

@@ -1,27 +1,29 @@
 internal import CoreTypes
 package import FluentSyntax
 
-/// The host of an actor's functions, which provides the actor's identity and collects their effects in an
-/// ``ActorStep``.
+/// The interpreter host for an actor's functions, which provides the actor's identity and collects the functions'
+/// effects in an ``ActorStep``.
 struct ActorHost: ~Copyable, MachineHost {
     let actors: CompiledActors
     private var itself = ActorAddress(program: "", type: "")
 
-    /// The state at the start of the call, which does not change during the call.
+    /// The actor's state at the start of the call.
+    ///
+    /// It does not change during the call.
     private var state = Value.nil
     private var moment = ActorMoment(millisecondsSince1970: 0, seed: 0)
 
-    /// Whether the function may have effects in addition to returning a value.
+    /// Whether the function is allowed to have side effects.
     private(set) var mayAct = false
     private var step = ActorStep()
     private var effectCount = 0
     private var effectBytes = 0
     private var identifierCount: UInt64 = 0
 
-    /// The turn's reads and writes of the store, or nil if the function only computes a state.
+    /// The store reads and writes of the actor's current turn, or nil if the function only computes a state.
     var work: DataWork?
 
-    /// The store references that functions have created during the current call.
+    /// The references to distributed collections that were created during the current call.
     var namedData: [DataReference] = []
 
     /// A function that returns the state of an actor.
@@ -32,7 +34,7 @@ struct ActorHost: ~Copyable, MachineHost {
     /// The nodes on which actors can be spawned, or nil in a standalone process.
     var nodes: ActorNodes?
 
-    /// The number of the next request, or nil if the actor cannot wait for replies.
+    /// The number to assign to the actor's next request, or nil if the actor cannot wait for replies.
     var request: Int64?
 
     init(_ actors: CompiledActors) {

@@ -8,10 +8,10 @@ package struct ActorInvariant: Sendable {
 }
 
 extension Machine where Host: ~Copyable {
-    /// Returns the invariant that a `define-invariant` passed to the host.
+    /// Returns the invariant that a `define-invariant` form passed to the host.
     ///
-    /// Call it at the same point as ``actorDefinition(held:name:at:)``. It throws if the condition uses a global whose
-    /// value cannot be serialised.
+    /// As with ``actorDefinition(held:name:at:)``, call this only when the first actor is needed. It throws if the
+    /// condition uses a global whose value cannot be serialised.
     package func invariant(
         held number: Int,
         name: String,

@@ -9,17 +9,17 @@ package enum ActorLimits {
     /// The maximum total size in bytes of the effects of one step.
     package static let effectBytes = 16 << 20
 
-    /// The maximum size in bytes of the states of a program's transient actors on one node.
+    /// The maximum total size in bytes of a program's transient actor states on one node.
     ///
-    /// Their timers may use the same amount.
+    /// The same limit applies separately to their timers.
     package static let transientBytes = 1 << 30
 
-    /// The maximum size in bytes of the outgoing and incoming messages of transient actors on one node.
+    /// The maximum total size in bytes of the queued outgoing and incoming messages of transient actors on one node.
     package static let waitingBytes = 256 << 20
 
     /// The maximum size in bytes of the encoded name of a timer.
     package static let timerNameBytes = 255
 
-    /// The size in bytes at which a batch for another node accepts no more messages.
+    /// The size in bytes at which a batch of messages for another node is considered full.
     package static let batchBytes = 256 << 10
 }

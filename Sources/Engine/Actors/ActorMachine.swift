@@ -2,10 +2,10 @@ package import FluentSyntax
 
 /// An interpreter that runs actors one message at a time.
 ///
-/// Each thread has its own.
+/// Each thread has its own instance.
 ///
-/// It has no access to clocks, disks or other actors. States and messages are passed as bytes in the ``ValueCodec``
-/// encoding.
+/// The interpreter has no access to clocks, disks or other actors. States and messages are passed as bytes in the
+/// ``ValueCodec`` encoding.
 package struct ActorMachine: ~Copyable {
     let actors: CompiledActors
     var machine: Machine<ActorHost>
@@ -45,7 +45,7 @@ package struct ActorMachine: ~Copyable {
         return try state.encodedForActors(by: .distributedActor, "the state", at: self.range(of: function))
     }
 
-    /// Returns a description of a type's initial state, with its field names, such as `map of count, items`.
+    /// Describes the structure of an actor type's initial state, such as `map of count, items`.
     ///
     /// The result is empty if the initial state implies nothing about later states or depends on a key.
     package mutating func shape(of type: Int) -> String {
@@ -63,7 +63,7 @@ package struct ActorMachine: ~Copyable {
         return names.isEmpty ? state.typeName : "\(state.typeName) of \(names.sorted().joined(separator: ", "))"
     }
 
-    /// Returns whether a type defines how to upgrade its older states.
+    /// Returns whether the given actor type defines an `:upgrade` function for states from older versions.
     package func upgrades(_ type: Int) -> Bool { self.actors.functions[type].upgrade != nil }
 
     /// Converts a state from an older version of the type to the current version.
@@ -110,7 +110,7 @@ package struct ActorMachine: ~Copyable {
         return self.machine.host.takeStep(isTaken: taken.isTruthy)
     }
 
-    /// Runs an actor on one message with access to the store, and adds its reads and writes to the turn's `work`.
+    /// Runs an actor on one message with access to the transactional store, and adds its reads and writes to `work`.
     package mutating func step(
         _ type: Int,
         _ itself: ActorAddress,

@@ -11,7 +11,7 @@ extension ActorMessage {
         return Self.encoding(of: notice)
     }
 
-    /// Returns the failure notice that replaces the reply to a message, or nil if no caller is waiting.
+    /// Returns the failure notice to send instead of a reply to the given message, or nil if no caller is waiting.
     ///
     /// A client receives the reason, and an actor receives `(failed REQUEST REASON)`.
     package static func failure(of content: [UInt8], reason: String) -> ActorMessage? {
@@ -33,7 +33,9 @@ extension ActorMessage {
         self.content = content
     }
 
-    /// Returns an arena large enough for a message, whose parts may repeat it, and for its notice.
+    /// Returns an arena large enough to decode a message and build its notice.
+    ///
+    /// The limit allows for repetition, such as the copy of a request in its reply address.
     private static func makeArena() -> Arena { Arena(limitBytes: 64 * ActorLimits.valueBytes, firstBytes: 4_096) }
 
     private static func encoding(of value: Value?) -> [UInt8] {

@@ -1,18 +1,18 @@
 package import FluentSyntax
 
-/// An encoded message from `!` or `?`, with its destination.
+/// An encoded message sent with `!` or `?`, together with its destination.
 package struct ActorMessage: Hashable, Sendable {
     package let target: ActorTarget
 
-    /// The encoded list of a name and arguments, or any other value.
+    /// The encoded message, which is usually a list of a name and arguments but may be any value.
     ///
-    /// For a client, it is the reply.
+    /// If the target is a client, this is the reply.
     package let content: [UInt8]
 
     /// Whether the message is a reply to an actor's request.
     private var isReply = false
 
-    /// Returns whether the message is addressed to an actor of another program and is not a reply.
+    /// Returns whether the message is addressed to an actor outside the given program and is not a reply.
     package func leaves(_ program: String) -> Bool {
         if case .actor(let address) = self.target { !self.isReply && address.program != program } else { false }
     }
@@ -23,7 +23,7 @@ package struct ActorMessage: Hashable, Sendable {
 
         /// An actor, which receives the reply as `(reply REQUEST VALUE)`.
         ///
-        /// If `request` is set, that is wrapped in a ``NumberedReply``.
+        /// If `request` is set, the reply is wrapped in a ``NumberedReply``.
         case actor(ActorAddress, request: Int64? = nil)
     }
 
@@ -111,9 +111,9 @@ package struct ActorMessage: Hashable, Sendable {
         return asker.request.has(.integer) ? arena.list(NumberedReply.name, asker.request, reply) : reply
     }
 
-    /// Returns the content of a request.
+    /// Returns the content of a request, which is the message followed by a reply address.
     ///
-    /// `asker` creates its reply address.
+    /// The `asker` closure creates the reply address.
     static func content(
         asking message: Value,
         in arena: inout Arena,

@@ -22,7 +22,7 @@ struct ActorReference {
         private(set) var program = Value.nil
         private(set) var key: Value?
 
-        /// The request of the actor that receives the reply, or the number of a client's request.
+        /// The original request in an actor's reply address, or the request number in a client's reply address.
         private(set) var reply = Value.nil
         private(set) var request = Value.nil
         private(set) var client = Value.nil

@@ -4,7 +4,7 @@ package import FluentSyntax
 package struct ActorSpawn: Hashable, Sendable {
     package let address: ActorAddress
 
-    /// The number, address or label of the node on which the actor starts, or nil for any node.
+    /// The number, address or label of the node on which to start the actor, or nil for any node.
     package let node: String?
     package let isDurable: Bool
 

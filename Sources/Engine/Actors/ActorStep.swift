@@ -1,4 +1,4 @@
-/// The result of one actor handling one message, with the effects that it requests.
+/// The result of an actor handling one message, including the effects that it requests.
 ///
 /// None of the effects has happened yet. The actor runtime commits them atomically.
 package struct ActorStep: Hashable, Sendable {
@@ -17,7 +17,9 @@ package struct ActorStep: Hashable, Sendable {
     package internal(set) var timers: [TimerChange] = []
     package internal(set) var spawned: [ActorSpawn] = []
 
-    /// The actors whose termination this actor wants to be notified of, with `(down ACTOR REASON)`.
+    /// The actors that this actor has started to watch.
+    ///
+    /// It receives `(down ACTOR REASON)` when one of them terminates.
     package internal(set) var watched: [ActorAddress] = []
     package internal(set) var copies: [Copy] = []
     package internal(set) var lines: [Line] = []
@@ -44,7 +46,7 @@ package struct ActorStep: Hashable, Sendable {
         }
     }
 
-    /// A copy of a state to be read on other nodes.
+    /// A request to publish a read-only copy of a state on other nodes.
     package struct Copy: Hashable, Sendable {
         /// The numbers, addresses or labels of the nodes.
         package let nodes: [String]

@@ -63,9 +63,9 @@ extension ActorMachine {
     /// The program's supervisors in order of definition.
     package var supervisors: [ActorSupervisor] { self.actors.supervisors }
 
-    /// Returns the encoded value that `on-failure` receives for an error, which is the same as for `catch`.
+    /// Encodes an error as the value that is passed to `on-failure`, which is the same value that `catch` receives.
     ///
-    /// Call it before running anything else.
+    /// Call this before running anything else on the machine.
     package mutating func value(of error: EvaluationError) -> [UInt8] {
         self.machine.encoding(of: error)
     }

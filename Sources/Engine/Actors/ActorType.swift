@@ -6,13 +6,13 @@ package struct ActorType: Hashable, Sendable {
     package let name: String
     package let placement: ActorPlacement
 
-    /// Whether states and messages survive the processes that hold them.
+    /// Whether the actors' states and messages survive process restarts.
     package let isDurable: Bool
 
     /// Whether actors of other programs may send messages to actors of this type.
     package let isExported: Bool
 
-    /// The version of the state's structure, starting at 1.
+    /// The schema version of the state, starting at 1.
     package let version: Int64
 
     /// The supervisor that handles this type's failures, if the type names one.
@@ -27,7 +27,8 @@ package struct ActorType: Hashable, Sendable {
     )
 }
 
-/// An evaluated `define-distributed-actor` or `define-supervisor`, or the set of functions that messages may refer to.
+/// An evaluated `define-distributed-actor` or `define-supervisor` form, or the set of functions that messages may refer
+/// to.
 package struct ActorDefinition: Sendable {
     enum Role {
         /// An actor type.
@@ -43,14 +44,14 @@ package struct ActorDefinition: Sendable {
 
         /// A service, a health check or a consumer.
         ///
-        /// The closure has captured its options.
+        /// Its options are captured in the closure.
         case tasks(Builtin, Closure)
 
         /// The functions that messages may refer to, which are stored in `values`.
         case functions
     }
 
-    /// The name of the definition that holds the functions.
+    /// The reserved name of the definition that holds the functions that messages may refer to.
     ///
     /// No program can define this name.
     private static let functionsName = "(functions)"
@@ -60,7 +61,7 @@ package struct ActorDefinition: Sendable {
 
     /// The evaluated options.
     ///
-    /// Together with the program's source and ``OptionValues``, they are all that another process needs.
+    /// Another process can rebuild the definition from these, the program's source and ``OptionValues``.
     package let values: [String: Constant]
     package let range: SourceRange
 
@@ -69,15 +70,17 @@ package struct ActorDefinition: Sendable {
         self.range = range
     }
 
-    /// The globals that the functions of an actor or supervisor refer to, directly or indirectly, whether or not they
-    /// are defined.
+    /// The names of the globals that an actor's or supervisor's functions refer to, directly or indirectly, including
+    /// undefined globals.
     package var globalNames: [String] {
         if case .functions = self.role { return [] }
         let closures = self.values.values.flatMap(\.closures)
         return (closures + closures.flatMap { $0.globals.values.flatMap(\.closures) }).flatMap(\.reachableGlobalNames)
     }
 
-    /// Creates a definition from its evaluated options, and throws if they do not match any kind of definition.
+    /// Creates a definition from its evaluated options.
+    ///
+    /// Throws if the options do not match any kind of definition.
     package init(name: String, values: [String: Constant], range: SourceRange) throws(CompilationError) {
         self.name = name
         self.values = values

@@ -21,10 +21,11 @@ package final class CompiledActors: Sendable {
 
     package let tasks: CompiledTasks
 
-    /// The index in ``types`` under which tasks receive replies, or nil if the program has no tasks.
+    /// The index in ``types`` of the internal actor type through which tasks receive replies, or nil if the program has
+    /// no tasks.
     package let taskType: Int?
 
-    /// The values that `param` returns.
+    /// The program's parameters, which `param` returns.
     let parameters: [String: String]
 
     /// Compiles the actors of a program.
@@ -95,7 +96,7 @@ package final class CompiledActors: Sendable {
         self.program = compiler.finish()
     }
 
-    /// Returns the index of a type in ``types``.
+    /// Returns the index in ``types`` of the actor type with the given name.
     package func index(of name: String) -> Int? { self.types.firstIndex { $0.name == name } }
 }
 

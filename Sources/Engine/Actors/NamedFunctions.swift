@@ -1,8 +1,9 @@
 package import FluentSyntax
 internal import JobPlan
 
-/// The functions that messages and states may refer to, which are all that the program defines, even if no clause calls
-/// them.
+/// Collection of the functions that messages and states may refer to.
+///
+/// These are all the functions that the program defines, including those that no clause calls.
 extension Machine where Host: ~Copyable {
     /// Returns the program's functions with the globals that they use.
     ///
@@ -12,8 +13,7 @@ extension Machine where Host: ~Copyable {
     ///   - program: The program, which provides the functions and constants whose `define` has not been evaluated yet.
     ///   - range: The source range of the next form, which shows how far the program has run.
     /// - Returns: A definition for ``CompiledActors``, and the names of the globals that are not defined yet but are
-    ///   used by
-    ///   functions that the program passes as values.
+    ///   used by functions that the program passes as values.
     package func namedFunctions(
         of program: Program,
         before range: SourceRange
@@ -83,8 +83,9 @@ extension Program {
 }
 
 extension Value {
-    /// Returns whether the value can be sent to actors as a constant within about `bytesLeft` bytes, and subtracts its
-    /// size.
+    /// Returns whether the value can be sent to actors as a constant of at most about `bytesLeft` bytes.
+    ///
+    /// The value's size is subtracted from `bytesLeft`.
     fileprivate func isTransferable(within bytesLeft: inout Int, depth: Int) -> Bool {
         let parts: Elements
         switch self.tag {

@@ -13,7 +13,7 @@ package struct NumberedReply: Hashable, Sendable {
     /// The part of the encoding that precedes the request number.
     private static var prefix: Bytes { Value(.string, lasting: "\u{9}\u{3}\0\0\0\u{8}\u{6}\0\0\0 reply\u{4}").text }
 
-    /// Decodes a reply, or returns nil for any other content.
+    /// Decodes a numbered reply, or returns nil if the content is any other message.
     package init?(_ content: [UInt8]) {
         let parts = content.withBytes { bytes -> (Int64, [UInt8])? in
             let message = Self.message(in: bytes)

@@ -1,15 +1,15 @@
 internal import FluentSyntax
 internal import JobPlan
 
-/// The messages that the clauses of a `receive` name, for explaining why none of them matched.
+/// The message patterns of a `receive` form, which are used to explain why a message matched no clause.
 struct ReceiveClauses: Sendable {
     private struct Clause: Sendable {
         let name: String
 
-        /// The variable of each argument, or `_` for any other pattern.
+        /// The variable name of each argument, or `_` if its pattern is not a variable.
         let parameters: [String]
 
-        /// Whether the last argument is evidently a reply address.
+        /// Whether the last argument appears to be a reply address.
         let replies: Bool
 
         var text: String { "(\(([self.name] + self.parameters).joined(separator: " ")))" }
@@ -46,7 +46,8 @@ struct ReceiveClauses: Sendable {
         }
     }
 
-    /// Returns an explanation of why a message matched no clause, or nil if no clause names a message.
+    /// Returns an explanation of why the given message matched no clause, or nil if no clause has a named message
+    /// pattern.
     func explain(_ message: Value) -> String? {
         guard !self.clauses.isEmpty else { return nil }
         let head = message.has(.list) && message.count > 0 ? message.elements[0] : Value.nil
@@ -84,7 +85,7 @@ struct ReceiveClauses: Sendable {
 }
 
 extension ActorMachine {
-    /// Returns the reason why an actor of a type rejected a message that matched no clause.
+    /// Returns the error text for a message that matched no clause of the given actor type.
     package mutating func explainUnmatched(_ content: [UInt8], of type: Int) -> String {
         self.machine.beginRecord()
         let message = try? self.decode(NumberedReply(content)?.message ?? content, "a message")

@@ -2,8 +2,9 @@ private import Glibc
 import NIOCore
 import NIOPosix
 
-/// Human-readable descriptions of failures to connect or listen, because the underlying libraries report them by
-/// function name.
+/// Human-readable descriptions of failures to connect or listen.
+///
+/// The underlying libraries describe these failures by the name of the function that failed.
 package enum ConnectionFailure {
     /// Returns the cause of a failure as a phrase for an error message, such as "connection refused".
     package static func reason(_ error: any Error) -> String {

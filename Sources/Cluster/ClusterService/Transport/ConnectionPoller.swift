@@ -2,9 +2,9 @@ import ClusterCore
 import NIOCore
 import Platform
 
-/// A poller that waits for the next message of a connection without sleeping, if ``BusyWaitPolicy`` allows it.
+/// A poller that busy-waits for the next message on a connection if ``BusyWaitPolicy`` allows it.
 ///
-/// It reads the socket directly, which saves the message a pass through the selector.
+/// It reads the socket directly, bypassing the event loop's selector.
 ///
 /// Isolation: the event loop of its channel.
 final class ConnectionPoller {
@@ -17,7 +17,9 @@ final class ConnectionPoller {
     /// The event loop reads the rest.
     private static let readBytesLimit: Int = 2 << 10
 
-    /// Polls after the tasks that the event loop has queued, because a response may be among them.
+    /// Schedules a poll for the next message.
+    ///
+    /// The poll runs after the tasks already queued on the event loop, because one of them may send a response.
     func expectMessage(on channel: any Channel) {
         guard self.policy.shouldPoll(afterMessageAt: SystemMonotonicClock().nanoseconds) else { return }
         channel.eventLoop.assumeIsolated().execute { self.poll(channel) }

@@ -41,7 +41,7 @@ enum Frame {
 
     /// The maximum size of a command.
     ///
-    /// An entry that fits in no frame would block all entries after it.
+    /// An entry that is too large for a frame would block all subsequent entries.
     static let commandBytesLimit = 60 << 20
     static let headerBytes = 8
 
@@ -66,7 +66,7 @@ enum TransportError: Error, Hashable, CustomStringConvertible {
     /// The bytes were corrupted in transit, or the peer uses another protocol.
     case damaged
     case unexpected(String)
-    /// A member connected to this node before the reply to its join request arrived.
+    /// A member connected to this node before this node had finished joining the cluster.
     case early
     /// The peer was removed from the cluster and may not know that yet.
     case removed(ReplicaID)

@@ -31,7 +31,7 @@ package struct NodeAddress: Hashable, Sendable, CustomStringConvertible {
     /// Whether this is a wildcard address, which denotes all addresses of a machine.
     package var isWildcard: Bool { ["0.0.0.0", "::", "*"].contains(self.host) }
 
-    /// Whether only this machine can reach it.
+    /// Whether this is a loopback address, which is reachable only from this machine.
     package var isLoopback: Bool {
         self.host == "localhost" || self.host == "::1" || self.host.hasPrefix("127.")
     }

@@ -14,13 +14,13 @@ final class TLSChannelCodec: ChannelDuplexHandler {
 
     private enum State { case idle, handshaking, open, closing }
 
-    /// The time that a peer has to accept the last bytes before the socket is closed.
+    /// The timeout for writing any remaining data when the channel is closed.
     static let closeTimeout = TimeAmount.seconds(5)
 
     private let connection: TLSConnection
     private let checksServerName: Bool
 
-    /// Whether a certificate for the peer's IP address passes the check of the server name.
+    /// Whether hostname verification also accepts a certificate issued for the peer's IP address.
     var acceptsAddress = true
     private var state = State.idle
     private var isInputClosed = false
@@ -28,11 +28,13 @@ final class TLSChannelCodec: ChannelDuplexHandler {
 
     /// The writes that have not been encrypted yet.
     ///
-    /// The writer limits their size, as it does on a channel without TLS.
+    /// The writer is responsible for backpressure, as on a channel without TLS.
     private var pending: [(plaintext: ByteBuffer, promise: EventLoopPromise<Void>?)] = []
     private var isFlushRequested = false
 
-    /// The buffer for decrypted data, which each read reuses unless a later handler still refers to it.
+    /// The buffer for decrypted data.
+    ///
+    /// Each read reuses it unless a downstream handler still holds a reference.
     private var decrypted = ByteBuffer()
 
     init(_ connection: TLSConnection, checksServerName: Bool = false) {
@@ -62,7 +64,9 @@ final class TLSChannelCodec: ChannelDuplexHandler {
         self.process(context)
     }
 
-    /// Consumes all received ciphertext before it calls other handlers, which may write or close in response.
+    /// Advances the handshake and decrypts the received data.
+    ///
+    /// All ciphertext is consumed before other handlers are called, because they may write to or close the channel.
     private func process(_ context: ChannelHandlerContext) {
         let wasHandshaking = self.state == .handshaking
         var plaintext = ByteBuffer()

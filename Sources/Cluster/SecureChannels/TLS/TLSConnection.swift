@@ -7,8 +7,9 @@ internal import NIOCore
 ///
 /// Isolation: the event loop of its channel.
 @safe final class TLSConnection {
-    /// A function that verifies the peer's DER-encoded certificate, which is followed by the next one in its chain if
-    /// there is one.
+    /// A function that verifies the peer's DER-encoded certificate chain.
+    ///
+    /// The chain consists of the peer's certificate and, if present, its issuer's certificate.
     typealias Verifier = (_ chain: [[UInt8]]) -> Bool
 
     /// The buffers that OpenSSL's callbacks use.
@@ -24,12 +25,13 @@ internal import NIOCore
         }
     }
 
-    /// The maximum plaintext size of a record (RFC 8446, section 5.1), and an upper bound on the overhead of any
-    /// cipher.
+    /// The maximum plaintext size of a TLS record (RFC 8446, section 5.1).
+    ///
+    /// `recordOverheadBytes` is an upper bound on the overhead of any cipher.
     private static let recordBytesLimit = 16 << 10
     private static let recordOverheadBytes = 128
 
-    /// The capacity above which an output buffer is not kept for the next write.
+    /// The maximum capacity of an output buffer that is retained for reuse.
     private static let keptBytesLimit = 4 << 20
 
     private let pointer: OpaquePointer
@@ -75,14 +77,14 @@ internal import NIOCore
         )
     }
 
-    /// Sets the ciphertext that the next calls consume.
+    /// Supplies received ciphertext for subsequent calls to consume.
     ///
-    /// OpenSSL keeps an incomplete record itself.
+    /// OpenSSL buffers any incomplete record internally.
     func receive(_ ciphertext: ByteBuffer) { self.transport.input = ciphertext }
 
-    /// Takes the ciphertext that is ready for the peer.
+    /// Removes and returns the ciphertext that is ready to send.
     ///
-    /// The connection keeps the storage, and reuses it if the channel has released it by the next write.
+    /// The connection retains the underlying storage, and reuses it if the channel has released it by the next write.
     func takeOutput() -> ByteBuffer? {
         let count = self.transport.output.readableBytes
         guard count > 0 else { return nil }
@@ -99,7 +101,9 @@ internal import NIOCore
         }
     }
 
-    /// Replaces `plaintext` with that of all complete records, and returns whether the peer has sent `close_notify`.
+    /// Decrypts all complete records into `plaintext`, replacing its contents.
+    ///
+    /// Returns true if the peer has sent `close_notify`.
     func decrypt(into plaintext: inout ByteBuffer) throws(TLSError) -> Bool {
         // The channel can reuse its receive buffer only if no other reference to it remains.
         defer { self.transport.input = ByteBuffer() }
@@ -122,7 +126,7 @@ internal import NIOCore
         }
     }
 
-    /// Appends the records for `plaintext` to the output.
+    /// Encrypts `plaintext` and appends the resulting TLS records to the output.
     func encrypt(_ plaintext: ByteBuffer) throws(TLSError) {
         let count = plaintext.readableBytes
         guard count > 0 else { return }
@@ -138,6 +142,6 @@ internal import NIOCore
     /// Appends `close_notify` to the output.
     func shutDown() { unsafe weir_tls_shut_down(self.pointer) }
 
-    /// Whether the peer's certificate was issued for the server name or for the address.
+    /// Returns whether the peer's certificate was issued for the server name or for the given address.
     func peerMatches(address: String?) -> Bool { unsafe weir_tls_peer_matches(self.pointer, self.serverName, address) }
 }

@@ -2,7 +2,7 @@ internal import CTLS
 internal import Credentials
 package import NIOCore
 
-/// The settings and certificates of one side of TLS connections.
+/// The settings and certificates of a TLS client or server.
 ///
 /// SAFETY: OpenSSL lets threads share a context that is no longer modified.
 @safe package final class TLSContext: @unchecked Sendable {
@@ -31,14 +31,18 @@ package import NIOCore
         return context
     }
 
-    /// Creates the context of an HTTPS client that trusts the authorities in a PEM file, or those of the system.
+    /// Creates the context of an HTTPS client.
+    ///
+    /// It trusts the certificate authorities in the given PEM file, or the system's authorities if `path` is nil.
     package static func client(trusting path: String?) throws(TLSError) -> TLSContext {
         let context = try TLSContext(isServer: false, from: .tls12, through: .tls13)
         guard unsafe weir_tls_context_trust(context.pointer, path) else { throw .take() }
         return context
     }
 
-    /// Creates a context for connections between nodes, on which the verifier of each channel checks the peer.
+    /// Creates a context for connections between nodes.
+    ///
+    /// Each channel's verifier callback is responsible for checking the peer.
     static func node(
         isServer: Bool,
         _ credentials: NodeCredentials?,
@@ -62,10 +66,10 @@ package import NIOCore
         try channel.pipeline.syncOperations.addHandler(TLSChannelCodec(try TLSConnection(self)))
     }
 
-    /// Adds TLS to the end of the pipeline of an HTTPS client.
+    /// Adds a TLS handler to the end of an HTTPS client's pipeline.
     ///
-    /// The server's certificate must match `host`. With `acceptsAddressForName`, it may match the address that a name
-    /// has resolved to instead, which trusts the resolver.
+    /// The server's certificate must match `host`. If `acceptsAddressForName` is true, it may instead match the
+    /// resolved IP address, which means trusting the DNS resolver.
     package func secureClient(_ channel: any Channel, host: String, acceptsAddressForName: Bool = true) throws {
         // RFC 6066 does not allow an IP address as the server name.
         let name = (try? SocketAddress(ipAddress: host, port: 0)) == nil ? host : nil

@@ -1,6 +1,6 @@
 internal import CTLS
 
-/// The reason why a TLS context cannot be created, or why a TLS connection has failed.
+/// An error in creating a TLS context or in a TLS connection.
 package struct TLSError: Error, Hashable, CustomStringConvertible {
     package enum Kind: Sendable {
         case noCertificate

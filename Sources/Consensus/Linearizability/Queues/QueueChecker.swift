@@ -10,14 +10,14 @@
 /// Source: Henzinger, Sezgin, Vafeiadis, "Aspect-Oriented Linearizability Proofs", 2013: a complete queue history is
 /// linearizable if none of a few patterns occurs.
 package struct QueueChecker: Sendable {
-    /// Whether values must leave a queue in the order in which they entered it.
+    /// Whether the queues must be first-in, first-out.
     package var isOrdered: Bool
 
     package init(isOrdered: Bool = true) {
         self.isOrdered = isOrdered
     }
 
-    /// Returns one anomaly of each kind for the first queue that has any.
+    /// Returns the anomalies of the first queue that has any, at most one of each kind.
     package func check(_ history: [QueueOperation]) -> [QueueAnomaly] {
         let queues = Dictionary(grouping: history, by: \.queue).sorted { $0.key < $1.key }
         for (_, operations) in queues {
@@ -28,18 +28,18 @@ package struct QueueChecker: Sendable {
     }
 }
 
-/// The analysis of one queue, based on the periods during which each value was definitely in it.
+/// The analysis of one queue, based on the periods during which each value was definitely in the queue.
 private struct QueueAudit {
     /// An enqueued value, with its dequeue if there was one.
     private struct Item {
         let enqueue: QueueOperation
         let dequeue: QueueOperation?
 
-        /// The time from which the value was definitely in the queue, or the maximum if the enqueue never returned.
+        /// The time from which the value was definitely in the queue, or `Int64.max` if the enqueue never returned.
         var enqueuedAt: Int64 { self.enqueue.returnedAt ?? .max }
     }
 
-    /// A dequeue that proves that everything enqueued before `time` was gone when the dequeue returned.
+    /// A dequeue whose result proves that all values enqueued before `time` had left the queue when it returned.
     private struct Witness {
         let time: Int64
         let dequeue: QueueOperation
@@ -49,7 +49,7 @@ private struct QueueAudit {
 
     /// A period during which the queue was definitely not empty.
     private struct Stay {
-        /// The enqueue of the first value in the period.
+        /// The operation that enqueued the first value of the period.
         let enqueue: QueueOperation
         var end: Int64
 
@@ -100,7 +100,7 @@ private struct QueueAudit {
         return found.isEmpty ? [self.missed].compactMap(\.self) : found
     }
 
-    /// An anomaly if, at some time, more values are missing than the unfinished dequeues could have removed.
+    /// A lost-value anomaly, or nil if the unfinished dequeues could account for all missing values.
     private var lost: QueueAnomaly? {
         var witnesses = self.emptyDequeues.map { Witness(time: $0.invokedAt, dequeue: $0) }
         if self.isOrdered {
@@ -148,7 +148,7 @@ private struct QueueAudit {
         return nil
     }
 
-    /// An anomaly if a dequeue found the queue empty although it held at least one value throughout.
+    /// A missed-value anomaly, or nil if no dequeue reported an empty queue while the queue was definitely non-empty.
     private var missed: QueueAnomaly? {
         let stays = self.items.map { item in
             Stay(enqueue: item.enqueue, end: item.dequeue?.invokedAt ?? self.openDequeues.first ?? .max)

@@ -3,7 +3,9 @@
 /// Times may have any unit, because only their order matters.
 package struct QueueOperation: Hashable, Sendable {
     package enum Action: Hashable, Sendable {
-        /// A value is enqueued at most once.
+        /// An enqueue of the given value.
+        ///
+        /// Each value is enqueued at most once.
         case enqueue(Int64)
         /// A dequeue with its value, which is nil if the queue was empty or the operation never returned.
         case dequeue(Int64?)
@@ -37,7 +39,9 @@ package enum QueueAnomaly: Hashable, Sendable {
     case lost(QueueOperation, witness: QueueOperation)
     /// The first value was enqueued before the second but dequeued after it.
     case overtaken(enqueues: [QueueOperation], dequeues: [QueueOperation])
-    /// A dequeue found the queue empty although it held a value throughout, starting with the value of `enqueue`.
+    /// A dequeue reported an empty queue although the queue was non-empty throughout the operation.
+    ///
+    /// `enqueue` is the operation that made it non-empty.
     case missed(QueueOperation, enqueue: QueueOperation)
 
     package var term: String {

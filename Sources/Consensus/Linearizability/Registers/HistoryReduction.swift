@@ -1,17 +1,17 @@
-/// A search for a small part of a register's history that is also not linearizable.
+/// A minimiser that finds a small non-linearizable subset of a register's history.
 ///
-/// The part is evidence about the whole history, because the only operations removed are reads and writes whose values
-/// no remaining operation saw. The one exception is failed compare-and-sets, which do not report the value that they
-/// saw.
+/// The subset proves that the whole history is not linearizable, because the only operations removed are reads, and
+/// writes whose values no remaining operation observed. The one exception is failed compare-and-sets, which do not
+/// report the value that they observed.
 struct HistoryReduction {
     private let stepLimit: Int
 
-    /// The remaining step budget of all searches.
+    /// The remaining step budget, which all searches share.
     ///
-    /// When it runs out, the part found so far is the result.
+    /// When it runs out, the smallest subset found so far is the result.
     private var stepsLeft: Int
 
-    /// The total budget, as a multiple of the budget of the search that checked the history.
+    /// The total step budget, as a multiple of the budget of the original linearizability check.
     private static let searchLimit = 4
 
     init(stepLimit: Int) {
@@ -19,13 +19,13 @@ struct HistoryReduction {
         self.stepsLeft = Self.searchLimit * stepLimit
     }
 
-    /// Returns the smallest failing part found in a history that is not linearizable.
+    /// Returns the smallest non-linearizable subset that can be found in the given history.
     mutating func smallestPart(of operations: [HistoryOperation]) -> [HistoryOperation] {
         let part = self.shortestFailingPrefix(operations)
         return self.thinned(self.shortestFailingEnd(part) ?? part)
     }
 
-    /// Returns a failing part of the history as it was known at `time`, or nil if none is found.
+    /// Returns a non-linearizable subset of the history up to `time`, or nil if none is found.
     mutating func failingPart(of operations: [HistoryOperation], around time: Int64) -> [HistoryOperation]? {
         self.shortestFailingEnd(operations.asOf(time)).map { self.thinned($0) }
     }
@@ -52,9 +52,9 @@ struct HistoryReduction {
 
     // MARK: Prefixes and suffixes
 
-    /// Returns the history as of the first time at which it is not linearizable.
+    /// Returns the shortest prefix of the history that is not linearizable.
     ///
-    /// Operations that returned later become unfinished.
+    /// Operations that returned after the end of the prefix are treated as unfinished.
     private mutating func shortestFailingPrefix(_ operations: [HistoryOperation]) -> [HistoryOperation] {
         let ends = operations.compactMap(\.returnedAt).sorted()
         var low = 0
@@ -68,9 +68,9 @@ struct HistoryReduction {
         return self.fails(prefix) ? prefix : operations
     }
 
-    /// Returns a suffix of the history that starts at a late write and fails by itself.
+    /// Returns a short non-linearizable suffix of the history that starts at a write, or nil if none is found.
     ///
-    /// The step back doubles with each attempt.
+    /// The search moves backwards from the last write, doubling its step each time.
     private mutating func shortestFailingEnd(_ operations: [HistoryOperation]) -> [HistoryOperation]? {
         let writes = operations.filter { $0.isCompletedWrite }.sorted { $0.invokedAt > $1.invokedAt }
         var index = 0
@@ -90,8 +90,10 @@ struct HistoryReduction {
 
     // MARK: Subsets
 
-    /// Removes the operations of as many of `things` as possible while the history still fails, trying halves first and
-    /// then smaller chunks.
+    /// Removes as many operations as possible while the history remains non-linearizable.
+    ///
+    /// Operations are removed together with the elements of `things` that they match, first in halves and then in
+    /// smaller chunks.
     private mutating func leavingOut<Thing: Hashable>(
         _ things: [Thing],
         of operations: [HistoryOperation],
@@ -122,7 +124,7 @@ struct HistoryReduction {
 }
 
 extension [HistoryOperation] {
-    /// Returns the history as known at `time`.
+    /// Returns the history truncated at `time`.
     ///
     /// Operations invoked later are dropped, and those that returned later become unfinished.
     fileprivate func asOf(_ time: Int64) -> [HistoryOperation] {
@@ -141,11 +143,11 @@ extension [HistoryOperation] {
         }
     }
 
-    /// Returns the history without the operations that returned before a completed write started, and without those
-    /// that may have seen them.
+    /// Returns the suffix of the history that starts at the given completed write.
     ///
-    /// No operation after the write can observe the difference. For values that are seen later but written only
-    /// earlier, the last write is kept to show where the value came from.
+    /// It omits the operations that returned before the write started, and those that may have observed them. No
+    /// operation after the write can observe the difference. If a value is read in the suffix but written only before
+    /// it, its last write is retained to show where it came from.
     ///
     /// Returns nil if a compare-and-set concurrent with the write may depend on the earlier operations.
     fileprivate func from(_ write: HistoryOperation) -> [HistoryOperation]? {
@@ -176,7 +178,7 @@ extension [HistoryOperation] {
         return (origins + rest).sorted { ($0.invokedAt, $0.client) < ($1.invokedAt, $1.client) }
     }
 
-    /// Returns whether no operation here definitely saw a value that one of `others` wrote.
+    /// Returns true unless an operation in this history definitely observed a value written by one of `others`.
     fileprivate func isIndependent(of others: [HistoryOperation]) -> Bool {
         let written = Set(others.compactMap(\.written))
         return written.isEmpty || self.allSatisfy { $0.observed.map { !written.contains($0) } ?? true }

@@ -1,9 +1,9 @@
-/// The result of checking whether the operations of a history can be ordered as a single register would execute them.
+/// The result of checking a register history for linearizability.
 package enum LinearizabilityVerdict: Hashable, Sendable {
     case linearizable
     /// The history is not linearizable.
     ///
-    /// The value is the smallest failing part found, whose operations all have one key.
+    /// The associated value is the smallest counterexample found, whose operations all use the same key.
     case notLinearizable([HistoryOperation])
     /// The search exhausted its budget.
     case unknown
@@ -35,15 +35,17 @@ package struct LinearizabilityChecker: Sendable {
         return isUnknown ? .unknown : .linearizable
     }
 
-    /// The number of steps after which the search first pauses to examine where it is stuck, and the factor by which
-    /// that number grows.
+    /// The number of steps after which the search first pauses to examine where it is stuck.
+    ///
+    /// The number is multiplied by `stepsFactor` after each pause.
     private static let firstSteps = 100_000
     private static let stepsFactor = 8
 
-    /// Searches the whole history, and periodically searches only the operations around the point where it is stuck.
+    /// Checks one key's history, pausing periodically to check only the operations near the point where the search is
+    /// stuck.
     ///
-    /// To fail, the full search must try every order of all earlier operations, whereas a contradiction usually
-    /// involves a few adjacent ones.
+    /// To prove a violation, the full search must try every order of all earlier operations, whereas a violation
+    /// usually involves only a few adjacent operations.
     private func judge(_ operations: [HistoryOperation]) -> LinearizabilityVerdict {
         var search = RegisterSearch(operations)
         var steps = min(self.stepLimit, Self.firstSteps + 4 * operations.count)
@@ -65,7 +67,7 @@ package struct LinearizabilityChecker: Sendable {
 }
 
 extension [HistoryOperation] {
-    /// An operation that saw a value before any client could have written it.
+    /// An operation that observed a value before any client could have written it, or nil if there is none.
     fileprivate var phantom: HistoryOperation? {
         var writtenAt: [UInt32: Int64] = [:]
         for operation in self {
@@ -78,10 +80,10 @@ extension [HistoryOperation] {
         }
     }
 
-    /// The history without the unfinished writes whose value no operation saw or expected, which may as well not have
-    /// happened.
+    /// The history without the unfinished writes whose values were never observed or expected.
     ///
-    /// Nothing is removed if a compare-and-set failed, because the value that made it fail is unknown.
+    /// Such writes can be assumed not to have happened. Nothing is removed if a compare-and-set failed, because the
+    /// value that made it fail is unknown.
     var withoutUnseen: [HistoryOperation] {
         var seen: Set<UInt32> = []
         for operation in self {
@@ -113,7 +115,7 @@ extension HistoryOperation {
         }
     }
 
-    /// The value that the operation definitely saw.
+    /// The value that the operation definitely observed.
     var observed: UInt32? {
         switch self.action {
         case .read(let value): value
@@ -131,7 +133,7 @@ extension HistoryOperation {
         }
     }
 
-    /// The values that the operation saw or wrote, excluding "absent".
+    /// The values that the operation observed, expected or wrote, excluding 0, which means "absent".
     var values: [UInt32] {
         switch self.action {
         case .read(let value): [value ?? 0].filter { $0 != 0 }

@@ -1,10 +1,10 @@
 import CoreTypes
 
-/// A depth-first search over every order of one register's operations that respects their times.
+/// A depth-first search for a linearization of one register's operations.
 ///
-/// An unfinished operation need not have happened. It is tried only if no completed operation fits, it changes the
-/// value, and the next operation reads what it wrote. A configuration that failed with some unfinished operations used
-/// also fails with more of them used. Without this pruning, every subset of them would be tried.
+/// An unfinished operation may not have taken effect. It is tried only if no completed operation fits, it changes the
+/// value, and the next operation reads what it wrote. A configuration that failed after using some unfinished
+/// operations also fails after using more of them. Without this pruning, every subset of them would be tried.
 struct RegisterSearch {
     /// A 128-bit hash of a set of operations, which is the XOR of a random value for each operation.
     ///
@@ -24,9 +24,9 @@ struct RegisterSearch {
         var value: UInt32
     }
 
-    /// A record of how a configuration was reached.
+    /// A record of an earlier visit to a search configuration.
     ///
-    /// Reaching it again with the same or fewer operations left cannot lead anywhere new.
+    /// Revisiting the configuration with the same or fewer operations available cannot lead to a new result.
     private struct Visit {
         let usage: Int
         let isUnseen: Bool
@@ -41,7 +41,7 @@ struct RegisterSearch {
     private struct Kind {
         let action: HistoryOperation.Action
 
-        /// The positions of their invocations, in ascending order.
+        /// The positions of the operations' invocations, in ascending order.
         var positions: [Int] = []
     }
 
@@ -57,14 +57,15 @@ struct RegisterSearch {
         let isUnseen: Bool
         let usage: Int
 
-        /// Whether the operation changes nothing in any position.
+        /// Whether the operation never changes the register, wherever it is placed.
         ///
-        /// If the search fails with it first, every alternative fails too.
+        /// If the search fails after choosing such an operation, every alternative fails too.
         let isForced: Bool
     }
 
-    /// The invocation or return of a completed operation, in a linked list from which both are removed when it is
-    /// linearized.
+    /// A linked-list node for the invocation or return of a completed operation.
+    ///
+    /// Both of an operation's nodes are unlinked when it is linearized.
     private struct Node {
         var operation = -1
         var isReturn = false
@@ -74,7 +75,7 @@ struct RegisterSearch {
 
     private let operations: [HistoryOperation]
 
-    /// The nodes in order of time.
+    /// The nodes in chronological order.
     ///
     /// The first is the head of the list.
     private var nodes = [Node()]
@@ -90,7 +91,7 @@ struct RegisterSearch {
     /// Whether an unfinished operation wrote the current value and no operation has read it since.
     private var isUnseen = false
 
-    /// The number of used operations of each kind, for every combination tried.
+    /// The combinations of unfinished operations tried so far, each as the number used of each kind.
     ///
     /// `usage` is the index of the current combination.
     private var usages: [[UInt32]] = []
@@ -120,7 +121,7 @@ struct RegisterSearch {
         var isReading: Bool { if case .reading = self { true } else { false } }
     }
 
-    /// The latest return before which no operation could be placed.
+    /// The latest return event at which the search had to backtrack.
     private var lastObstacle = 0
 
     /// The number of steps that the search has taken.
@@ -150,9 +151,10 @@ struct RegisterSearch {
         self.node = self.nodes[0].next
     }
 
-    /// Returns the events in order of time.
+    /// Returns the events in chronological order.
     ///
-    /// At equal times invocations come first, so operations that touch are treated as concurrent.
+    /// Invocations precede returns with the same time, so an operation that starts just as another returns is
+    /// concurrent with it.
     private static func events(of operations: [HistoryOperation]) -> [(time: Int64, isReturn: Bool, operation: Int)] {
         var events: [(time: Int64, isReturn: Bool, operation: Int)] = []
         for (index, operation) in operations.enumerated() {
@@ -166,7 +168,7 @@ struct RegisterSearch {
         }
     }
 
-    /// The furthest time that the search has reached, before which no operation could be placed so far.
+    /// The latest time at which the search had to backtrack, or nil if it has not backtracked.
     var obstructedAt: Int64? {
         self.lastObstacle == 0 ? nil : self.operations[self.nodes[self.lastObstacle].operation].returnedAt
     }
@@ -254,7 +256,7 @@ struct RegisterSearch {
         )
     }
 
-    /// Returns whether no equally good or better state has been tried, and records this one if so.
+    /// Records the given state and returns true, unless an equivalent or better state has already been tried.
     private mutating func isNew(_ configuration: Configuration, isUnseen: Bool, _ usage: Int) -> Bool {
         let last = self.lastVisits[configuration] ?? -1
         var index = last

@@ -1,4 +1,6 @@
-/// The strongly connected components of a dependency graph, in each of which all transactions depend on each other.
+/// The strongly connected components of a dependency graph.
+///
+/// All transactions in a component depend on each other.
 struct TransactionComponents {
     /// The components, each with at least two transactions in ascending order.
     fileprivate(set) var members: [[Int32]] = []
@@ -13,7 +15,7 @@ struct TransactionComponents {
 ///
 /// Source: Tarjan, "Depth-First Search and Linear Graph Algorithms", 1972.
 struct ComponentSearch {
-    /// A node whose links are being followed.
+    /// A stack frame of the depth-first search.
     private struct Frame {
         let node: Int32
         let order: UInt32
@@ -25,9 +27,9 @@ struct ComponentSearch {
     private let graph: DependencyGraph
     private let kinds: DependencyKinds
 
-    /// The low-link of each node: the earliest node, in order of discovery, that it is known to reach.
+    /// The low-link of each node, which is the earliest discovered node that it is known to reach.
     ///
-    /// 0 means undiscovered.
+    /// The value 0 marks an undiscovered node.
     private var lows: [UInt32]
     private var foundCount: UInt32 = 0
     private var frames: [Frame] = []

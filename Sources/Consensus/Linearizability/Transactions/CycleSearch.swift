@@ -1,12 +1,14 @@
 /// A search for short dependency cycles of the most severe class that a history contains.
 struct CycleSearch {
-    /// A cycle that starts at its earliest invoked transaction, and the kinds of dependencies that it may consist of.
+    /// A dependency cycle, and the kinds of dependencies that it may contain.
+    ///
+    /// The cycle starts at the transaction that was invoked first.
     struct Cycle {
         let transactions: [Int]
         let kinds: DependencyKinds
     }
 
-    /// The start of a candidate cycle: a transaction and the next node, or nil for any next node.
+    /// The start of a candidate cycle: a transaction and, optionally, the node that must follow it.
     private struct Start {
         let transaction: Int
         var next: Int?
@@ -21,7 +23,9 @@ struct CycleSearch {
         let length: Int
     }
 
-    /// The number of links to follow in search of the shortest cycle of a class before accepting any cycle.
+    /// The maximum number of links to follow in the search for a shortest cycle.
+    ///
+    /// Beyond this limit, any cycle is accepted.
     private static let stepLimit = 20_000_000
 
     private let graph: DependencyGraph
@@ -44,8 +48,9 @@ struct CycleSearch {
         self.marks = self.components.members.isEmpty ? [] : Array(repeating: 0, count: graph.nodeCount)
     }
 
-    /// Returns the most severe cycle without real-time links, and the most severe one with them if it is shorter or the
-    /// only one.
+    /// Returns the most severe cycle that has no real-time links.
+    ///
+    /// The most severe cycle with real-time links is also returned if it is shorter, or if there is no other cycle.
     mutating func cycles() -> [Cycle] {
         let all = self.components
         guard !all.members.isEmpty else { return [] }
@@ -68,8 +73,8 @@ struct CycleSearch {
         return nil
     }
 
-    /// Returns the shortest cycle, preferring one with a single anti-dependency because that is more severe than
-    /// several.
+    /// Returns the shortest cycle, preferring a cycle with a single anti-dependency because it is a more severe
+    /// anomaly.
     private mutating func shortest() -> [Int] {
         let transactions = self.components.members.sorted { ($0.count, $0[0]) < ($1.count, $1[0]) }.flatMap { $0 }
         if self.kinds.contains(.antiDependency) {
@@ -86,7 +91,7 @@ struct CycleSearch {
         return self.cycle(from: Start(transaction: Int(transactions[0]))) ?? []
     }
 
-    /// Searches from all starts for cycles of two transactions, then of three, and so on.
+    /// Searches by iterative deepening for a shortest cycle through any of the given starting points.
     private mutating func shortest(from starts: [Start]) -> [Int]? {
         self.stepCount = 0
         self.lengthLimit = 1
@@ -103,7 +108,7 @@ struct CycleSearch {
 
     // MARK: One search
 
-    /// Returns the shortest cycle from a start, using breadth-first search.
+    /// Returns the shortest cycle through the given starting point, using breadth-first search.
     private mutating func cycle(from start: Start) -> [Int]? {
         self.searchCount += 1
         self.visits.removeAll(keepingCapacity: true)
@@ -136,7 +141,7 @@ struct CycleSearch {
         return nil
     }
 
-    /// Returns whether a node closes the cycle, and otherwise queues it for the search.
+    /// Returns true if the given node closes the cycle, and otherwise queues the node for the search.
     private mutating func reach(_ node: Int, from index: Int) -> Bool {
         self.stepCount += 1
         let start = self.visits[0].transaction

@@ -9,10 +9,10 @@ struct DependencyKinds: OptionSet, Hashable, Sendable {
     static let all: Self = [.write, .read, .antiDependency, .realTime]
 }
 
-/// A graph of which transactions must precede which.
+/// A graph of the ordering constraints between transactions.
 ///
 /// There are three classes of nodes, numbered in this order. The first are the transactions. The second are list ends,
-/// which follow the transactions that read a whole list and precede those whose appends no read shows. The third are
+/// which follow the transactions that read a whole list and precede those whose appends were never read. The third are
 /// time points, one before each transaction's invocation.
 ///
 /// Each time point links to the next, and a completed transaction links to the first time point after it. Real-time
@@ -71,7 +71,7 @@ struct DependencyGraph: Sendable {
     /// Returns the links of a transaction or a list end, excluding real-time links.
     func links(of node: Int) -> ArraySlice<Link> { self.links[Int(self.starts[node])..<Int(self.starts[node + 1])] }
 
-    /// Returns the first transaction invoked after this one completed, or nil if there is none.
+    /// Returns the first transaction invoked after the given transaction completed, or nil if there is none.
     func successor(of transaction: Int) -> Int? {
         let successor = Int(self.successors[transaction])
         return successor < self.transactionCount ? successor : nil

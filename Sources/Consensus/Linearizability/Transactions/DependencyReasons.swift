@@ -1,4 +1,4 @@
-/// An explanation of why one transaction precedes another, in terms of their reads and appends.
+/// A helper that explains why one transaction must precede another, in terms of their reads and appends.
 struct DependencyReasons {
     private let history: TransactionHistory
     private let order: VersionOrder
@@ -10,7 +10,7 @@ struct DependencyReasons {
         self.views = TransactionViews(keyCount: history.lists.count)
     }
 
-    /// Returns the steps of a cycle that has only the given kinds of dependencies.
+    /// Returns the steps of the given cycle, each explained by a dependency of one of the given kinds.
     mutating func steps(of cycle: [Int], _ kinds: DependencyKinds) -> [CycleStep] {
         cycle.indices.compactMap { index in
             let next = cycle[(index + 1) % cycle.count]
@@ -50,8 +50,9 @@ struct DependencyReasons {
         return nil
     }
 
-    /// Returns the value that a transaction appended at an index of a list, or after its end if no read shows the
-    /// value.
+    /// Returns the value that the given transaction appended at the given list index, or nil if there is none.
+    ///
+    /// The index after the end of the list stands for an appended value that was never read.
     private func value(_ key: Int, _ place: Int, of transaction: Int, _ unread: [Int: Int64]) -> ListValue? {
         if place == self.order.count(key) { return unread[key].map { ListValue($0, key: key) } }
         guard self.order.writer(key, place) == transaction else { return nil }

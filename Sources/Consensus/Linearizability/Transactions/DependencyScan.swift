@@ -1,4 +1,5 @@
-/// A pass over all transactions that derives their dependencies and finds the anomalies that need no cycle search.
+/// A pass over all transactions that derives their dependencies and finds the anomalies that can be detected without a
+/// cycle search.
 struct DependencyScan {
     private let history: TransactionHistory
     private let order: VersionOrder
@@ -43,9 +44,9 @@ struct DependencyScan {
         self.links.append(DependencyGraph.Link(to: node, kind))
     }
 
-    /// Creates an end node for each list that has appends that no read shows.
+    /// Creates an end node for each list with appends that were never read.
     ///
-    /// Lost appends are reported instead.
+    /// Lost appends are reported as anomalies instead.
     private mutating func findEnds() {
         for number in self.history.transactions.indices where self.order.hasHappened[number] {
             for index in self.history.operations(of: number) where self.order.places[index] < 0 {
@@ -63,7 +64,9 @@ struct DependencyScan {
         }
     }
 
-    /// Returns whether a client read the list after `writer` completed, given that no read shows the writer's append.
+    /// Returns whether an append that was never read has been lost.
+    ///
+    /// That is the case if a client read the list after `writer` completed.
     private func isLost(_ key: Int, _ writer: Int) -> Bool {
         self.history.transactions[writer].successor <= self.order.lastReaders[key]
     }

@@ -4,23 +4,23 @@
 ///
 /// Source: Adya, "Weak Consistency", 1999 (G0, G1a, G1b, G1c, G-single, G2); Kingsbury, Alvaro, VLDB 2020 (the others).
 package enum TransactionAnomaly: Hashable, Sendable {
-    /// A value was read that no transaction appended.
+    /// A read returned a value that no transaction appended.
     case garbageRead(ListValue, reader: Int)
-    /// A value was appended once, and read twice in one list.
+    /// A read returned a list with two copies of a value that was appended only once.
     case duplicateAppend(ListValue, reader: Int)
     /// A value from an aborted transaction was read (G1a).
     case abortedRead(ListValue, reader: Int, writer: Int)
     /// A value was appended after a value from an aborted transaction.
     case dirtyUpdate(ListValue, writer: Int, next: ListValue, nextWriter: Int)
-    /// A list was read that ends between two appends of one transaction (G1b).
+    /// A read observed only some of another transaction's appends to a list (G1b).
     case intermediateRead(ListValue, reader: Int, writer: Int)
-    /// Two lists were read from one key, and neither is a prefix of the other.
+    /// Two reads of the same key returned lists of which neither is a prefix of the other.
     case incompatibleOrder(key: Int, readers: [Int])
     /// A transaction's read contradicts its own earlier reads or appends.
     case internalInconsistency(key: Int, transaction: Int)
     /// An acknowledged value is missing from a later read and from all other reads.
     case lostAppend(ListValue, writer: Int, reader: Int)
-    /// Each transaction comes before the next, and the last before the first.
+    /// A dependency cycle, in which each transaction must precede the next, and the last must precede the first.
     case cycle([CycleStep])
 
     /// The name of the anomaly in the literature, with its symbol if it has one.
@@ -47,11 +47,11 @@ package struct CycleStep: Hashable, Sendable {
 
 /// The reason why one transaction precedes another.
 package enum Dependency: Hashable, Sendable {
-    /// The second transaction appended the next value (ww).
+    /// The second transaction appended the value that directly follows the first transaction's value (ww).
     case write(ListValue, next: Int64)
     /// The second transaction read what the first appended (wr).
     case read(ListValue)
-    /// The first transaction read the list without a value that the second appended (rw).
+    /// The first transaction's read of the list did not include a value that the second appended (rw).
     case antiDependency(ListValue)
     /// The first transaction completed before the second was invoked.
     case realTime
@@ -69,7 +69,7 @@ extension [CycleStep] {
         }
     }
 
-    /// The number of anti-dependencies.
+    /// The number of anti-dependencies in the cycle.
     ///
     /// Two transactions that appended to the same list contribute only one, because one of them appended first.
     private var antiDependencyCount: Int {

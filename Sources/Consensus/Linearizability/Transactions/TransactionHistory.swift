@@ -18,7 +18,7 @@ package struct TransactionHistory: Sendable {
         package let client: Int32
         package fileprivate(set) var outcome = Outcome.open
         package let invokedAt: Int64
-        /// The completion time, which is meaningful only if the transaction is not open.
+        /// The completion time, which is meaningful only if the transaction has committed or aborted.
         package fileprivate(set) var returnedAt = Int64.max
 
         /// The index of the transaction's first operation in the history.
@@ -36,7 +36,7 @@ package struct TransactionHistory: Sendable {
         case read(count: Int32, key: Int32)
     }
 
-    /// A list that was read and is neither a prefix nor an extension of the longest list.
+    /// A read whose result is neither a prefix nor an extension of the longest list read so far.
     struct Contradiction: Sendable {
         let operation: Int
         let list: [Int64]
@@ -69,7 +69,7 @@ package struct TransactionHistory: Sendable {
 
     /// Records the invocation of a transaction and returns its number.
     ///
-    /// Throws, without recording anything, if a value was already appended before or the history is full.
+    /// Throws, without recording anything, if a value has already been appended or the history is full.
     package mutating func begin(
         _ operations: [ListOperation],
         client: Int,
@@ -102,7 +102,7 @@ package struct TransactionHistory: Sendable {
         return self.transactions.count - 1
     }
 
-    /// Records that an open transaction committed.
+    /// Records that a pending transaction committed.
     ///
     /// `operations` are the invoked operations, with the lists that were read. Throws, without recording anything, if
     /// they differ from the invocation or the history is full.
@@ -128,7 +128,7 @@ package struct TransactionHistory: Sendable {
         self.end(number, .committed, at: time)
     }
 
-    /// Records that an open transaction was aborted.
+    /// Records that a pending transaction was aborted.
     package mutating func refuse(_ number: Int, at time: Int64) {
         self.end(number, .refused, at: time)
     }
@@ -144,7 +144,9 @@ package struct TransactionHistory: Sendable {
         guard self.size + count <= self.sizeLimit else { throw .tooLarge(limit: self.sizeLimit) }
     }
 
-    /// Records a list that was read, and returns its length, or -1 if it contradicts an earlier read.
+    /// Records the result of a read.
+    ///
+    /// Returns the length of the list, or -1 if it contradicts an earlier read.
     private mutating func note(_ list: [Int64], of key: Int, by operation: Int) -> Int32 {
         let known = self.lists[key]
         if list.count <= known.count {

@@ -1,20 +1,21 @@
-/// A tracker of what a transaction sees of each key over the course of its operations.
+/// A tracker of a transaction's view of each key as its operations are replayed.
 struct TransactionViews {
-    /// The length of a key's list as the transaction found it.
+    /// The length of a key's list as read by the transaction, excluding its own appends.
     struct Finding: Hashable {
         let key: Int
         let count: Int
     }
 
-    /// The transaction's knowledge of one key.
+    /// The transaction's view of one key.
     private struct View {
-        /// The call of ``follow(_:_:_:)`` to which the view belongs, because a transaction may be followed twice.
+        /// The number of the replay that created this view, which is needed because a transaction may be replayed
+        /// twice.
         var pass = 0
         /// The length of the list at the last read, or -1 if the transaction has not read it.
         var count = Int32(-1)
         /// The number of the transaction's own appends since the last read.
         var appendCount = Int32(0)
-        /// The list index of the last append, or -1 if no read shows it.
+        /// The list index of the last appended value, or -1 if that value was never read.
         var lastPlace = Int32(-1)
         var hasAppended = false
         /// Whether the appends since the last read are consecutive in the list.
@@ -24,13 +25,13 @@ struct TransactionViews {
     private var views: [View]
     private var pass = 0
 
-    /// The length that the transaction read of each key, excluding its own appends.
+    /// The list length that the transaction observed for each key, excluding its own appends.
     private(set) var findings: [Finding] = []
 
-    /// The first value that the transaction appended to each key and that no read shows.
+    /// For each key, the first of the transaction's appended values that was never read.
     private(set) var unread: [ListValue] = []
 
-    /// A key for which the transaction saw something that contradicts its own earlier reads or appends.
+    /// A key whose read result contradicts the transaction's own earlier reads or appends, or nil if there is none.
     private(set) var inconsistentKey: Int?
 
     init(keyCount: Int) {

@@ -1,16 +1,17 @@
-/// The transaction that appended each element of each list, according to the longest read, and the anomalies that the
-/// lists alone reveal.
+/// The order of the appends to each list, as shown by its longest read.
+///
+/// This records the transaction that appended each element, and the anomalies that are evident from the lists alone.
 struct VersionOrder: Sendable {
     /// The marker for an unknown or aborted transaction.
     static let noTransaction: Int32 = -1
 
-    /// The list index of the value that each operation appended, or -1 if no read shows it.
+    /// The list index of the value that each operation appended, or -1 if that value was never read.
     private(set) var places: [Int32]
 
     /// The offset of each key's list in ``writers``, followed by the total length.
     private let starts: [Int]
 
-    /// The transactions that appended the values of all lists.
+    /// The transaction that appended each list element, with all lists concatenated.
     private var writers: [Int32]
 
     /// For each list element, whether the same transaction appended more values to the list afterwards.
@@ -132,7 +133,7 @@ struct VersionOrder: Sendable {
         self.anomalies.append(.incompatibleOrder(key: key, readers: [other, reader]))
     }
 
-    /// Returns the value at a flawed index, and the first transaction whose read includes it.
+    /// Returns the invalid list element, and the first transaction that read it.
     private static func reading(_ flaw: Flaw?, _ history: TransactionHistory) -> (ListValue, reader: Int)? {
         guard let flaw else { return nil }
         let read = history.operations.firstIndex { operation in

@@ -13,10 +13,12 @@ package enum TaskProgress {
 
 /// Starting and resuming tasks.
 extension ActorShard {
-    /// The number of steps in a time slice, which takes a fraction of a millisecond.
+    /// The number of interpreter steps in a time slice.
+    ///
+    /// A slice takes a fraction of a millisecond.
     private static var sliceSteps: Int { 1 << 14 }
 
-    /// The next action of the machine for a task.
+    /// The next action that the interpreter performs for a task.
     private enum Move {
         case resume
         case handle(FunctionIndex, request: Value, handler: Value, automatic: Value)
@@ -44,14 +46,16 @@ extension ActorShard {
         return self.advance(move, in: nil)
     }
 
-    /// Resumes a task with the event that it waited for, or with nil after a preemption.
+    /// Resumes a suspended task.
+    ///
+    /// `event` is the event that the task was waiting for, or nil if the task was preempted.
     package mutating func resume(task clause: WaitingClause, with event: ClauseEvent?) -> TaskProgress {
         self.exchangeMachine(with: clause)
         self.machine.host.event = event
         return self.advance(self.machine.host.task?.stream?.isIdle == true ? nil : .resume, in: clause)
     }
 
-    /// Ends a task that is waiting.
+    /// Aborts a suspended task with the given outcome.
     package func abandon(task clause: WaitingClause, as outcome: TaskResult.Outcome) -> TaskResult {
         clause.machine.host.caller.abandon(on: self.machine.host.environment, because: "the request timed out")
         return clause.machine.host.task?.result(outcome) ?? TaskResult(outcome)
@@ -80,9 +84,9 @@ extension ActorShard {
         }
     }
 
-    /// Runs the task on the shard's machine.
+    /// Runs the task for one time slice on the shard's interpreter.
     ///
-    /// `parked` holds the shard's own machine if the task has swapped in its own.
+    /// If the task has swapped in its own interpreter, `parked` holds the shard's.
     private mutating func advance(_ first: Move?, in parked: WaitingClause?) -> TaskProgress {
         self.machine.workspace.setTimeSlice(steps: Self.sliceSteps)
         var (move, outcome) = (first, TaskResult.Outcome?.none)
@@ -135,7 +139,9 @@ extension ActorShard {
         return progress
     }
 
-    /// Decides what follows after a function has returned `value`, or after an idle stream has been woken (nil).
+    /// Determines the task's next action or its outcome.
+    ///
+    /// `value` is the result of the function that has just returned, or nil if an idle stream was woken.
     private mutating func next(after value: Value?) throws(EvaluationError) -> (Move?, TaskResult.Outcome?) {
         guard let task = self.machine.host.task else { return (nil, .interrupted) }
         guard task.stream == nil, let value else { return try self.nextInStream() }
@@ -155,7 +161,9 @@ extension ActorShard {
         }
     }
 
-    /// Calls the next callback of `watch-map`, waits for changes, or ends a stream that watches nothing.
+    /// Advances an event stream by calling the next `watch-map` callback or waiting for changes.
+    ///
+    /// The stream ends if it watches no maps.
     private mutating func nextInStream() throws(EvaluationError) -> (Move?, TaskResult.Outcome?) {
         guard var task = self.machine.host.task.take(), var stream = task.stream.take() else {
             return (nil, .interrupted)
@@ -205,10 +213,10 @@ extension WaitingClause {
     /// The time at which the wait times out, or `Int64.max` if it has no timeout.
     package var deadline: Int64 { self.machine.host.deadline }
 
-    /// The time at which the whole task is abandoned, or `Int64.max` for an event stream.
+    /// The deadline of the whole task, or `Int64.max` for an event stream.
     package var taskDeadline: Int64 { self.machine.host.task?.deadline ?? .max }
 
-    /// The address at which the task receives replies, or nil if it has not needed one.
+    /// The address at which the task receives replies, or nil if none has been assigned yet.
     package var taskAddress: TransientID? {
         self.machine.host.key.count == 0
             ? nil : TransientID(type: self.machine.host.type, key: self.machine.host.key.array)

@@ -39,7 +39,9 @@ extension Arena {
         return Value(.map, of: pairs)
     }
 
-    /// Parses JSON text, which may be released afterwards.
+    /// Parses JSON text into a value.
+    ///
+    /// The text is copied, so the caller may release it afterwards.
     package mutating func value(ofJSON text: [UInt8]) throws(EvaluationError.Code) -> Value {
         let copy = try self.string(text)
         do { return try JSONReader.read(copy.text, in: &self) } catch { throw .host(message: error.description) }
