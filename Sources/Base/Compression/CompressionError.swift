@@ -30,7 +30,7 @@ package enum CompressionError: Error, Hashable, Sendable, CustomStringConvertibl
         case .unsupported(let reason):
             reason
         case .outOfMemory:
-            "memory is exhausted"
+            "out of memory"
         }
     }
 }

@@ -37,10 +37,11 @@ final class ZstdDecompressor: DecompressionMachine {
             // The library's own limit, ZSTD_WINDOWLOG_LIMIT_DEFAULT.
             .unsupported(
                 reason:
-                    "its window is larger than 128 MiB; unpack it with 'zstd -d --long=31', or compress it with --long=27 or less"
+                    "its window is larger than 128 MiB; decompress it with 'zstd -d --long=31', or compress it with "
+                    + "--long=27 or less"
             )
         case ZSTD_error_dictionary_wrong:
-            .unsupported(reason: "it was compressed with a dictionary; unpack it with 'zstd -d -D DICTIONARY'")
+            .unsupported(reason: "it was compressed with a dictionary; decompress it with 'zstd -d -D DICTIONARY'")
         default: .corrupt(offset: offset, reason: zstdReason(code))
         }
     }

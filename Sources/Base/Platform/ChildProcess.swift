@@ -132,7 +132,7 @@ package final class ChildProcess: Sendable {
         let signal = status & 0x7F
         guard signal != 0 else { return "ended with exit code \(status >> 8 & 0xFF)" }
         let name = unsafe strsignal(signal).map { unsafe String(cString: $0) } ?? "unknown"
-        return "was ended by signal \(signal) (\(name))"
+        return "was terminated by signal \(signal) (\(name))"
     }
 }
 

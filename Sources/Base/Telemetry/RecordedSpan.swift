@@ -130,7 +130,7 @@ extension TraceContext {
         let isSampled = try reader.readFlag()
         guard let trace = TraceID(high: high, low: low),
             let context = TraceContext(trace: trace, span: span, isSampled: isSampled)
-        else { throw .invalid("a span's ids", offset: offset) }
+        else { throw .invalid("a trace or span ID", offset: offset) }
         self = context
     }
 }

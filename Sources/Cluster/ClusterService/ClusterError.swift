@@ -23,7 +23,7 @@ package enum ClusterError: Error, Hashable, Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .unavailable(let group):
-            "cannot reach a leader of the group '\(group)': fewer than a majority of its voters respond; nothing was "
+            "cannot reach a leader of the group '\(group)': no majority of its voters is responding; nothing was "
                 + "changed, try again"
         case .unknownOutcome:
             "the outcome is unknown: the leader was lost or did not reply in time; check the result before you "

@@ -28,7 +28,10 @@ extension ClusterNode {
         do {
             return try store.beginIncarnation()
         } catch {
-            self.log("warning: gossip from before this start stays valid until it is refuted: \(error)")
+            self.log(
+                "warning: cannot record this start, so gossip about this node from before the restart stays valid "
+                    + "until it is refuted: \(error)"
+            )
             return 0
         }
     }
@@ -110,7 +113,7 @@ extension ClusterNode {
         ]
         metrics.add(
             "gossip_signatures_total",
-            "Signatures of received gossip, by the result of their verification.",
+            "The number of signatures in received gossip, by verification result.",
             .counter,
             counts.map { ("result=\"\($0.0)\"", $0.1) }
         )

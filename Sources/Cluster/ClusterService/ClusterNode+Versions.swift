@@ -23,8 +23,8 @@ extension ClusterNode {
     func warnIfLabelsAreFull() {
         guard self.configuration.labels.saying(ServiceVersions(of: self.kinds.values)) == nil else { return }
         self.log(
-            "warning: this node has \(NodeLabels.countLimit) labels, which leaves none for reporting the services that "
-                + "it supports, so new services cannot start; restart it with one --label fewer"
+            "warning: this node has the maximum of \(NodeLabels.countLimit) labels and cannot add the label that "
+                + "reports its supported services, so new services cannot start; restart it with one --label fewer"
         )
     }
 

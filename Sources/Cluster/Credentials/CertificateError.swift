@@ -19,8 +19,8 @@ package enum CertificateError: Error, Hashable, Sendable, CustomStringConvertibl
         case .unreadable:
             "cannot read the certificate: it was not issued by Weir; check that the address belongs to a Weir node"
         case .notAnAuthority:
-            "cannot trust the authority's certificate: it is not a certificate authority's certificate; copy "
-                + "'authority.der' from another node of the cluster"
+            "cannot trust the authority's certificate: it is not a CA certificate; copy 'authority.der' from another "
+                + "node of the cluster"
         case .otherAuthority:
             "cannot trust the certificate: another cluster's authority issued it; check the address, or join the node "
                 + "to this cluster with a token from 'weir cluster token'"
@@ -34,8 +34,8 @@ package enum CertificateError: Error, Hashable, Sendable, CustomStringConvertibl
             "cannot trust the certificate of \(identity): it expired \(Self.text(seconds)) ago; check the clocks of "
                 + "both machines, or rejoin the node with a token from 'weir cluster token'"
         case .requestNotSigned:
-            "cannot issue the certificate: the request is not signed with its own key for this cluster; try joining "
-                + "the node again"
+            "cannot issue the certificate: the signature of the certificate request is not valid for this cluster; try "
+                + "joining the node again"
         case .otherKey:
             "cannot use the certificate: it does not match the node's private key; join the node with a token from "
                 + "'weir cluster token'"

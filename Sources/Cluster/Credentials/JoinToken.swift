@@ -82,7 +82,7 @@ package enum JoinTokenError: Error, Hashable, Sendable, CustomStringConvertible 
             case .wrongLength(let count, let expected):
                 "it has \(count) characters after 'weir1' instead of \(expected), so part of it is missing or "
                     + "something was added"
-            case .mistyped: "it contains a wrong character"
+            case .mistyped: "it contains an incorrect character"
             }
         return
             "cannot read the join token: \(reason); copy the whole line that 'weir cluster token' prints on a node of "

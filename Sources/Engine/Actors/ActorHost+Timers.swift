@@ -52,7 +52,8 @@ extension ActorHost {
 extension Builtin {
     package func namedTimerOutsideActor(at range: SourceRange) -> EvaluationError {
         let reason =
-            "only an actor has named timers; send the actor a message, and set or cancel the timer in its clause"
+            "named timers are available only in an actor; send the actor a message, and set or cancel the timer in the "
+            + "clause that handles it"
         return EvaluationError(.invalidArgument(operation: self.name, reason: reason), at: range)
     }
 }

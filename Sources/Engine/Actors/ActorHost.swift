@@ -214,8 +214,8 @@ struct ActorHost: ~Copyable, MachineHost {
 
     static func tooManyEffects(_ builtin: Builtin, at range: SourceRange) -> EvaluationError {
         let reason =
-            "an actor may cause at most \(ActorLimits.effects) effects, totalling \(ActorLimits.effectBytes) bytes, "
-            + "per message; have it send itself a message and continue the work there"
+            "an actor may perform at most \(ActorLimits.effects) effects, totalling \(ActorLimits.effectBytes) bytes, "
+            + "per message; have it send itself a message to continue the work"
         return EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
     }
 

@@ -52,7 +52,7 @@ struct ReceiveClauses: Sendable {
         guard !self.clauses.isEmpty else { return nil }
         let head = message.has(.list) && message.count > 0 ? message.elements[0] : Value.nil
         guard head.has(.symbol) else {
-            return "the message is not a name with arguments; the clauses are \(Self.list(self.clauses))"
+            return "the message is not a list that starts with a name; the clauses are \(Self.list(self.clauses))"
         }
         let name = head.text.string
         let named = self.clauses.filter { $0.name == name }
