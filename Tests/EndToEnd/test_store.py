@@ -69,7 +69,7 @@ class NamedTimers(harness.WithDirectory):
         done = self.run_program("""(define-distributed-actor a :placement 'singleton (receive ((go) nil)))
                                    (send-after 1 (actor a) (go) :name :t)""")
 
-        self.assertIn("only an actor has named timers", done.stderr)
+        self.assertIn("named timers are available only in an actor", done.stderr)
 
 
 class Actors(harness.WithDirectory):

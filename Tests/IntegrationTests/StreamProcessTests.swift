@@ -85,7 +85,7 @@ import Testing
         #expect(outcome.code == 0, "\(outcome.notes)")
         expect(
             outcome.notes,
-            contains: ["was ended by signal 9 (Killed); the stream resumes from its newest checkpoint"]
+            contains: ["was terminated by signal 9 (Killed); the stream resumes from its newest checkpoint"]
         )
         try self.expectAllOnce()
     }
@@ -179,7 +179,7 @@ import Testing
         let outcome = try process.wait()
 
         #expect(outcome.code == 1)
-        expect(outcome.notes, contains: ["worker 1 was ended by signal 9 (Killed)", "--state"])
+        expect(outcome.notes, contains: ["worker 1 was terminated by signal 9 (Killed)", "--state"])
     }
 
     /// Whether a sink was opened.

@@ -43,7 +43,7 @@ import Testing
         let outcome = try process.wait()
 
         #expect(outcome.code == 0, "\(outcome.notes)")
-        expect(outcome.notes, contains: ["was ended by signal 9 (Killed); restarting its work"])
+        expect(outcome.notes, contains: ["was terminated by signal 9 (Killed); restarting its work"])
         #expect(try self.folder.lines() == expected)
     }
 

@@ -67,7 +67,7 @@ package struct PrivateDisk: Disk {
         try Self().createDirectory(path)
         guard Self.isShared(path) else { return .wasPrivate }
         guard PathCalls.change(path, to: S_IRWXU) == 0 else {
-            return .isShared(reason: "\(EnvironmentError.last("change its rights"))")
+            return .isShared(reason: "\(EnvironmentError.last("change its permissions"))")
         }
         guard !Self.isShared(path) else { return .isShared(reason: "its file system does not support permissions") }
         Self.restrictTree(path)

@@ -10,7 +10,8 @@ package enum WholeFile {
     /// behind, which the next call with that suffix removes.
     ///
     /// If this throws, the previous file is unchanged, unless the failure was in syncing the directory.
-    package static func write(_ bytes: [UInt8], to path: String, draftSuffix: String = ".new") throws(EnvironmentError) {
+    package static func write(_ bytes: [UInt8], to path: String, draftSuffix: String = ".new") throws(EnvironmentError)
+    {
         let temporary = path + draftSuffix
         guard PathCalls.unlink(temporary) == 0 || errno == ENOENT else { throw .last("remove '\(temporary)'") }
         try self.create(temporary, holding: bytes)
