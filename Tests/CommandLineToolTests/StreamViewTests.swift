@@ -156,8 +156,8 @@ import WireFormat
             pressurePercent: 0,
             watermark: nil
         )
-        known.notify(
-            of: [300, 100].enumerated().map { number, records in
+        known.record(
+            [300, 100].enumerated().map { number, records in
                 SubtaskStatus(number: Int64(number), records: Int64(records), bytes: 0, busyPercent: 0)
             }
         )

@@ -330,11 +330,12 @@ class Advice(Formats):
         self.follow(content, INFER, ':decimal ","', ["a\t41250"], rest=SUM, is_piped=True)
 
     def test_inferred_types_of_a_followed_file(self):
-        text = "(define-stream-processor copy :source (distributed-files \"in.csv\" :format 'csv :follow true %s) :sink (stdout))"
-        refused = self.weir(text % INFER, command="check")
+        text = "(define-stream-processor copy :source (distributed-files \"in.csv\" :format 'csv :follow true %s) "
+        text += ":time (lambda (row) 1) :sink (stdout))"
+        refused = self.weir(text % INFER, command="explain")
         self.assertEqual(refused.returncode, 2, refused.stderr_text)
         advice = re.findall(self.TYPES, refused.stderr_text)[-1]
-        self.assertEqual(self.weir(text % f":header true {advice}", command="check").returncode, 0)
+        self.assertEqual(self.weir(text % f":header true {advice}", command="explain").returncode, 0)
 
     def test_two_possible_separators(self):
         self.follow("Kiel;4712;7,25\nKiel;4714;9,99\n", "", ':separator ";"', ["Kiel\t2"], "(first row) 1", SUM)

@@ -171,7 +171,7 @@ class Lifecycle(harness.WithDirectory):
 
     def test_mistakes_are_reported_before_the_program_runs(self):
         mistakes = {":port 70000": "from 0 to 65535", ":port 0 :timeuot 5": ":timeout", "": "no :port",
-                    ":port 0 :middleware [(lambda (req) req)]": "a middleware is called with 2 arguments"}
+                    ":port 0 :middleware [(lambda (req) req)]": "a middleware function is called with 2 arguments"}
         for options, message in mistakes.items():
             self.assertIn(message, self.run_program(self.SERVICE % options, command="check").stderr)
 

@@ -16,7 +16,7 @@ import Testing
             pressurePercent: 0,
             watermark: nil
         )
-        map.notify(of: [SubtaskStatus(number: 0, records: 12, bytes: 34, busyPercent: 7)])
+        map.record([SubtaskStatus(number: 0, records: 12, bytes: 34, busyPercent: 7)])
         var batch = BatchStatus(job: "word-count", state: "running")
         batch.operators = [map]
         let progress = JobProgressReport(situation: "", streams: [], batches: [batch])

@@ -10,7 +10,7 @@ import Testing
         arguments: [
             (ProcessEnd.unneeded, "was ended, as nobody needed it any more"),  // tidy:allow a released protocol string
             (.stoppedWithNode, "was ended with its node"),
-            (.other("was ended by signal 9 (Killed)"), "was ended by signal 9 (Killed)"),
+            (.other("was terminated by signal 9 (Killed)"), "was terminated by signal 9 (Killed)"),
         ]
     )
     func `the end of a worker is encoded as the sentence that older nodes expect`(end: ProcessEnd, text: String) {

@@ -89,7 +89,7 @@ struct AggregateTests {
         #expect(rewrite.range != nil)
         #expect(
             rewrite.reason
-                == "no combiner: all values are shuffled because vs is read other than through sum, count, min, max, mean "
+                == "no combiner: all values are shuffled because vs is used outside sum, count, min, max, mean "
                 + "and count-distinct"
         )
     }

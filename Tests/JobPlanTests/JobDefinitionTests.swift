@@ -126,7 +126,7 @@ struct JobDefinitionTests {
         #expect(
             problems.first?.message
                 == "count cannot be a combiner: a combiner may run zero or more times, including on its own results, and "
-                + "the count of counts is not the count of the values"
+                + "applying count to partial results gives a wrong result"
         )
     }
 

@@ -33,7 +33,7 @@ struct PlanExplanationTests {
 
         #expect(
             text.contains(
-                "  - place-combiner: no combiner: all values are shuffled because vs is read other than through sum, "
+                "  - place-combiner: no combiner: all values are shuffled because vs is used outside sum, "
                     + "count, min, max, mean and count-distinct at 3:40"
             )
         )
@@ -104,7 +104,7 @@ struct PlanExplanationTests {
 
     @Test(arguments: [
         (":combiner max", "the combiner max runs in the combine tables before the shuffle", true),
-        ("", "no combiner: all values are shuffled because vs is read other than through", false),
+        ("", "no combiner: all values are shuffled because vs is used outside", false),
     ])
     func `every form reports where the combiner runs, or why there is none`(
         option: String,

@@ -16,7 +16,7 @@ import Testing
 
     @Test func `a skewed reduce is reported with its busiest subtask`() {
         var status = BatchStatus.healthy
-        status.operators[1].notify(of: [SubtaskStatus.with(90_000, number: 0), .with(5_000, number: 1)])
+        status.operators[1].record([SubtaskStatus.with(90_000, number: 0), .with(5_000, number: 1)])
 
         let verdicts = BatchDiagnosis(status).verdicts
 
@@ -47,7 +47,7 @@ import Testing
     @Test func `only the subtasks with the most records are reported, ordered by number`() {
         var status = BatchStatus.healthy.operators[1]
 
-        status.notify(of: (0..<100).map { .with($0 == 7 ? 1_000 : $0, number: $0) })
+        status.record((0..<100).map { .with($0 == 7 ? 1_000 : $0, number: $0) })
 
         #expect(status.subtaskCount == 100)
         #expect(status.subtasks?.map(\.number) == [7] + (85..<100).map { Int64($0) })
@@ -56,7 +56,7 @@ import Testing
     @Test func `a stream's status carries the subtasks of each operator`() {
         var status = StreamStatus()
         status.operators = BatchStatus.healthy.operators
-        status.operators[1].notify(of: [.with(5, number: 0), .with(7, number: 1)])
+        status.operators[1].record([.with(5, number: 0), .with(7, number: 1)])
 
         #expect(StreamStatus(parsing: status.text) == status)
     }
@@ -85,7 +85,7 @@ extension BatchStatus {
                 pressurePercent: 0,
                 watermark: nil
             )
-            known.notify(of: [.with(50_000, number: 0), .with(50_000, number: 1)])
+            known.record([.with(50_000, number: 0), .with(50_000, number: 1)])
             return known
         }
         return status

@@ -5,7 +5,7 @@ import Testing
 
 /// Jobs whose worker processes are lost.
 struct JobMasterLossTests {
-    private static let lost = JobFailure(.transient, message: "worker 1 was ended by signal 9 (Killed)")
+    private static let lost = JobFailure(.transient, message: "worker 1 was terminated by signal 9 (Killed)")
 
     @Test func `the subtasks of a lost worker restart with all that exchanged records with them`() {
         var coordinator = BatchCoordinator.makeRunning(

@@ -5,7 +5,7 @@ import Testing
 
 /// Jobs that store their shuffle.
 struct StoredShuffleTests {
-    private static let lost = JobFailure(.transient, message: "worker 0 was ended by signal 9 (Killed)")
+    private static let lost = JobFailure(.transient, message: "worker 0 was terminated by signal 9 (Killed)")
     private static let workers = [WorkerID(place: 0, incarnation: 1), WorkerID(place: 1, incarnation: 1)]
 
     @Test(arguments: [UInt64(0), 1000, 2000, 3000])

@@ -183,7 +183,7 @@ extension StreamStatus {
                     pressurePercent: 0,
                     watermark: nil
                 )
-                known.notify(of: [5_000, 80_000, 5_000, 10_000].enumerated().map { .with($1, number: Int64($0)) })
+                known.record([5_000, 80_000, 5_000, 10_000].enumerated().map { .with($1, number: Int64($0)) })
                 return known
             }
         },

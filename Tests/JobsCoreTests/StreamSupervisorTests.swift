@@ -134,7 +134,7 @@ import Testing
             for copy in copies { _ = supervisor.step(.copied(copy.number, problem: nil)) }
             _ = supervisor.step(.logged(Self.checkpoint(checkpoint.number, on: Self.nodes), isCommitted: true))
             effects = supervisor.step(
-                .workerEnded(incarnation: incarnation, how: "was ended by signal 9", isNodeLost: false)
+                .workerEnded(incarnation: incarnation, how: "was terminated by signal 9", isNodeLost: false)
             )
             effects += supervisor.step(.tick(now: Int64(incarnation) * StreamSupervisor.Configuration().pauseMaximum))
         }
@@ -225,7 +225,7 @@ import Testing
         var incarnation = 1
         while !effects.contains(where: { if case .giveUp = $0 { true } else { false } }) {
             effects = supervisor.step(
-                .workerEnded(incarnation: incarnation, how: "was ended by signal 4", isNodeLost: false)
+                .workerEnded(incarnation: incarnation, how: "was terminated by signal 4", isNodeLost: false)
             )
             guard incarnation <= StreamSupervisor.Configuration().fruitlessLimit else { break }
             now += StreamSupervisor.Configuration().pauseMaximum
@@ -239,7 +239,7 @@ import Testing
             effects.last
                 == .giveUp(
                     "it was started 8 times without completing a new checkpoint; the last attempt ended because its "
-                        + "worker was ended by signal 4"
+                        + "worker was terminated by signal 4"
                 )
         )
     }

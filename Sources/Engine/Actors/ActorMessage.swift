@@ -21,7 +21,7 @@ package struct ActorMessage: Hashable, Sendable {
     package enum Requester {
         case client(ActorRequest)
 
-        /// An actor, which receives the reply as `(reply REQUEST VALUE)`.
+        /// An actor, which receives the reply as `(answer REQUEST VALUE)`.
         ///
         /// If `request` is set, the reply is wrapped in a ``NumberedReply``.
         case actor(ActorAddress, request: Int64? = nil)

@@ -8,7 +8,7 @@ internal import FluentSyntax
 /// | `{:actor "cart" :program "shop.fl" :key "u1"}`    | one of many actors of a type                            |
 /// | `{:reply 7 :client 3}`                            | the reply address of a client's request                 |
 /// | `{:actor … :program … :key … :reply (get)}`       | the reply address of an actor, with its request         |
-/// | `{:actor … :reply (get) :request 7}`             | the same, for an actor that can wait for the reply      |
+/// | `{:actor … :reply (get) :question 7}`            | the same, for an actor that can wait for the reply      |
 struct ActorReference {
     let target: ActorTarget
 

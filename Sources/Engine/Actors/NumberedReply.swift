@@ -5,7 +5,7 @@
 package struct NumberedReply: Hashable, Sendable {
     package let request: Int64
 
-    /// The encoded `(reply REQUEST VALUE)` or `(failed REQUEST REASON)`.
+    /// The encoded `(answer REQUEST VALUE)` or `(failed REQUEST REASON)`.
     package let message: [UInt8]
 
     static var name: Value { Value(.symbol, lasting: " reply") }

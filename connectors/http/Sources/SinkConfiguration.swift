@@ -114,7 +114,8 @@ struct SinkConfiguration: Sendable {
             .integer(minimum...self.millisecondsLimit, noun: "milliseconds from \(minimum)"),
             .meaningful("a time of at most 30 days, such as \"5 s\"") { text in
                 let time = TimeSpan.milliseconds(ofText: text) ?? -1
-                return (minimum...Self.millisecondsLimit).contains(time) ? nil : "must be a time, such as \"5 s\""
+                let isValid = (minimum...Self.millisecondsLimit).contains(time)
+                return isValid ? nil : "must be a time of at most 30 days, such as \"5 s\""
             },
         ])
     }
@@ -123,7 +124,8 @@ struct SinkConfiguration: Sendable {
         .either([
             .integer(1...self.batchBytesLimit, noun: "a number of bytes"),
             .meaningful("a size of at most \"16 MiB\"") { text in
-                (1...Self.batchBytesLimit).contains(MemorySize.bytes(of: text) ?? 0) ? nil : "must be at most 16 MiB"
+                let isValid = (1...Self.batchBytesLimit).contains(MemorySize.bytes(of: text) ?? 0)
+                return isValid ? nil : "must be a size from 1 byte to 16 MiB"
             },
         ])
     }

@@ -3,7 +3,7 @@ internal import FluentSyntax
 /// The code of a program that runs as tasks: request handlers, operations, health checks and consumers.
 ///
 /// A task is a clause without an actor. It runs on a shard of the transient actors, may wait, and can be preempted
-/// (`docs/decisions/0096-handlers-are-tasks-in-the-shards-of-actors.md`).
+/// (`docs/decisions/0096-handlers-run-as-tasks-on-the-actor-scheduler.md`).
 package struct CompiledTasks: Sendable {
     /// The actor type name that tasks use to receive replies from actors.
     ///

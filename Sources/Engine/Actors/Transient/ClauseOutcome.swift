@@ -48,7 +48,7 @@ package enum ClauseWait {
 
 /// The event that resumes a suspended clause.
 package enum ClauseEvent: Sendable {
-    /// The message `(reply QUESTION VALUE)`, or `(failed QUESTION REASON)`.
+    /// The message `(answer REQUEST VALUE)`, or `(failed REQUEST REASON)`.
     case reply([UInt8])
     case committed
 

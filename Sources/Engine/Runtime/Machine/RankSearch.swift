@@ -17,7 +17,7 @@ struct RankSearch: ~Copyable {
     }
 
     private var step = Step.narrowing
-    private(set) var reply = Value.nil
+    private(set) var result = Value.nil
     private var count = 0
 
     /// The zero-based rank of the target among the remaining candidates.
@@ -63,7 +63,7 @@ struct RankSearch: ~Copyable {
         case .finding(let sought):
             guard order == sought else { return }
             if self.rank == 0 {
-                self.reply = number
+                self.result = number
                 self.step = .done
             }
             self.rank &-= 1
@@ -176,7 +176,7 @@ extension Workspace {
             for index in 0..<elements.count { search.add(elements[index]) }
             search.endPass(share: share)
         }
-        return search.reply
+        return search.result
     }
 
     /// Returns the quantile by sorting all elements.
@@ -231,6 +231,6 @@ extension Machine where Host: ~Copyable {
             isChecked = true
             search.endPass(share: share)
         }
-        return search.reply
+        return search.result
     }
 }

@@ -349,17 +349,17 @@ struct KeyedWindows: ~Copyable {
 
     /// Restores a window from its stored form.
     mutating func restore(
-        _ metrics: WindowMetadata,
+        _ metadata: WindowMetadata,
         _ states: Bytes,
         of key: KeyWords,
         longKey: UnsafeRawPointer?
     ) throws(ValueDecodingError) {
-        let number = unsafe self.store.add(key, longKey: longKey, start: metrics.start, end: metrics.end)
-        self.store[number].count = metrics.records
-        self.store[number].pane = metrics.pane
-        self.store[number].earlyCount = metrics.early
-        self.store[number].freshCount = metrics.fresh
-        self.store[number].isFired = metrics.isFired
+        let number = unsafe self.store.add(key, longKey: longKey, start: metadata.start, end: metadata.end)
+        self.store[number].count = metadata.records
+        self.store[number].pane = metadata.pane
+        self.store[number].earlyCount = metadata.early
+        self.store[number].freshCount = metadata.fresh
+        self.store[number].isFired = metadata.isFired
         let target = unsafe self.store.states(of: number)
         try unsafe self.store.states.table.merge(states, into: target, arena: &self.arena)
         self.setTimer(number)

@@ -115,8 +115,8 @@ final class StoredWindows {
         var reader = StateReader(state)
         let dueAt = try reader.number(Int64.self)
         while reader.offset < state.count {
-            let metrics = try WindowMetadata(&reader)
-            try unsafe windows.restore(metrics, try reader.bytes(), of: key.words, longKey: key.longKey)
+            let metadata = try WindowMetadata(&reader)
+            try unsafe windows.restore(metadata, try reader.bytes(), of: key.words, longKey: key.longKey)
         }
         return dueAt
     }

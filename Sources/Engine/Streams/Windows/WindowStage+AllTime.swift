@@ -7,17 +7,17 @@ extension WindowStage {
 
     /// Restores a global window that was checkpointed per key into the single-slice representation.
     mutating func restoreAllTime(
-        _ metrics: WindowMetadata,
+        _ metadata: WindowMetadata,
         _ states: Bytes,
         of key: KeyWords,
         longKey: UnsafeRawPointer?
     ) throws(EngineError) {
-        guard !metrics.isFired else { return }
+        guard !metadata.isFired else { return }
         var encoded = ByteBuffer()
         encoded.append(states)
-        encoded.append(littleEndian: metrics.start)
-        encoded.append(littleEndian: metrics.end - 1)
-        let box = try self.sliced.slice(self.sliced.grid.sliceStart(of: metrics.start))
+        encoded.append(littleEndian: metadata.start)
+        encoded.append(littleEndian: metadata.end - 1)
+        let box = try self.sliced.slice(self.sliced.grid.sliceStart(of: metadata.start))
         try unsafe self.sliced.merge(encoded.bytes, of: key, longKey: longKey, into: box)
     }
 
@@ -32,8 +32,8 @@ extension WindowStage {
         var reader = StateReader(stored)
         _ = try reader.number(Int64.self)
         while reader.remainingCount > 0 {
-            let metrics = try WindowMetadata(&reader)
-            try unsafe self.restoreAllTime(metrics, try reader.bytes(), of: key.words, longKey: key.longKey)
+            let metadata = try WindowMetadata(&reader)
+            try unsafe self.restoreAllTime(metadata, try reader.bytes(), of: key.words, longKey: key.longKey)
         }
     }
 
@@ -50,8 +50,8 @@ extension WindowStage {
             guard first <= last, SlicedWindows.arePossible(watermark: first, firedEnd: last) else {
                 throw ValueDecodingError.impossible(offset: reader.offset)
             }
-            let metrics = WindowMetadata(start: first, end: last + 1)
-            try unsafe self.restoreKeyed(metrics, row.states.slice(0, count), of: row.key, longKey: row.longKey)
+            let metadata = WindowMetadata(start: first, end: last + 1)
+            try unsafe self.restoreKeyed(metadata, row.states.slice(0, count), of: row.key, longKey: row.longKey)
         }
         try reader.end()
     }

@@ -290,28 +290,28 @@ extension WindowStage {
     }
 
     private mutating func readKeyed(_ reader: inout StateReader) throws {
-        let metrics = try WindowMetadata(&reader)
+        let metadata = try WindowMetadata(&reader)
         let row = try SnapshotRow(&reader)
         guard self.owns(row.key.hash) else { return }
         if self.keepsAllTimeAsSlice {
-            return try unsafe self.restoreAllTime(metrics, row.states, of: row.key, longKey: row.longKey)
+            return try unsafe self.restoreAllTime(metadata, row.states, of: row.key, longKey: row.longKey)
         }
-        try unsafe self.restoreKeyed(metrics, row.states, of: row.key, longKey: row.longKey)
+        try unsafe self.restoreKeyed(metadata, row.states, of: row.key, longKey: row.longKey)
     }
 
     /// Restores a per-key window.
     mutating func restoreKeyed(
-        _ metrics: WindowMetadata,
+        _ metadata: WindowMetadata,
         _ states: Bytes,
         of key: KeyWords,
         longKey: UnsafeRawPointer?
     ) throws {
         guard let stored = self.stored else {
-            return try unsafe self.keyed.restore(metrics, states, of: key, longKey: longKey)
+            return try unsafe self.keyed.restore(metadata, states, of: key, longKey: longKey)
         }
         let stateKey = unsafe StateKey(key, longKey: longKey)
         try stored.load(stateKey, into: &self.keyed)
-        try unsafe self.keyed.restore(metrics, states, of: key, longKey: longKey)
+        try unsafe self.keyed.restore(metadata, states, of: key, longKey: longKey)
         try stored.save(stateKey, from: &self.keyed)
     }
 

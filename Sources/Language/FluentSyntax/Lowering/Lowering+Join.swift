@@ -60,7 +60,7 @@ extension Lowering {
         let range: SourceRange
     }
 
-    /// Lowers one side of a join, such as `(:commands :id)`.
+    /// Lowers one side of a join, such as `(:orders :id)`.
     private mutating func lowerSide(
         _ node: SyntaxNode,
         named optionName: (Int) -> String,

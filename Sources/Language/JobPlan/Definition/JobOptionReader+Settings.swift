@@ -57,8 +57,8 @@ extension JobOptionReader {
         case .count, .countDistinct, .mean:
             self.report(
                 "combiner-not-repeatable",
-                "\(builtin.name) cannot be a combiner: \(rule), and the \(builtin.name) of \(builtin.name)s is not the "
-                    + "\(builtin.name) of the values",
+                "\(builtin.name) cannot be a combiner: \(rule), and applying \(builtin.name) to partial results "
+                    + "gives a wrong result",
                 help: advice,
                 option: "combiner"
             )

@@ -46,7 +46,7 @@ extension OperatorStatus {
     private static let unevenRecords: Int64 = 10_000
 
     /// Stores the number of subtasks and the metrics of the largest ones.
-    package mutating func notify(of subtasks: [SubtaskStatus]) {
+    package mutating func record(_ subtasks: [SubtaskStatus]) {
         let largest = subtasks.sorted { ($1.records, $0.number) < ($0.records, $1.number) }.prefix(Self.subtasksLimit)
         self.subtaskCount = Int64(subtasks.count)
         self.subtasks = largest.sorted { $0.number < $1.number }

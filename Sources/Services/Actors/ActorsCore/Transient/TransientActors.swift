@@ -7,7 +7,7 @@ internal import HeapModule
 /// The state machine that starts, suspends, supervises and ends the transient actors of one shard.
 ///
 /// Plain messages stay in the ``ActorShard``. Messages are delivered at most once, and in order for each sender
-/// (`docs/decisions/0081-actors-that-arent-durable-live-in-shards.md`).
+/// (`docs/decisions/0081-transient-actors-run-in-shards.md`).
 package struct TransientActors: ~Copyable {
     /// An event other than a message.
     package enum Input: Sendable {
@@ -207,7 +207,7 @@ package struct TransientActors: ~Copyable {
         }
         for event in events { self.take(event) }
         self.resumeReadyTasks()
-        self.deliverDeadLetters()
+        self.deliverQueuedMessages()
         if self.tasks.hasWork {
             self.resumeReadyTasks()
             if !moment.world.isBrief { self.resumePreemptedTask() }
@@ -215,7 +215,7 @@ package struct TransientActors: ~Copyable {
         return self.takeEffects()
     }
 
-    private mutating func deliverDeadLetters() {
+    private mutating func deliverQueuedMessages() {
         let moment = self.moment
         while true {
             while !moment.world.isBrief, !self.shard.isRoundOver, let actor = self.ready.popFirst() {

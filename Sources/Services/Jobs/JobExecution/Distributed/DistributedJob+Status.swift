@@ -37,8 +37,8 @@ extension DistributedJobState {
         var operators = self.meter.operators(totals, of: parallelisms)
         var first = 0
         for (stage, subtasks) in self.subtaskMetrics(parallelisms).enumerated() where stage < operators.count {
-            operators[stage].notify(
-                of: subtasks.enumerated().map { index, metrics in
+            operators[stage].record(
+                subtasks.enumerated().map { index, metrics in
                     SubtaskStatus(
                         number: Int64(index),
                         records: stage == 0 ? metrics.inputRecords : metrics.receivedRows,

@@ -118,8 +118,8 @@ extension StreamJob {
                 pressurePercent: Int64(load.pressure),
                 watermark: hasTime ? metrics.watermark : nil
             )
-            status.notify(
-                of: subtasks.enumerated().map { index, work in
+            status.record(
+                subtasks.enumerated().map { index, work in
                     SubtaskStatus(
                         number: Int64(index),
                         records: work.records,
