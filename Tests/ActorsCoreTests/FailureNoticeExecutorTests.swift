@@ -15,7 +15,7 @@ import Testing
     private static func makeStore() throws -> DataStore {
         let notice = FailureNotice(
             maker: FailureNotice.Maker(node: 2, incarnation: 7, turn: 1),
-            heir: self.request.replyKey,
+            recipient: self.request.replyKey,
             content: [9]
         )
         let key = try #require(FailureNotice.key(of: self.request, in: "shop.fl"))
