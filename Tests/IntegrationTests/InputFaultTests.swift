@@ -158,7 +158,7 @@ import Testing
         try self.folder.writeJob(map: #"(emit (get line "x") 1)"#, options: ":format (csv :header true)")
 
         try self.expectFailure([
-            "line 5 of in/text, offset 16", "it has 1 field", "set :short-rows true", "record: 4",
+            "line 5 of in/text, offset 16", "the record has 1 field", "set :short-rows true", "record: 4",
         ])
     }
 

@@ -38,12 +38,12 @@ import Testing
     }
 
     /// Returns the sorted output that ``program(_:options:)`` must produce, by comparing every left event with every
-    /// right event.
+    /// right event of the same user.
     private func pairs(where isWanted: (ShopEvents.Event, ShopEvents.Event) -> Bool = { _, _ in true }) -> [String] {
-        self.left.events.flatMap { l in
-            self.right.events.filter { r in
-                l.user == r.user && (Self.from...Self.to).contains(r.time - l.time)
-                    && (l.spent + r.spent) % 7 != 0 && isWanted(l, r)
+        let rightByUser = Dictionary(grouping: self.right.events, by: \.user)
+        return self.left.events.flatMap { l in
+            rightByUser[l.user, default: []].filter { r in
+                (Self.from...Self.to).contains(r.time - l.time) && (l.spent + r.spent) % 7 != 0 && isWanted(l, r)
             }
             .map { r in #"{"user":"\#(l.user)","left":\#(l.time),"right":\#(r.time)}"# }
         }

@@ -173,7 +173,7 @@ import Testing
         #expect(
             error?.message
                 == "cannot write to '\(self.directory.file("out"))': the directory is not empty ('notes.txt'); choose "
-                + "another one, remove it, or set :overwrite true"
+                + "another one, remove it, set :overwrite true, or pass --overwrite"
         )
         #expect(error?.domain == .user)
         #expect(self.directory.names() == ["out", "out/notes.txt"])

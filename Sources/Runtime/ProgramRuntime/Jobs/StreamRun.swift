@@ -26,16 +26,7 @@ extension ProgramContext {
         if self.options.cluster != nil { try ProgramDefinition.stream(stream).checkHasNoPipe() }
         // Each incarnation creates its own endpoints, but creating them now reveals errors before the stream starts.
         let endpoints = try self.endpoints(of: stream)
-        if stream.settings.time == nil, let timeless = endpoints.sources.parts.firstIndex(where: \.isBounded) {
-            let call = stream.sources[timeless].call
-            throw EvaluationError(
-                .host(
-                    message: "\(call.name) provides no timestamps for its records; use :time to specify where the "
-                        + "event time is"
-                ),
-                at: call.range
-            )
-        }
+        try Self.checkHasEventTime(stream, endpoints.sources)
         let memoryBytes = self.memoryBytes(stream.settings.memoryBytes)
         let limits = self.recordLimits(memoryBytes: memoryBytes)
         let parallelism = try self.parallelism(of: stream)
@@ -78,6 +69,15 @@ extension ProgramContext {
             let note = ReorderedStream.summaryNote
             return try self.makeJob((id, number), stream, compiled, endpoints, nil, incarnation: 1, note: note)
         }
+    }
+
+    private static func checkHasEventTime(_ stream: StreamDefinition, _ sources: StreamSources) throws(EvaluationError)
+    {
+        guard stream.settings.time == nil, let timeless = sources.parts.firstIndex(where: \.isBounded) else { return }
+        let call = stream.sources[timeless].call
+        let message =
+            "\(call.name) provides no timestamps for its records; use :time to specify where the event time is"
+        throw EvaluationError(.host(message: message), at: call.range)
     }
 
     /// Returns whether a stream with the given parallelism runs entirely in this process and stores no state, so that
