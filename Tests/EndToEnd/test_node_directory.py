@@ -30,6 +30,7 @@ class PrivateFiles(harness.WithCluster):
             path = next((file for file in [entry, *sorted(entry.rglob("*"))] if file.is_file() and file.stat().st_size), None)
             if path is None:
                 continue
-            job = f'(define-mapreduce copy :input (distributed-files "{path}" :format \'bytes) :output (stdout) :map (lambda (k v) (emit 1 1)))'
+            source = f'(distributed-files "{path}" :format \'bytes)'
+            job = f'(define-mapreduce copy :input {source} :output (stdout) :map (lambda (k v) (emit 1 1)))'
             done = self.weir("submit", self.write("copy.fl", job), "--wait", check=False)
             self.assertNotEqual(done.returncode, 0, path)
