@@ -1,7 +1,9 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-/// The compiler settings of all targets. Change them here, never for a single target.
+/// The compiler settings of all targets.
+///
+/// Change them here, never for a single target.
 let strict: [SwiftSetting] = [
     .swiftLanguageMode(.v6),
     .enableUpcomingFeature("ExistentialAny"),
@@ -85,7 +87,9 @@ func testKit(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
     .target(name: name, dependencies: dependencies, path: "Tests/\(name)", swiftSettings: strict)
 }
 
-/// Returns an executable in `Tests/` that tests and scripts run. Its name is the folder name in lower case.
+/// Returns an executable in `Tests/` that tests and scripts run.
+///
+/// Its name is the folder name in lower case.
 func testTool(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
     .executableTarget(name: name.lowercased(), dependencies: dependencies, path: "Tests/\(name)", swiftSettings: strict)
 }
@@ -119,7 +123,9 @@ let hummingbirdCore = Target.Dependency.product(name: "HummingbirdCore", package
 
 // The layers of `Sources/`. A layer may use those above it in this file, and `scripts/check-layers` enforces that.
 
-/// The commit that `make` passes in. A plain `swift build` has none, because SwiftPM caches evaluated manifests.
+/// The commit that `make` passes in.
+///
+/// A plain `swift build` has none, because SwiftPM caches evaluated manifests.
 let commit = Context.environment["WEIR_COMMIT"].flatMap { $0.isEmpty ? nil : $0 }
 
 let cLibraries: [Target] = [
@@ -347,7 +353,9 @@ let programs: [Target] = [
     ),
 ]
 
-/// The deterministic simulation in which users and tests run the pure cores. A seed determines each run.
+/// The deterministic simulation in which users and tests run the pure cores.
+///
+/// A seed determines each run.
 let simulation: [Target] = [
     target("Simulation", ["CoreTypes", "RaftCore", "Linearizability", "Environment", "RaftStorage"])
 ]
@@ -520,7 +528,9 @@ let testTargets: [Target] = [
     tests("IntegrationTests", ["CoreTypes", "CRdkafka", "KafkaTestKit", "HTTPTestKit"]),
 ]
 
-/// Returns a libFuzzer target, which has no `main`. Only `scripts/fuzz` sets the variable that enables these targets.
+/// Returns a libFuzzer target, which has no `main`.
+///
+/// Only `scripts/fuzz` sets the variable that enables these targets.
 func fuzz(_ folder: String, _ dependencies: [Target.Dependency]) -> Target {
     .executableTarget(
         name: "Fuzz\(folder)",
