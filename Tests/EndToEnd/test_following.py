@@ -117,8 +117,18 @@ class Rotations(InDirectory):
         serving.eventually(lambda: len(output.read_text().splitlines()) >= 30, "all lines are read")
         self.assertEqual(sorted(output.read_text().splitlines()), entries(0, 30))
 
+    def test_a_copy_that_reuses_the_inode_of_a_replaced_log_is_not_taken_for_the_log(self):
+        self.append(text(0, 10))
+        self.assertEqual(self.resume(stream()), entries(0, 10))
+        # The replacement frees the inode in the checkpoint, and ext4 gives it to the next new file.
+        self.log.with_name(".new").write_bytes(text(0, 20))
+        self.log.with_name(".new").rename(self.log)
+        self.log.with_name("app.log.1").write_bytes(text(0, 20))
+
+        self.assertEqual(self.resume(stream('"logs/app*" :follow true')), entries(10, 20))
+
     def test_stored_positions_are_resumed_after_a_rotation(self):
-        for version in ["inode-and-head", "fingerprints"]:
+        for version in ["inode-and-head", "fingerprints", "generations"]:
             with self.subTest(version), tarfile.open(ROOT / "Tests/Released/followed-files" / f"{version}.tar.xz") as archive:
                 self.setUp()
                 archive.extractall(self.directory)
