@@ -24,9 +24,9 @@ package enum CompressionError: Error, Hashable, Sendable, CustomStringConvertibl
         case .corrupt(let offset, let reason):
             "the compressed data is damaged near byte \(offset) of the file: \(reason)"
         case .tooLarge(let reason):
-            "the result does not fit: \(reason)"
+            "the compressed data does not fit in the output buffer: \(reason)"
         case .needsMemory(let bytes, let limit):
-            "decompressing one file needs \(bytes >> 20) MiB of memory, but the limit is \(limit >> 20) MiB"
+            "decompressing a file requires \(bytes >> 20) MiB of memory, but the limit is \(limit >> 20) MiB"
         case .unsupported(let reason):
             reason
         case .outOfMemory:

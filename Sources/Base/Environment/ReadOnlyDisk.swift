@@ -27,7 +27,7 @@ extension ReadOnlyFile {
         EnvironmentError(
             "write '\(self.path)'",
             reason: .notPermitted,
-            detail: "the file is read-only because it has another owner"
+            detail: "this process has read-only access to the file"
         )
     }
 

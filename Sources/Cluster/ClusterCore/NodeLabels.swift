@@ -36,8 +36,8 @@ package struct NodeLabels: Hashable, Sendable, CustomStringConvertible {
             guard parts.count == 2, parts.allSatisfy({ Self.isPart($0) }) else {
                 throw Problem(
                     description:
-                        "cannot use the label '\(text)': it must be NAME=VALUE, each of at most \(Self.bytesLimit) "
-                        + "letters, digits and any of '-_./'"
+                        "invalid label '\(text)': expected NAME=VALUE, where each part has at most \(Self.bytesLimit) "
+                        + "characters and contains only letters, digits and '-_./'"
                 )
             }
             guard values.updateValue(String(parts[1]), forKey: String(parts[0])) == nil else {

@@ -34,7 +34,7 @@ extension ProtobufMessage {
 
 package enum ProtobufError: String, Error, CustomStringConvertible {
     case truncated = "a field is longer than its message"
-    case invalidVarint = "an integer has more than ten bytes"
+    case invalidVarint = "an integer is longer than ten bytes"
     case invalidTag = "a field has an invalid tag"
     case invalidText = "a string is not UTF-8"
 

@@ -191,8 +191,8 @@ extension ClusterNode {
         for (node, lead) in self.clocks.tick(now: self.now) {
             self.log(
                 "warning: the clock of node \(node) is \(Quantity.duration(.milliseconds(abs(lead)))) "
-                    + "\(lead > 0 ? "ahead of" : "behind") this node's clock; this affects (now) and the times in "
-                    + "logs, but not timers or leases; correct the clock that is wrong"
+                    + "\(lead > 0 ? "ahead of" : "behind") this node's clock; this affects (now) and log timestamps, "
+                    + "but not timers or leases; synchronise the clocks"
             )
         }
     }

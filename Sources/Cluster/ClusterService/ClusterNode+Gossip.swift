@@ -29,7 +29,7 @@ extension ClusterNode {
             return try store.beginIncarnation()
         } catch {
             self.log(
-                "warning: cannot record this start, so gossip about this node from before the restart stays valid "
+                "warning: cannot save this node's incarnation number, so gossip from before its restart remains valid "
                     + "until it is refuted: \(error)"
             )
             return 0

@@ -132,8 +132,8 @@ extension ClusterNode {
         let milliseconds = { (duration: Duration) in Int64(duration / .milliseconds(1)) }
         self.log(
             "node \(leader), the leader of \(self.title(of: host)), was silent for \(silence) ms; this node's own "
-                + "timer was delayed by up to \(milliseconds(delay)) ms, of which it was busy for "
-                + "\(milliseconds(worked)) ms"
+                + "timer was delayed by up to \(milliseconds(delay)) ms, including \(milliseconds(worked)) ms of busy "
+                + "time"
         )
     }
 
@@ -320,8 +320,8 @@ extension ClusterNode {
         if let group = self.directory.groups[name], group.service == service.name { return }
         guard self.mayHave(name, of: service.name) else {
             throw .refused(
-                "cannot create the group '\(name)': a name must have at most 64 letters, digits, '-', '_' and '.', and "
-                    + "start with a letter or a digit"
+                "cannot create the group '\(name)': a name must start with a letter or a digit, contain only letters, "
+                    + "digits, '-', '_' and '.', and be at most 64 characters long"
             )
         }
         let founders = await self.knownVoters()

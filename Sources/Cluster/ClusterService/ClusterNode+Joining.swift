@@ -114,7 +114,7 @@ extension ClusterNode {
         request.labels = self.ownLabels.description
         let key = try self.prepareJoining(&request)
         let seeds = self.configuration.seeds.filter { $0 != self.address }
-        var failure = "the only address given is this node's own"
+        var failure = "no address other than this node's own was specified"
         let end = self.now + self.configuration.joiningTime
         while true {
             for seed in seeds {

@@ -24,7 +24,8 @@ extension ClusterNode {
         guard self.configuration.labels.saying(ServiceVersions(of: self.kinds.values)) == nil else { return }
         self.log(
             "warning: this node has the maximum of \(NodeLabels.countLimit) labels and cannot add the label that "
-                + "reports its supported services, so new services cannot start; restart it with one --label fewer"
+                + "reports its supported services, so new services cannot start; remove one --label option and "
+                + "restart the node"
         )
     }
 
@@ -61,8 +62,8 @@ extension ClusterNode {
         let directory = self.directory
         if let service = directory.service(beyond: labels.versions) {
             throw .refused(
-                "the joining node's version of Weir is too old to read the \(service) of this cluster; install the "
-                    + "version that the other nodes run"
+                "the joining node's version of Weir is too old to read the data of this cluster's \(service) service; "
+                    + "install the version that the other nodes run"
             )
         }
         // A member that has never reported its versions may not support the command that includes labels.

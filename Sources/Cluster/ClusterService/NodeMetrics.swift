@@ -76,8 +76,18 @@ extension ClusterNode {
         let applied = replicas.map { ($0.labels, $0.replica.appliedIndex.rawValue) }
         metrics.add("raft_committed_entries_total", "The number of committed log entries.", .counter, committed)
         metrics.add("raft_applied_entries_total", "The number of applied log entries.", .counter, applied)
-        metrics.add("raft_commit_index", "The older name of raft_committed_entries_total.", .counter, committed)
-        metrics.add("raft_applied_index", "The older name of raft_applied_entries_total.", .counter, applied)
+        metrics.add(
+            "raft_commit_index",
+            "An alias of raft_committed_entries_total (its former name).",
+            .counter,
+            committed
+        )
+        metrics.add(
+            "raft_applied_index",
+            "An alias of raft_applied_entries_total (its former name).",
+            .counter,
+            applied
+        )
         metrics.add(
             "raft_log_write_seconds",
             "The time taken to write log entries to disk, including fsync.",

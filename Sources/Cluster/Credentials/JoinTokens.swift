@@ -73,8 +73,8 @@ package enum JoinRefusal: Error, Hashable, Sendable, CustomStringConvertible {
                 + "\(advice)"
         case .expired: "cannot join with this token: it has expired; \(advice)"
         case .alreadyRedeemed:
-            "cannot join with this token: another machine has already used it, and a token admits "
-                + "only one; \(advice)"
+            "cannot join with this token: another machine has already used it, and a token can be used only once; "
+                + "\(advice)"
         case .tooManyTokens:
             "cannot create a join token: there are already \(JoinTokens.countLimit) unexpired tokens; use one of them, "
                 + "or wait until some expire"

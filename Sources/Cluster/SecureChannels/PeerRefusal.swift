@@ -23,14 +23,14 @@ package enum PeerRefusal: Error, Hashable, Sendable, CustomStringConvertible {
         switch self {
         case .certificate(let error): error.description
         case .otherCluster:
-            "cannot join: the node at that address belongs to a different cluster than the token; check the address, "
-                + "or get a token for that cluster with 'weir cluster token'"
+            "cannot join: the node at that address does not belong to the cluster that issued the token; check the "
+                + "address, or get a token for that node's cluster with 'weir cluster token'"
         case .noCertificate:
             "cannot accept the connection: the peer has no certificate; join it to the cluster first, with a token "
                 + "from 'weir cluster token'"
         case .otherNode(let found, let expected):
-            "cannot connect to node \(expected): \(found) is listening at its address; check the address that node "
-                + "\(expected) was given"
+            "cannot connect to node \(expected): \(found) is listening at its address; check the address configured "
+                + "for node \(expected)"
         case .notTLS13:
             "cannot secure the connection: the peer does not support TLS 1.3; check that the address and port belong "
                 + "to a Weir node that was not started with --insecure"

@@ -214,8 +214,8 @@ struct ActorHost: ~Copyable, MachineHost {
 
     static func tooManyEffects(_ builtin: Builtin, at range: SourceRange) -> EvaluationError {
         let reason =
-            "an actor may perform at most \(ActorLimits.effects) effects, totalling \(ActorLimits.effectBytes) bytes, "
-            + "per message; have it send itself a message to continue the work"
+            "an actor may perform at most \(ActorLimits.effects) side effects (\(ActorLimits.effectBytes) bytes in "
+            + "total) per message; split the work across several messages that the actor sends to itself"
         return EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
     }
 

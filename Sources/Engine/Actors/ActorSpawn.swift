@@ -46,7 +46,8 @@ package struct ActorSpawn: Hashable, Sendable {
             var name = newKey()
             if !type.isDurable, let nodes {
                 guard let placed = nodes.key(name, on: self.node) else {
-                    let reason = "no node \(self.node ?? "that runs actors") is up; 'weir nodes' lists the voting nodes"
+                    let reason =
+                        "no node \(self.node ?? "that runs actors") is available; 'weir nodes' lists the voting nodes"
                     throw ActorAddress.invalid(.spawnActor, reason, at: range)
                 }
                 name = placed
@@ -134,7 +135,7 @@ extension ActorAddress {
         }
         let name = value.text.string
         guard let type = types.first(where: { $0.name == name }) else {
-            throw Self.invalid(builtin, "this program defines no actor \(name)", at: range)
+            throw Self.invalid(builtin, "this program does not define an actor named \(name)", at: range)
         }
         return type
     }

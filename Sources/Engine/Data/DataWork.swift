@@ -178,7 +178,7 @@ package struct DataWork: Sendable {
             self.changes.byteCount - self.base.byteCount <= DataLimits.writtenBytes
         else {
             let most = "\(DataLimits.entries) writes totalling \(DataLimits.writtenBytes >> 20) MiB"
-            throw .host(message: "a transaction may make at most \(most): split it into smaller transactions")
+            throw .host(message: "a transaction is limited to \(most): split it into smaller transactions")
         }
     }
 }

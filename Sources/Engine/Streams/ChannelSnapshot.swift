@@ -88,7 +88,7 @@ package enum ChannelSnapshot {
         var reader = StateReader(bytes)
         guard try reader.number(UInt32.self) == self.magic, try reader.number(UInt32.self) == self.version else {
             throw EngineError.corrupt(
-                "a checkpoint blob is not channel state, or was written by another version of Weir"
+                "a checkpoint blob does not contain channel state, or was written by another version of Weir"
             )
         }
         let channel = Int(try reader.number(UInt32.self))

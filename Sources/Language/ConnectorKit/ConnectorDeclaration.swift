@@ -134,7 +134,7 @@ public struct ArgumentsDeclaration: Sendable {
 
     private func countPredicate(_ found: Int) -> String {
         if self.count.upperBound == 0 { return "takes only options, not arguments" }
-        if found < self.count.lowerBound { return "needs \(self.noun), but got none" }
+        if found < self.count.lowerBound { return "needs \(self.noun), but none was given" }
         return "takes \(self.count.upperBound == 1 ? "one argument" : "at most \(self.count.upperBound) arguments"), "
             + "\(self.noun), but got \(found)"
     }

@@ -71,27 +71,27 @@ package enum DataForm: String, CaseIterable, Sendable {
         switch name {
         case "consistency":
             ["strong", "eventual"].contains(value.optionText)
-                ? nil : self.refusing("the option :consistency needs 'strong or 'eventual")
+                ? nil : self.refusing("the option :consistency must be 'strong or 'eventual")
         case "replication":
             if case .integer(1...Int64(Self.replicationLimit)) = value {
                 nil
             } else {
                 self.refusing(
-                    "the option :replication needs a number from 1 to \(Self.replicationLimit)",
+                    "the option :replication must be a number from 1 to \(Self.replicationLimit)",
                     help: "omit it to store every key on all nodes"
                 )
             }
-        case "ordering": value.optionText == "fifo" ? nil : self.refusing("the option :ordering needs 'fifo")
+        case "ordering": value.optionText == "fifo" ? nil : self.refusing("the option :ordering must be 'fifo")
         case "durability":
-            value.optionText == "persistent" ? nil : self.refusing("the option :durability needs 'persistent")
+            value.optionText == "persistent" ? nil : self.refusing("the option :durability must be 'persistent")
         case "attempts":
             if case .integer(1...1_000) = value {
                 nil
             } else {
-                self.refusing("the option :attempts needs a number from 1 to 1000")
+                self.refusing("the option :attempts must be a number from 1 to 1000")
             }
         case "failures":
-            if case .boolean = value { nil } else { self.refusing("the option :failures needs true or false") }
+            if case .boolean = value { nil } else { self.refusing("the option :failures must be true or false") }
         default:
             TimeSpan.problem(with: value, atLeast: 1).map { self.refusing("the option :\(name) \($0)") }
         }

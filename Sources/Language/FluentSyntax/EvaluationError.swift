@@ -143,11 +143,11 @@ extension EvaluationError.Code {
         case .argumentCount(let function, let expected, let found):
             "\(function.isEmpty ? "the function" : function) takes \(expected) argument\(expected == 1 ? "" : "s"), got \(found)"
         case .noMatch:
-            "no clause of this match matches the value; add a clause with _"
+            "no clause of this match expression applies to the value; add a catch-all clause with the pattern _"
         case .thrown(let value):
             "uncaught throw: \(value)"
         case .undefined(let name):
-            "\(name) is used before its define has run; move its define above the form or job that uses it"
+            "\(name) is used before it is defined; move its definition above the form or job that uses it"
         case .stepLimit(let limit):
             "\(what) took more than \(limit) step\(limit == 1 ? "" : "s"); is there an infinite loop or recursion? "
                 + "(--step-limit raises the limit)"
@@ -160,7 +160,7 @@ extension EvaluationError.Code {
         case .unsetParameter(let name):
             "the parameter \(name) is not set; pass it as -D \(name)=…, or give it a default: (param \"\(name)\" \"…\")"
         case .cancelled:
-            "\(what) was not finished because the job was cancelled"
+            "the evaluation of \(what) was interrupted because the job was cancelled"
         case .host(let message), .lookupFailed(let message), .unavailable(let message):
             message
         case .call(let failure):

@@ -67,8 +67,8 @@ public final class StdoutSink: Sink {
             unsafe poll(&request, 1, -1)
         case EPIPE:
             let message =
-                "cannot write \(byteCount) bytes to standard output: the reader has closed the pipe (EPIPE); let it "
-                + "read to the end, or write to a (distributed-path …)"
+                "cannot write \(byteCount) bytes to standard output: the reader has closed the pipe (EPIPE); make sure "
+                + "that it reads all of the output, or write to a (distributed-path …)"
             throw ConnectorError(.reader, retry: .never, message)
         default:
             let reason = unsafe strerror(code).map { unsafe String(cString: $0) } ?? "errno \(code)"
@@ -83,7 +83,7 @@ public final class StdoutSink: Sink {
         case ENOSPC: ("ENOSPC", "free some space on the destination disk, or redirect the output elsewhere")
         case EDQUOT: ("EDQUOT", "free some space within the destination's quota, or redirect the output elsewhere")
         case EFBIG: ("EFBIG", "raise the file size limit (ulimit -f)")
-        case EBADF: ("EBADF", "it is closed; redirect it to a file or a pipe")
+        case EBADF: ("EBADF", "standard output is closed; redirect it to a file or a pipe")
         case EIO: ("EIO", "check the destination disk or terminal")
         default: ("errno \(code)", "check where the output is redirected")
         }

@@ -31,7 +31,7 @@ package enum ConnectionFailure {
         switch code {
         case ECONNREFUSED: "connection refused"
         case EADDRINUSE: "the address is already in use"
-        case EADDRNOTAVAIL: "this machine does not have that address"
+        case EADDRNOTAVAIL: "the address does not belong to this machine"
         case EACCES: "permission denied"
         default: unsafe strerror(code).map { unsafe String(cString: $0) } ?? "error \(code)"
         }

@@ -106,7 +106,8 @@ extension TransientHost {
             return .rows(map, prefix: prefix.map { ValueCodec.encoding(ofText: $0.text.string) } ?? [], hasValues: true)
         case .watchMap:
             guard let watches = self.task?.stream?.watches, watches.count < Self.watchLimit else {
-                let reason = "allowed only inside (events …), and for at most \(Self.watchLimit) maps"
+                let reason =
+                    "this function can be used only inside (events …), and can watch at most \(Self.watchLimit) maps"
                 throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
             }
             return .changes(maps: [], after: .max, eventual: [])

@@ -85,7 +85,7 @@ extension TransientHost {
         guard origins != nil || !allowsCredentials else {
             throw .invalidArgument(
                 operation: Builtin.cors.name,
-                reason: ":credentials needs a list of :origins without *"
+                reason: ":credentials requires an :origins list that does not contain *"
             )
         }
         if origins != nil { self.task?.headers.append(("Vary", "Origin")) }

@@ -4,8 +4,8 @@ extension ActorShard {
     package var hasCapacity: Bool { self.cells.byteCount &* self.setting.shardCount < ActorLimits.transientBytes }
 
     package static var fullReason: String {
-        "transient actors hold \(ActorLimits.transientBytes >> 30) GiB of state on this node, which is the limit: stop "
-            + "some actors, or add nodes"
+        "the state of transient actors on this node has reached the limit of \(ActorLimits.transientBytes >> 30) GiB; "
+            + "stop some actors, or add nodes"
     }
 
     /// Returns the encoded state of an actor, or nil if the actor does not exist.

@@ -84,7 +84,7 @@ final class GroupSpool {
         guard let header = unsafe try self.fill(Self.lengthBytes) else { return nil }
         let stored = unsafe header.loadUnaligned(as: UInt64.self)
         guard stored <= UInt64(self.valueBytesMaximum) else {
-            throw Self.corrupt("a value is longer than any that was written")
+            throw Self.corrupt("a value exceeds the maximum length that was written")
         }
         let count = Int(stored)
         guard let start = unsafe try self.fill(Self.lengthBytes + count) else {

@@ -135,7 +135,8 @@ struct CSVFormatter {
         let difference =
             keyCount + valueCount == columnCount
             ? "different fields from the first record"
-            : "\(keyCount + valueCount) fields (\(keyCount) of its key and \(valueCount) of its value), but the header has \(columnCount)"
+            : "\(keyCount + valueCount) fields (\(keyCount) in its key and \(valueCount) in its value), but the header "
+                + "has \(columnCount)"
         self.mismatch = "the record with the value \(shown) has \(difference)"
         return .headerMismatch
     }

@@ -236,7 +236,9 @@ package final class RunCursor {
     /// Appends the continuation blocks of a row that is larger than one block.
     private func assembleLargeRow() throws(SpillError) {
         let size = self.row.size
-        guard size <= self.rowBytesMaximum else { throw Self.corrupt("a row is longer than any that was written") }
+        guard size <= self.rowBytesMaximum else {
+            throw Self.corrupt("a row exceeds the maximum length that was written")
+        }
         self.block.grow(to: size, preserving: self.block.count)
         let piece = SourceBlock(capacity: SortedRunWriter.blockBytes)
         while self.block.count < size {

@@ -259,8 +259,8 @@ private final class JSONDocumentReader: SourceReader {
 
     private var cutOff: ConnectorError {
         let message =
-            "cannot read '\(self.resource)' to its end: it is a JSON array without a closing ]; the file may be "
-            + "truncated, so fetch it again or close the array"
+            "cannot read '\(self.resource)': the JSON array has no closing ]; the file may be truncated, so fetch it "
+            + "again or close the array"
         return ConnectorError(.external, retry: .never, message)
     }
 }

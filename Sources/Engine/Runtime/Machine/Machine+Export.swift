@@ -114,7 +114,7 @@ extension Machine where Host: ~Copyable {
                 captured.append(known)
             } else {
                 let expected = "values that can be sent to workers"
-                let found = "a function that captured itself"
+                let found = "a function that captures itself"
                 throw EvaluationError(
                     .typeMismatch(operation: "submit-job", expected: expected, found: found),
                     at: range

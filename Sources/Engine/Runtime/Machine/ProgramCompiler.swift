@@ -80,7 +80,7 @@ package struct ProgramCompiler {
         default:
             throw CompilationError(
                 "not-a-function",
-                "a function is needed here",
+                "expected a function",
                 help: "pass a lambda or the name of a function",
                 at: range
             )

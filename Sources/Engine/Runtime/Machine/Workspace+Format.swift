@@ -33,7 +33,7 @@ extension Workspace {
                 continue
             }
             guard next < arguments.count else {
-                throw Self.formatError("there are fewer arguments than directives")
+                throw Self.formatError("too few arguments for the format string")
             }
             try self.append(arguments[next], as: directive, to: &output)
             next += 1

@@ -34,7 +34,7 @@ extension Workspace {
         guard order.has(.builtin), order.builtin == .less || order.builtin == .greater else {
             throw .invalidArgument(
                 operation: builtin.name,
-                reason: "the order must be < or >, and must come before the list"
+                reason: "the sort order must be < or >, and must precede the list"
             )
         }
         return order.builtin == .less ? 1 : -1

@@ -124,7 +124,7 @@ extension Workspace {
             switch error {
             case .outOfMemory: throw self.memoryLimit
             case .tooDeep(let offset):
-                let reason = "JSON nested deeper than \(JSONReader.depthLimit) levels at byte \(offset)"
+                let reason = "JSON is nested more than \(JSONReader.depthLimit) levels deep at byte \(offset)"
                 throw .invalidArgument(operation: Builtin.parseJSON.name, reason: reason)
             case .continues(let offset):
                 let reason = "invalid JSON at byte \(offset): expected the end of the text"

@@ -127,7 +127,7 @@ package struct Workspace: ~Copyable {
         case .tooDeep:
             .invalidArgument(
                 operation: builtin.name,
-                reason: "the value is nested deeper than \(ValueWalk.depthLimit) levels"
+                reason: "the value is nested more than \(ValueWalk.depthLimit) levels deep"
             )
         case .notStorable(let tag):
             .typeMismatch(

@@ -55,7 +55,9 @@ package struct TimeZoneRules: Hashable, Sendable {
         // Skip the block of 32-bit times, which comes first and exists for old programs.
         let short = try reader.header()
         guard short.version >= 2 else {
-            throw Problem(message: "it uses format version 1, which ends in 2038; install a newer tzdata")
+            throw Problem(
+                message: "it uses format version 1, which cannot represent times after 2038; install a newer tzdata"
+            )
         }
         try reader.skip(short.byteCount(timeBytes: 4))
         let header = try reader.header()

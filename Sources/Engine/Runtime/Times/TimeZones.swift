@@ -9,8 +9,8 @@ package struct TimeZones: Hashable, Sendable {
     private var rules: [String: TimeZoneRules] = [:]
 
     package static let advice =
-        "use a name such as \"Europe/Berlin\", \"UTC\" or \"+01:00\"; a name that a job computes must also appear "
-        + "somewhere in the program"
+        "use a name such as \"Europe/Berlin\", \"UTC\" or \"+01:00\"; if a job computes the name at run time, the name "
+        + "must also appear as a literal in the program"
 
     package init() {}
 

@@ -13,7 +13,7 @@ package enum JSONError: Error, Hashable, Sendable, CustomStringConvertible {
         case .unexpected(let offset, let expected): "byte \(offset) of the JSON text: expected \(expected)"
         case .continues(let offset): "byte \(offset) of the JSON text: expected the end of the text"
         case .tooDeep(let offset):
-            "byte \(offset) of the JSON text: nested deeper than \(JSONReader.depthLimit) levels"
+            "byte \(offset) of the JSON text: values are nested more than \(JSONReader.depthLimit) levels deep"
         case .outOfMemory:
             "the JSON text exceeds the memory limit for one record (raise the limit with --record-memory)"
         }
@@ -196,7 +196,9 @@ package struct JSONReader {
                 return Value(.string, text: self.text.slice(start, self.offset))
             }
             if byte == UInt8(ascii: "\\") { return try self.readEscapedString(from: start, in: &arena) }
-            if byte < 0x20 { throw self.unexpected("an escape: control characters are not allowed in strings") }
+            if byte < 0x20 {
+                throw self.unexpected("an escape sequence: control characters are not allowed in strings")
+            }
             self.offset &+= 1
         }
         throw self.unexpected("a closing quote")
@@ -207,7 +209,9 @@ package struct JSONReader {
         buffer.append(self.text.slice(start, self.offset))
         while self.offset < self.text.count {
             let byte = self.text[self.offset]
-            if byte < 0x20 { throw self.unexpected("an escape: control characters are not allowed in strings") }
+            if byte < 0x20 {
+                throw self.unexpected("an escape sequence: control characters are not allowed in strings")
+            }
             self.offset &+= 1
             if byte == UInt8(ascii: "\"") {
                 guard let value = arena.makeText(.string, copying: buffer.bytes) else { throw .outOfMemory }

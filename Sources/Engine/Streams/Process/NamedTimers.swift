@@ -35,7 +35,7 @@ struct NamedTimerChanges: ~Copyable {
             reason = "the name of a timer must not exceed \(ProcessLimits.timerNameBytes) bytes"
         }
         if self.count >= ProcessLimits.timers {
-            reason = "one call cannot change more than \(ProcessLimits.timers) timers"
+            reason = "a single call cannot change more than \(ProcessLimits.timers) timers"
         }
         if let reason {
             self.names.truncate(to: start)

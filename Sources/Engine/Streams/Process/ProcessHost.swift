@@ -201,7 +201,7 @@ struct ProcessHost: ~Copyable, MachineHost {
         }
         // Otherwise the timer could trigger itself forever.
         guard !self.isTimer || value.integer > self.time else {
-            let reason = "on-timer can only set timers later than its own time, \(self.time)"
+            let reason = "a timer set in on-timer must be later than the timer that is firing (\(self.time))"
             throw EvaluationError(.invalidArgument(operation: "set-timer", reason: reason), at: range)
         }
         if let name { return try self.namedChanges.append(name, time: value.integer, by: .setTimer, at: range) }

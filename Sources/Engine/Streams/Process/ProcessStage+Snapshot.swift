@@ -137,7 +137,9 @@ struct ProcessSnapshotReader {
         let magic = try self.reader.number(UInt32.self)
         let version = try self.reader.number(UInt32.self)
         guard magic == ProcessSnapshot.magic, version == ProcessSnapshot.version else {
-            throw EngineError.corrupt("a checkpoint blob is not keyed state, or was written by another version of Weir")
+            throw EngineError.corrupt(
+                "a checkpoint blob does not contain keyed state, or was written by another version of Weir"
+            )
         }
         guard let content = ProcessSnapshot.Content(rawValue: try self.reader.number(UInt8.self)) else {
             throw ValueDecodingError.impossible(offset: self.reader.offset - 1)

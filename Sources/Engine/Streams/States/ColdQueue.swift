@@ -108,7 +108,9 @@ struct ColdQueue: ~Copyable {
     }
 
     private static func place(_ key: Bytes) throws(SpillError) -> Place {
-        guard key.count == 17 else { throw .unreadableState("an entry has \(key.count) bytes") }
+        guard key.count == 17 else {
+            throw .unreadableState("an entry has an invalid key length of \(key.count) bytes")
+        }
         let time = key.littleEndian(UInt64.self, at: 1).byteSwapped ^ 1 << 63
         let serial = key.littleEndian(UInt64.self, at: 9).byteSwapped
         return Place(time: Int64(bitPattern: time), serial: Int64(bitPattern: serial))

@@ -125,7 +125,7 @@ extension SlicedWindows {
             try reader.number(UInt32.self) == FrozenSlice.version
         else {
             throw EngineError.corrupt(
-                "a checkpoint piece is not a window slice, or was written by another version of Weir"
+                "a checkpoint chunk does not contain a window slice, or was written by another version of Weir"
             )
         }
         let start = try reader.number(Int64.self)

@@ -249,7 +249,7 @@ extension WindowStage {
         let version = try reader.number(UInt32.self)
         guard magic == SnapshotFormat.magic, version == SnapshotFormat.version else {
             throw EngineError.corrupt(
-                "a checkpoint blob is not window state, or was written by another version of Weir"
+                "a checkpoint blob does not contain window state, or was written by another version of Weir"
             )
         }
         let watermark = try reader.number(Int64.self)

@@ -4,8 +4,7 @@ extension Builtin {
     var adviceInJob: String {
         if self.handler == .http { return Self.httpAdviceInJob }
         if self.handler == .environment {
-            return "define its value at the top level: a job's functions may be re-run and must then give the same "
-                + "result"
+            return "define the value at the top level: a job's functions may be re-run, so they must be deterministic"
         }
         if self.handler == .actors, self.context != .topLevel {
             return "send messages to actors at the top level, using the job's results: a job's functions may be re-run"
@@ -49,8 +48,8 @@ extension Builtin {
         case .httpGet, .httpPost, .httpRequest: Self.httpAdviceInActor
         case .withLock, .leaseItem: self.adviceInTransaction
         case .remoteCall, .withCircuitBreaker:
-            "a durable actor may retry a message; use :durable false, or add the work to a queue with enqueue! and "
-                + "process it with consume"
+            "a durable actor may process a message more than once; use :durable false, or add the work to a queue with "
+                + "enqueue! and process it with consume"
         default: "call it at the top level, and send the result to the actor"
         }
     }

@@ -71,7 +71,7 @@ struct EmittableValues {
         if self.takesNames, finding.kind == .function {
             let help = "define it at the top level, and send its captured values separately"
             return Problem(
-                text: "\(subject) \(verb) a function without a top-level name",
+                text: "\(subject) \(verb) a function that is not defined at the top level",
                 help: help,
                 range: finding.range
             )

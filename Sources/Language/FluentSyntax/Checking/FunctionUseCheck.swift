@@ -278,7 +278,7 @@ struct FunctionUseCheck {
                 case .combiner:
                     (
                         "a combiner cannot emit: only its return value is used",
-                        "return a single value that combines the values"
+                        "return the combined value instead"
                     )
                 case .valued: ("this function cannot emit: only its return value is used", "return the value")
                 default: ("emit works only inside a job", "call it in :map or :reduce, or in a function that they call")
@@ -291,7 +291,7 @@ struct FunctionUseCheck {
             let caller =
                 switch use.owner {
                 case .combiner: "a combiner"
-                case .valued: "a function that only returns a value"
+                case .valued: "a function that may only return a value"
                 case .stateful: "a process function"
                 case .actor, .transientActor, .actorState: "an actor"
                 case .supervisor: "a supervisor"

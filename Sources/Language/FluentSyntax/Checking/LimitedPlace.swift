@@ -44,9 +44,9 @@ package enum LimitedPlace: CaseIterable, Sendable {
         switch self {
         case .window: "in the reduce function of a window"
         case .record: "in functions that process a stream record"
-        case .lookup: "in job functions that take records, and in the :reduce of a batch job"
+        case .lookup: "in job functions that process records, and in the :reduce function of a batch job"
         case .file: "in functions that receive a record directly from the source"
-        case .side: "in the :map of a streaming job"
+        case .side: "in the :map function of a streaming job"
         case .state, .stateChange: "in functions that process the records of a key"
         case .actor, .actorIdentity: "in an actor"
         case .invariant: "in an invariant"
@@ -71,19 +71,21 @@ package enum LimitedPlace: CaseIterable, Sendable {
 
     var help: String {
         switch self {
-        case .window: "call it in the :reduce of a define-streaming-job, or in a function that it calls"
+        case .window: "call it in the :reduce function of a define-streaming-job, or in a function that it calls"
         case .record:
-            "call it in the :map or :time of a define-streaming-job, or in a function that they call; in a batch job, "
-                + "use (source-file) to get the file name"
+            "call it in the :map or :time function of a define-streaming-job, or in a function that they call; in a "
+                + "batch job, use (source-file) to get the file name"
         case .lookup, .file: "call it in :map, or in a function that it calls"
         case .side: "call it in :map, or use (side :name SINK F) in a define-stream-processor"
-        case .state: "call it in the on-event or on-timer of a process, or in a function that they call"
+        case .state: "call it in the on-event or on-timer function of a process, or in a function that they call"
         case .stateChange:
-            "call it in the on-event or on-timer of a process, or in a function that they call; in an actor, use "
-                + "(become state) or (send-after time (self) message)"
+            "call it in the on-event or on-timer function of a process, or in a function that they call; in an actor, "
+                + "use (become state) or (send-after time (self) message)"
         case .actor, .actorIdentity: "call it in a receive clause, or in a function that the clause calls"
         case .invariant: "request the state from the actor: (await (? actor (get)))"
-        case .alert: "call it in the :reduce of a define-streaming-job or in a process; elsewhere, use emit instead"
+        case .alert:
+            "call it in the :reduce function of a define-streaming-job or in a process; elsewhere, use emit "
+                + "instead"
         }
     }
 }

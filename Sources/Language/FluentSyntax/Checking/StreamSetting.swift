@@ -134,8 +134,8 @@ package enum StreamSetting: String, CaseIterable, Sendable {
         else { return nil }
         return Problem(
             place: .option("offset"),
-            message: ":offset of tumbling-window must be shorter than the window",
-            help: "windows start at multiples of their size plus the offset: use less than "
+            message: "the :offset of tumbling-window must be less than the window size",
+            help: "windows start at multiples of their size plus the offset: use an offset of less than "
                 + TimeSpan.text(of: size)
         )
     }

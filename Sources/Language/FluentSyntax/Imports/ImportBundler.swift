@@ -108,7 +108,7 @@ package struct ImportBundler {
         }
         if !self.included.contains(file.identity) {
             guard self.chain.count <= Self.depthLimit else {
-                let message = "imports are nested deeper than \(Self.depthLimit) levels"
+                let message = "imports are nested more than \(Self.depthLimit) levels deep"
                 throw failure("import-limit", message, help: "import the inner files from the main file")
             }
             try self.include(file, Reader.read(file.source))

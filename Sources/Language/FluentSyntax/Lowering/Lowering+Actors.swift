@@ -121,7 +121,7 @@ extension Lowering {
             }
             let message =
                 found != nil && clause.headSymbol == ActorForms.receive
-                ? "an actor can have only one receive, with a clause for each message"
+                ? "an actor can have only one receive form, with a clause for each message"
                 : "this clause is not allowed in define-distributed-actor"
             _ = self.malformed(.distributedActor, message, at: clause.range)
         }

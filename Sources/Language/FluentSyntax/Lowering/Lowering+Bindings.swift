@@ -51,7 +51,7 @@ extension Lowering {
             if let name = node.symbol, !name.hasPrefix("_"), !patterns.names.insert(name).inserted {
                 self.diagnostics.error(
                     "duplicate-name",
-                    "two parameters are named \(name)",
+                    "duplicate parameter name \(name)",
                     help: "give each parameter a unique name; only _ may be repeated",
                     at: node.range
                 )

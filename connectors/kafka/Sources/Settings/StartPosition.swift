@@ -13,7 +13,7 @@ enum StartPosition: Hashable, Sendable {
         "from",
         .either([
             .word(["earliest", "latest", "committed"]),
-            .integer(0...Int64.max, noun: "a time in ms since 1970"),
+            .integer(0...Int64.max, noun: "a timestamp in milliseconds since 1970"),
         ])
     )
 
@@ -22,7 +22,7 @@ enum StartPosition: Hashable, Sendable {
         "group",
         defaults: ["kafka.group.id"],
         predicate: "uses :from 'committed but specifies no consumer group",
-        help: "set :group to the group whose offsets to use, or run with -D kafka.group.id=name"
+        help: "set :group to the consumer group whose offsets should be used, or run with -D kafka.group.id=name"
     ) { call in
         guard case .some(.string("committed")) = call.options["from"] else { return false }
         return true
@@ -34,7 +34,7 @@ enum StartPosition: Hashable, Sendable {
         case .string("latest"):
             self = .latest
         case .string("committed"):
-            guard group != nil else { throw call.error(":from 'committed needs the :group whose offsets to use") }
+            guard group != nil else { throw call.error(":from 'committed requires a consumer group; set :group") }
             self = .committed
         case .integer(let time):
             self = .time(time)

@@ -32,7 +32,7 @@ enum TopicSelection: Sendable {
     static func problem(with text: String, of call: KnownSettings) -> String? {
         switch call.options["pattern"] {
         case nil, .some(.some(.nil)), .some(.boolean(false)):
-            return self.problem(withName: text).map { "\($0); for a pattern, add :pattern true" }
+            return self.problem(withName: text).map { "\($0); to use a regular expression, add :pattern true" }
         case .some(.boolean(true)):
             do throws(ConnectorError) {
                 _ = try TopicPattern(text)

@@ -105,7 +105,7 @@ struct DeliverySession: ~Copyable {
 
     private func fetchMarker(with reader: borrowing KafkaClient) throws(ConnectorError) -> DeliveryMarker? {
         let limit = TimeLimit(Self.openTimeout)
-        let attempt = "read the marker of \(self.identity.markerGroup)"
+        let attempt = "read the checkpoint marker of \(self.identity.markerGroup)"
         while true {
             try self.interruption.check()
             let list = self.markerList(Int64(RD_KAFKA_OFFSET_INVALID))
@@ -164,7 +164,7 @@ struct DeliverySession: ~Copyable {
 
     /// Adds the checkpoint marker, which records the checkpoint's number, to the current transaction.
     mutating func mark(_ checkpoint: Int64, by writer: String = "") throws(ConnectorError) {
-        try self.send(marker: checkpoint, by: writer, "write the marker of checkpoint \(checkpoint)")
+        try self.send(marker: checkpoint, by: writer, "write the marker for checkpoint \(checkpoint)")
     }
 
     private func send(marker checkpoint: Int64, by writer: String = "", _ attempt: String) throws(ConnectorError) {

@@ -48,7 +48,7 @@ final class KafkaDelivery: StreamDelivery {
         let error = ConnectorError(
             .external,
             retry: .never,
-            "cannot write to topic \(self.topic): another producer has committed the marker of checkpoint "
+            "cannot write to topic \(self.topic): another producer has committed the marker for checkpoint "
                 + "\(marker.checkpoint); \(FailureKind.fenced.advice)"
         )
         self.permanentError = error

@@ -57,7 +57,7 @@ public struct KafkaSource: Source, StreamSource {
     }
 
     private var unbounded: ConnectorError {
-        let message = "cannot read \(self.summary) in a batch job: a topic has no end; use define-streaming-job"
+        let message = "cannot read \(self.summary) in a batch job: a topic is unbounded; use define-streaming-job"
         return ConnectorError(.user, retry: .never, message)
     }
 

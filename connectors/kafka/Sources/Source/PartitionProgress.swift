@@ -78,9 +78,9 @@ struct PartitionProgress {
     /// The error to report if the partition's log has been replaced.
     var foreignLog: ConnectorError {
         let message =
-            "cannot read \(self.partition.name) at position \(self.next): the preceding record is not the last one "
-            + "that was read, so the topic was recreated or truncated; start the job without its checkpoints, "
-            + "with :from 'earliest or 'latest"
+            "cannot read \(self.partition.name) at position \(self.next): the preceding record differs from the last "
+            + "record that was read, so the topic must have been recreated or truncated; start the job without "
+            + "its checkpoints, with :from 'earliest or 'latest"
         return ConnectorError(.external, retry: .never, message)
     }
 

@@ -115,9 +115,8 @@ struct CSVColumnTypes {
             guard let column = schema.columns[name], self.isWanted(name) else { continue }
             if self.types[index] == .float, let cell = column.assumedFraction {
                 let text =
-                    "in the column '\(name)', \(cell) is read as a decimal fraction, but its point might be a "
-                    + "thousands separator; set :decimal \",\" if it is, or :decimal \".\" if it is the decimal "
-                    + "separator"
+                    "in the column '\(name)', \(cell) is read as a decimal fraction, but the '.' might be a thousands "
+                    + "separator; set :decimal \",\" if it is, or :decimal \".\" if it is the decimal separator"
                 warnings.report(text, about: "decimal \(name)")
             } else if self.isInferred, let doubt = column.doubt {
                 let text =
@@ -134,8 +133,8 @@ struct CSVColumnTypes {
             let advice = self.decimalAdvice ?? "other columns use both separators, so set \(asText) to read text"
             return "\(cell) can be read as a number only if the decimal separator is known; \(advice)"
         case .bothSeparators(let point, let comma):
-            return "it has both \(point) and \(comma); use one number format in the column, or set \(asText) to read "
-                + "it as text"
+            return "it contains both \(point) and \(comma); use one number format in the column, or set \(asText) to "
+                + "read it as text"
         case .outliers(let first, let loss, let count, let total, let type):
             let share = "this affects \(count) of its \(total) cells"
             // Declaring types suppresses all warnings, so the advice also covers other columns with the same problem.
@@ -152,8 +151,8 @@ struct CSVColumnTypes {
                 return "\(first) has a leading zero or plus sign; \(share); set \(asText) to read text, or "
                     + "\(asNumbers) to read numbers"
             case .digits:
-                return "\(first) has more digits than a number can hold; \(share); set \(asText) to read text, or "
-                    + "\(self.suggestion(column, as: .float)) to round it"
+                return "\(first) has too many digits to be represented exactly; \(share); set \(asText) to read text, "
+                    + "or \(self.suggestion(column, as: .float)) to round it"
             }
         }
     }

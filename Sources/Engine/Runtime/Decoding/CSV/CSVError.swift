@@ -91,7 +91,8 @@ extension CSVError: CustomStringConvertible {
             return "\(text); set :separator \(Self.literal(separator)) if that is the field separator"
         }
         if let nearest { text += "; did you mean '\(nearest)'?" }
-        return text + " If the column is optional, give a default value: (get row \(CSVHeader.literal(name)) nil)"
+        return text
+            + " (if the column is optional, give a default value, as in (get row \(CSVHeader.literal(name)) nil))"
     }
 
     /// The maximum number of names to list.

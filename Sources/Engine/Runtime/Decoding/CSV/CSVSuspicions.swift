@@ -144,15 +144,16 @@ package struct CSVContext {
         guard let other = layout.otherSeparator else { return }
         let (used, rival) = (CSVError.literal(layout.syntax.separator), CSVError.literal(other))
         let text =
-            "'\(self.resource)' is read with the separator \(used), but \(rival) also gives every line the same number "
-            + "of fields; set :separator \(rival) or :separator \(used) explicitly"
+            "'\(self.resource)' is read with the separator \(used), but splitting on \(rival) also yields a consistent "
+            + "number of fields; set :separator \(rival) or :separator \(used) explicitly"
         self.warnings?.report(text, about: "separator")
     }
 
     func reportSwallowedLines(at offset: Int64) {
         self.warnings?.report(.swallowedLines) {
-            "the record at byte \(offset) of '\(self.resource)' has a quoted field that spans lines which look like "
-                + "records; set :quote false if quotes are ordinary characters, or :quote true if they enclose fields"
+            "the record at byte \(offset) of '\(self.resource)' has a multi-line quoted field whose lines look like "
+                + "separate records; set :quote false if quotes are ordinary characters, or :quote true if they "
+                + "enclose fields"
         }
     }
 
