@@ -144,7 +144,7 @@ extension ServiceKind {
 
             let refusal = await #expect(throws: ClusterError.self) { try await cluster.add(joiningFor: 0) }
             let text = "\(try #require(refusal))"
-            #expect(text.contains("too old to read the counters"), "\(text)")
+            #expect(text.contains("too old to read the data of this cluster's counters service"), "\(text)")
 
             cluster.services = [.raftKV, .counters]
             try await cluster.add(joiningFor: 10_000)

@@ -95,7 +95,7 @@ import Testing
     }
 
     @Test(arguments: [
-        ([SettingValue?](), "queue needs the name of a queue, but got none"),
+        ([SettingValue?](), "queue needs the name of a queue, but none was given"),
         ([.string("q1"), .string("q2"), .string("q3")], "queue takes at most 2 arguments"),
         ([.list([.string("q1"), .string("q2"), .string("q3")]), nil], "queue takes at most 2 arguments"),
         ([.integer(7)], "queue needs the name of a queue, but 7 is not a string"),

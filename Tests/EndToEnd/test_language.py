@@ -200,7 +200,7 @@ class Imports(harness.WithDirectory):
         for level in range(33):
             self.write(f"deep/{level}.fl", f'(import "{level + 1}.fl")' if level < 32 else "(println 1)")
         self.assertEqual(self.printed('(import "deep/1.fl")'), ["1"])
-        self.assertIn("nested deeper than 32", self.error('(import "deep/0.fl")'))
+        self.assertIn("nested more than 32 levels deep", self.error('(import "deep/0.fl")'))
         with self.write("large.fl", ";" * 9000).open("r+") as file:
             file.truncate(17 << 20)
         self.assertIn("larger than 16 MiB", self.error('(import "large.fl")'))

@@ -75,11 +75,11 @@ class Advice(harness.WithDirectory):
         self.check(
             [
                 ("(println (nth [1] 5))", "give a default as the last argument", "5", "5 0", "0"),
-                ("(println (match 1 (2 3)))", "add a clause with _", "(2 3)", "(2 3) (_ 4)", "4"),
+                ("(println (match 1 (2 3)))", "add a catch-all clause with the pattern _", "(2 3)", "(2 3) (_ 4)", "4"),
                 ("(println (* 9223372036854775807 2))", "use floats", " 2)", " 2.0)", "e+19"),
                 ("(println (get {:user 1} 'user))", "use :user", "'user", ":user", "1"),
                 ('(println (param "p"))', '(param "p" "…")', '"p"', '"p" "x"', "x"),
-                ("(println x) (define x 1)", "move its define above", "(println x) (define x 1)", "(define x 1) (println x)", "1"),
+                ("(println x) (define x 1)", "move its definition above", "(println x) (define x 1)", "(define x 1) (println x)", "1"),
                 ("(println (put! {} 1 2))", "(assoc m key value)", "put!", "assoc", "{1 2}"),
                 (
                     '(println (update! (distributed-map "m" :consistency \'eventual) 1 (fnil inc 0)))',
@@ -111,7 +111,7 @@ class Advice(harness.WithDirectory):
                 (job("(println r)"), "use emit to produce output", "(println r)", "(emit (get r :k) 1)", "a\t1"),
                 (
                     "(define t 0) " + job("(emit 1 (> (now) t))"),
-                    "define its value at the top level",
+                    "define the value at the top level",
                     "0) " + job("(emit 1 (> (now) t))"),
                     "(now)) " + job("(emit 1 (> t 0))"),
                     "true",

@@ -71,7 +71,7 @@ import Testing
 
         let error = #expect(throws: ConnectorError.self) { try Self.lines(of: source) }
 
-        #expect(error?.message.contains("without a closing ]") == true)
+        #expect(error?.message.contains("array has no closing ]") == true)
     }
 
     @Test func `the length of a value is limited, but that of a single-line array is not`() throws {

@@ -107,7 +107,7 @@ import Testing
         let outcome = try self.folder.run()
 
         #expect(outcome.code == 1)
-        expect(outcome.notes, contains: ["first-word is used before its define has run; move its define above"])
+        expect(outcome.notes, contains: ["first-word is used before it is defined; move its definition above"])
     }
 
     @Test(arguments: ["", "(await (job:wait-completion first))"])

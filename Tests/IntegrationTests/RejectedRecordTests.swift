@@ -42,7 +42,7 @@ import Testing
         let outcome = try self.folder.run()
 
         #expect(outcome.code == 1)
-        expect(outcome.notes, contains: ["twice is used before its define has run", "move its define above"])
+        expect(outcome.notes, contains: ["twice is used before it is defined", "move its definition above"])
         #expect(self.folder.names(in: "out") == nil)
     }
 

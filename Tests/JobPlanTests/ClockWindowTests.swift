@@ -44,7 +44,7 @@ import Testing
         ("(sliding-window \"36 h\" \"1 d\" :zone \"UTC\")", "the size of sliding-window must be a multiple"),
         (
             "(tumbling-window \"1 month\" :offset \"28 d\")",
-            ":offset of tumbling-window must be shorter than the window"
+            "the :offset of tumbling-window must be less than the window size"
         ),
         ("(session-window \"1 month\")", "the gap of session-window needs a duration of at most 36525 days"),
         ("(do (parse-time \"\" \"YYYY\") (global-window))", "the pattern \"YYYY\" has the letter Y"),

@@ -78,7 +78,7 @@ struct BuiltinCall {
         switch self[index] {
         case .builtin(.less): false
         case .builtin(.greater): true
-        default: throw self.invalid("the order must be < or >, and must come before the list")
+        default: throw self.invalid("the sort order must be < or >, and must precede the list")
         }
     }
 

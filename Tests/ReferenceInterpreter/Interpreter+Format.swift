@@ -26,7 +26,7 @@ extension Interpreter {
                 )
             }
             guard let argument = arguments.popFirst() else {
-                throw call.invalid("there are fewer arguments than directives")
+                throw call.invalid("too few arguments for the format string")
             }
             result += directive.padded(try Self.formatted(argument, directive, call)).bytes
         }

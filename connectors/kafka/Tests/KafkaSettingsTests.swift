@@ -204,7 +204,7 @@ import Testing
 
         let error = #expect(throws: ConnectorError.self) { try Self.source(options) }
 
-        #expect(error?.message.contains("needs the :group") == true)
+        #expect(error?.message.contains("requires a consumer group; set :group") == true)
     }
 
     @Test(arguments: ["click stream", "events-.*", "a/b", "..", String(repeating: "x", count: 250)])

@@ -79,7 +79,7 @@ struct PartitionProgress {
     var foreignLog: ConnectorError {
         let message =
             "cannot read \(self.partition.name) at position \(self.next): the preceding record differs from the last "
-            + "record that was read, so the topic must have been recreated or truncated; start the job without "
+            + "record that was read, which means that the topic was recreated or truncated; start the job without "
             + "its checkpoints, with :from 'earliest or 'latest"
         return ConnectorError(.external, retry: .never, message)
     }
