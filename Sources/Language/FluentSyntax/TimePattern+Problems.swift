@@ -29,12 +29,12 @@ extension TimePattern {
             let followsColon = self.fields[..<index].last == .literal(UInt8(ascii: ":"))
             switch self.fields[index] {
             case .minute where previous != .hour && next != .second && touchesDate:
-                return Problem(message: "has mm (minute) inside a date", help: "write MM for the month")
+                return Problem(message: "contains the minute field 'mm' inside a date", help: "write MM for the month")
             case .month where previous == .hour && (followsColon || (monthCount > 1 && next != .day)):
-                return Problem(message: "has MM (month) after the hour", help: "write mm for the minute")
+                return Problem(message: "contains the month field 'MM' after the hour", help: "write mm for the minute")
             case .fraction where previous == .minute && !self.has(.second):
                 return Problem(
-                    message: "has SS (fraction of a second) after the minute",
+                    message: "contains the fractional-second field 'SS' after the minute",
                     help: "write ss for the second"
                 )
             default: continue
@@ -50,12 +50,12 @@ extension TimePattern {
         guard hasHalfDayHour != self.fields.contains(.halfDay) else { return nil }
         guard hasHalfDayHour else {
             return Problem(
-                message: "has a (AM or PM) but not hh (hour from 1 to 12)",
+                message: "contains the AM/PM marker 'a' but not the 12-hour field 'hh'",
                 help: "write hh for hours from 1 to 12"
             )
         }
         return Problem(
-            message: "has hh (hour from 1 to 12) but not a (AM or PM)",
+            message: "contains the 12-hour field 'hh' but not the AM/PM marker 'a'",
             help: "write HH for hours from 0 to 23"
         )
     }
@@ -66,7 +66,7 @@ extension TimePattern {
         for (larger, smaller) in zip(present, present.dropFirst()) where smaller.rawValue > larger.rawValue + 1 {
             let missing = Component.allCases[larger.rawValue + 1]
             return Problem(
-                message: "has the \(larger) and the \(smaller), but not the \(missing)",
+                message: "contains the \(larger) and the \(smaller), but not the \(missing)",
                 help: "write \(missing.letters) for the \(missing)"
             )
         }
@@ -80,8 +80,8 @@ extension TimePattern {
         let runs = self.fields.split { !$0.isNumeric }
         guard runs.contains(where: { $0.count(where: \.hasVariableWidth) > 1 }) else { return nil }
         return Problem(
-            message: "has two numbers of one or two digits without a separator between them",
-            help: "write two letters for each, as in yyyyMMdd"
+            message: "contains two adjacent variable-width numeric fields, which is ambiguous",
+            help: "use two-letter fields, as in yyyyMMdd"
         )
     }
 }

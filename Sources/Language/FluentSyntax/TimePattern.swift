@@ -133,8 +133,8 @@ package struct TimePattern: Hashable, Sendable {
             }
         let message =
             self.letters.contains(letter)
-            ? "has \(written), which is the wrong number of letters for the field \(letter)"
-            : "has the letter \(letter)\(count == 1 ? "" : " in \(written)"), which is not a valid field"
+            ? "contains \(written), which has the wrong number of letters for the field \(letter)"
+            : "contains the letter \(letter)\(count == 1 ? "" : " in \(written)"), which is not a valid field"
         return Problem(message: message, help: help)
     }
 }

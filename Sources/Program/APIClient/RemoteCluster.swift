@@ -101,7 +101,10 @@ package struct RemoteCluster: ClusterAccess {
         let reply = try self.ask(.get, Self.path(group, key) + query)
         guard reply.status == 200 else { return nil }
         guard let version = reply.entityTag.flatMap({ UInt64($0.filter(\.isNumber)) }) else {
-            throw .node("the node's response has no version; use the same version of weir on the client and the nodes")
+            throw .node(
+                "the node's response does not include the key's version; use the same version of weir on the client "
+                    + "and the nodes"
+            )
         }
         return KeyValueStore.Item(value: reply.body, version: version)
     }

@@ -97,7 +97,9 @@ package final class NodeProcess: Sendable {
         } catch let error as ControlAccessError {
             self.fail("\(error)")
         } catch {
-            self.fail("cannot serve HTTP on \(http): \(ConnectionFailure.reason(error)); choose another --http")
+            self.fail(
+                "cannot serve HTTP on \(http): \(ConnectionFailure.reason(error)); choose another address with --http"
+            )
         }
     }
 

@@ -41,7 +41,7 @@ struct Preconditions: Equatable {
         guard let tags = EntityTag.list(text) else {
             throw Problem(
                 .badRequest,
-                "invalid \(header): \(text): it must be * or a list of ETags, such as \"7\""
+                "invalid \(header) header '\(text)': it must be * or a list of ETags, such as \"7\""
             )
         }
         return .these(tags)

@@ -75,8 +75,11 @@ struct ProblemMiddleware<Context: RequestContext>: RouterMiddleware {
         } catch let error as ClusterError {
             return try Problem(error).response
         } catch is NIOTooManyBytesError {
-            return try Problem(.contentTooLarge, "cannot \(request.method) \(request.uri.path): the body is too long")
-                .response
+            return try Problem(
+                .contentTooLarge,
+                "cannot \(request.method) \(request.uri.path): the request body is too large"
+            )
+            .response
         } catch let error as HTTPError {
             let detail = error.body ?? "cannot \(request.method) \(request.uri.path): \(error.status.reasonPhrase)"
             return try Problem(error.status, detail).response

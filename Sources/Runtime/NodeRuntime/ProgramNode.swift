@@ -163,8 +163,8 @@ final class ProgramNode: ClusterMembership {
         let listen = configuration.listen
         guard !listen.isWildcard else {
             throw .refused(
-                "cannot join at \(listen): this address is advertised to the other nodes, but does not identify a "
-                    + "machine; set :host to one of this machine's addresses"
+                "cannot join with the listen address \(listen): it is advertised to the other nodes, so it cannot be a "
+                    + "wildcard; set :host to one of this machine's addresses"
             )
         }
         // The node reports invalid credentials when it starts.
@@ -172,9 +172,9 @@ final class ProgramNode: ClusterMembership {
             .load(at: configuration.clock.millisecondsSince1970)
         guard listen.isLoopback || joinParameters.isInsecure || joinParameters.token != nil || credentials != nil else {
             throw .refused(
-                "cannot join at \(listen): connections are not secured, so anyone who can reach this address could "
-                    + "change everything; use 127.0.0.1, pass a :token from 'weir cluster token' or the :data "
-                    + "directory from 'weir cluster init', or set :insecure true on a trusted network"
+                "cannot join with the listen address \(listen): connections are not secured, so anyone who can reach "
+                    + "this address would have full access; use 127.0.0.1, pass a :token from 'weir cluster token' or "
+                    + "the :data directory from 'weir cluster init', or set :insecure true on a trusted network"
             )
         }
     }

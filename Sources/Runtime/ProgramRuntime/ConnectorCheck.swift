@@ -52,7 +52,7 @@ package struct ConnectorCheck: ConnectorChecking {
         } else if role == .batchSource || role == .batchSink {
             let isSource = role == .batchSource
             message = "\(name) is only for streams: a batch job cannot \(isSource ? "read" : "write") it"
-            help = "use define-streaming-job or define-stream-processor; here \(help)"
+            help = "use define-streaming-job or define-stream-processor; in a batch job, \(help)"
         } else {
             message = "\(name) is only for batch jobs: a stream cannot \(role.isSource ? "read" : "write") it"
         }

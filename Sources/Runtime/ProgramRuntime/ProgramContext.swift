@@ -169,7 +169,10 @@ final class ProgramContext: Sendable {
     /// Submits a job to the program's cluster.
     func submit(_ definition: ProgramDefinition, at range: SourceRange) throws(EvaluationError) -> ClusterJob {
         guard let access = self.membership.access else {
-            throw EvaluationError(.host(message: "this program has no cluster to run its jobs on"), at: range)
+            throw EvaluationError(
+                .host(message: "this program is not connected to a cluster that can run its jobs"),
+                at: range
+            )
         }
         let program: JobSubmission
         do {

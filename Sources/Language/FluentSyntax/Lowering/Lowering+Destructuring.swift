@@ -118,7 +118,7 @@ extension Lowering {
         if isMixed, !isOwn { return true }
         self.diagnostics.warning(
             "ambiguous-binding",
-            "this is interpreted as a name and its value, not as a pattern",
+            "this is interpreted as a name followed by a value, not as a pattern",
             help: "put each binding in parentheses: ((name value)…) or (([a b] value)…)",
             at: first.range
         )

@@ -118,7 +118,7 @@ extension Lowering {
     private mutating func reportShape(_ label: String, _ found: String, _ shape: FunctionShape, at range: SourceRange) {
         self.diagnostics.error(
             "argument-count",
-            "the function for \(label) takes the wrong number of arguments: \(found)",
+            "wrong number of parameters for \(label): \(found)",
             help: "write \(shape.usage)",
             at: range
         )

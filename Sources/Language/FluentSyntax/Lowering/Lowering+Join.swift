@@ -156,7 +156,8 @@ extension Lowering {
         }
         guard !self.diagnostics.hasError(in: clause.range) else { return nil }
         guard let to = interval["to"] else {
-            let message = "join needs :to, the maximum time by which a right record may follow a left record"
+            let message =
+                "join needs :to, the maximum time between a left record and a later right record that matches it"
             return self.refuseJoin(message, at: clause.range)
         }
         return self.checkInterval(from: interval["from"], to: to) ? !functions.isEmpty : nil

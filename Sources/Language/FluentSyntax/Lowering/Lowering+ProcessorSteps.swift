@@ -35,7 +35,7 @@ extension Lowering {
                 self.reportUnknownOption(option, of: "enrich", help: "write \(Self.enrichUsage)")
             }
         }
-        if !hasKey { self.refuseStep("enrich has no :on", Self.enrichUsage, at: clause.range) }
+        if !hasKey { self.refuseStep("enrich requires the option :on", Self.enrichUsage, at: clause.range) }
     }
 
     /// Lowers `(side :name SINK F)`.
@@ -88,7 +88,7 @@ extension Lowering {
         guard let word = value.constant?.optionText, isRight(word) else {
             return self.fail(
                 "option-value",
-                ":\(option.name) of enrich cannot be \(option.value.description)",
+                "invalid value \(option.value.description) for the option :\(option.name) of enrich",
                 help: "write \(right)",
                 at: value.range
             )

@@ -257,7 +257,12 @@ extension Lowering {
         guard items.count > 2 else {
             for item in items.dropFirst() { _ = self.lower(item) }
             let help = "write \(builtin.usage)"
-            return self.fail("argument-count", "\(builtin.name) takes a breaker and a body", help: help, at: range)
+            return self.fail(
+                "argument-count",
+                "\(builtin.name) takes a circuit breaker and a body",
+                help: help,
+                at: range
+            )
         }
         let acquire = Expression(.builtin(builtin, arguments: [self.lower(items[1])]), range: range)
         // A function without parameters is called, as in `distributed-transaction`.

@@ -71,7 +71,7 @@ extension Lowering {
             let help = "define the map at the top level, and pass its name to lookup"
             return self.fail(
                 "option-value",
-                "the name and options of a map that is written inside lookup must be constants",
+                "the name and options of a map defined inline in lookup must be constants",
                 help: help,
                 at: value.range
             )

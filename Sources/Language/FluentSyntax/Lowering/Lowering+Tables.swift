@@ -21,10 +21,10 @@ extension Lowering {
             self.reportUnknownOption(option, of: "table", among: Self.tableOptions, help: usage)
         }
         guard let key = options.first(where: { $0.name == "key" }) else {
-            return self.fail("missing-option", "table has no :key", help: usage, at: range)
+            return self.fail("missing-option", "table requires the option :key", help: usage, at: range)
         }
         if let constant = key.value.constant, constant.optionText == nil {
-            let message = ":key of table needs a field, found \(constant.foundText)"
+            let message = "the :key of a table must be a field, found \(constant.foundText)"
             self.diagnostics.error("option-type", message, help: usage, at: key.value.range)
         }
         return Expression(

@@ -236,7 +236,7 @@ package struct Reader {
         } else if others > 0 {
             help += "; the outermost open \(self.frames[1].opening.text) is at \(self.place(self.frames[1].start))"
         }
-        let around = others == 0 ? "is" : "and \(others) more around it are"
+        let around = others == 0 ? "is" : "and \(others) more enclosing it are"
         self.diagnostics.error(
             "unclosed-bracket",
             "this \(innermost.opening.text) \(around) never closed",
@@ -249,7 +249,8 @@ package struct Reader {
     private mutating func reportUnclosed(_ suspicion: Suspicion, _ innermost: Frame) {
         let bracket = suspicion.opening.text
         let isOpen = self.frames.contains { $0.start == suspicion.start && $0.opening != .program }
-        let found = "the \(innermost.opening.text) at \(self.place(innermost.start)) is open at the end of the file"
+        let found =
+            "the \(innermost.opening.text) at \(self.place(innermost.start)) is still open at the end of the file"
         self.diagnostics.error(
             "unclosed-bracket",
             isOpen ? "this \(bracket) is never closed" : "this \(bracket) is probably not closed: \(found)",

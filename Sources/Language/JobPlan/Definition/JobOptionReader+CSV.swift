@@ -19,7 +19,7 @@ extension JobOptionReader {
             if case .integer(let count) = lines, (0...1_000).contains(count) {
                 dialect.skippedLines = Int(count)
             } else {
-                self.refuse("skip", of: call, "needs a number of lines, at most 1000", help: "write :skip 3")
+                self.refuse("skip", of: call, "must be a number of lines from 0 to 1000", help: "write :skip 3")
             }
         }
         dialect.types = self.types(of: call)
@@ -41,7 +41,7 @@ extension JobOptionReader {
         guard let value = call.option("decimal"), value != .nil else { return }
         guard case .string(let bytes) = value, bytes.count == 1,
             [UInt8(ascii: ","), UInt8(ascii: ".")].contains(bytes[0])
-        else { return self.refuse("decimal", of: call, "must be a comma or a point", help: "write :decimal \",\"") }
+        else { return self.refuse("decimal", of: call, "must be a comma or a period", help: "write :decimal \",\"") }
         dialect.decimal = bytes[0]
         if dialect.types == .text {
             let help = "write :types 'infer, or :types {:price 'float}"

@@ -65,7 +65,7 @@ extension JobOptionReader {
         default:
             self.report(
                 "combiner-not-repeatable",
-                "\(builtin.name) cannot be a combiner, because its result cannot replace its input values",
+                "\(builtin.name) cannot be a combiner, because its result cannot be substituted for its input values",
                 help: "write sum, min, max or (lambda (values) …)",
                 option: "combiner"
             )

@@ -36,8 +36,9 @@ extension JobOptionReader {
         let isUnbounded = source.name.hasPrefix("kafka-") || source.option("follow") == .boolean(true)
         if isUnbounded, case .csv(let dialect) = format, dialect.types == .inferred {
             let example = dialect.hasHeader ? ":price" : ":column2"
-            let reason = "cannot be inferred from a topic or a followed file, because its records arrive one by one"
-            self.refuse("types", of: source, reason, help: "name the types, as in :types {\(example) 'float}")
+            let reason =
+                "cannot be inferred from a topic or a file read with :follow, because its records arrive one at a time"
+            self.refuse("types", of: source, reason, help: "specify the types, as in :types {\(example) 'float}")
         }
         return format
     }

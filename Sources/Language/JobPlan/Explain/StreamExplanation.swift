@@ -185,7 +185,7 @@ extension StreamStage {
         let printer = ExpressionPrinter()
         let map = StreamStep("map", printer.text(self.map.lambda))
         switch self.operation {
-        case .pass: return [StreamStep("pass", self.isKeyed ? self.shape : "in the subtask that read it"), map]
+        case .pass: return [StreamStep("pass", self.isKeyed ? self.shape : "in the subtask that read the record"), map]
         case .deduplicate(let within):
             return [StreamStep("deduplicate", "\(self.shape), within \(TimeSpan.text(of: within))"), map]
         case .join(let join):
@@ -219,7 +219,8 @@ extension StreamDefinition.Settings {
     }
 
     fileprivate var latenessSummary: String {
-        self.allowedLateness == 0 ? "" : ", kept \(TimeSpan.text(of: self.allowedLateness)) for late records"
+        self.allowedLateness == 0
+            ? "" : ", retained for \(TimeSpan.text(of: self.allowedLateness)) to accept late records"
     }
 }
 
@@ -234,8 +235,8 @@ extension WindowSpecification {
                 + (window.offset == 0 ? "" : ", offset by \(TimeSpan.text(of: window.offset))")
         case .sliding(let size, let slide):
             "sliding, \(TimeSpan.text(of: size)), one every \(TimeSpan.text(of: slide))"
-        case .session(let gap): "session, ended by \(TimeSpan.text(of: gap)) without a record"
-        case .count(let count, let slide): "count, the newest \(count), one every \(slide)"
+        case .session(let gap): "session, with an inactivity gap of \(TimeSpan.text(of: gap))"
+        case .count(let count, let slide): "count, the last \(count) records, one window every \(slide)"
         case .global: "global"
         }
     }
@@ -247,7 +248,7 @@ extension TriggerSpecification {
         if let span = self.earlyMilliseconds { parts.append("every \(TimeSpan.text(of: span)) before the end") }
         if let count = self.earlyCount { parts.append("every \(count) records before the end") }
         parts.append("at the end")
-        parts.append(self.firesOnEachLateRecord ? "at each late record" : "for late records in batches")
+        parts.append(self.firesOnEachLateRecord ? "on each late record" : "for late records in batches")
         return parts.joined(separator: ", ")
     }
 }

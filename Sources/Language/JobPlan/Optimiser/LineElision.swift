@@ -37,7 +37,7 @@ struct LineElision {
             case .variable(map.record) = arguments[0].kind
         else {
             return .failure(
-                RewriteObstacle("the map is not one loop over (split \(map.record.name) …)", at: body.range)
+                RewriteObstacle("the map is not a single loop over (split \(map.record.name) …)", at: body.range)
             )
         }
         guard case .constant(let separator) = arguments[1].kind else {

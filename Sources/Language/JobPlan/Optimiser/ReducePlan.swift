@@ -64,7 +64,7 @@ struct ReducePlan {
     /// Returns the reason why partial aggregation is impossible, or nil if every aggregate has a partial state.
     private static func missingState(among aggregates: [AggregateCall]) -> RewriteObstacle? {
         guard let call = aggregates.first(where: { !$0.hasPartialState }) else { return nil }
-        let what = call.input == nil ? call.kind.rawValue : "\(call.kind.rawValue) of a part of each value"
+        let what = call.input == nil ? call.kind.rawValue : "\(call.kind.rawValue) over a component of each value"
         return RewriteObstacle("partial aggregation is not supported for \(what)", at: call.range)
     }
 }
@@ -82,7 +82,7 @@ extension CombineFunction {
             switch self {
             case .builtin(.sum), .builtin(.min), .builtin(.max): "in the combine tables before the shuffle"
             case .builtin, .closure, .partialStates:
-                "on the values of each key that the combine tables collect before the shuffle"
+                "on each key's values, which the combine tables collect before the shuffle"
             }
         return "the combiner \(self.name) runs \(place), and again when a reduce table is spilled; reduce receives its "
             + "results"

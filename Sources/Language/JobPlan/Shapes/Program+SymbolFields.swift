@@ -13,7 +13,7 @@ extension Program {
             return Diagnostic(
                 .warning,
                 "symbol-as-field",
-                "'\(read.symbol) is a symbol, and never equals the name of a field",
+                "'\(read.symbol) is a symbol, so it never matches a field name",
                 help: "did you mean :\(name) or \"\(name)\"?",
                 at: read.range
             )

@@ -75,7 +75,8 @@ extension JobOptionReader {
         let joins = stream.stages.contains { if case .join = $0.operation { true } else { false } }
         if let sink = stream.output, stream.window != nil || joins, MessageOptions(sink, isRekeyed: true).usesSource {
             self.reportMessageOption(
-                "the result of a \(joins ? "join" : "window") has no single source message whose key or headers it could keep",
+                "cannot keep the message key or headers: the result of a \(joins ? "join" : "window") does not come "
+                    + "from a single source message",
                 help: "remove :keep-key and :keep-headers; :headers writes constants and fields of the result",
                 at: sink
             )

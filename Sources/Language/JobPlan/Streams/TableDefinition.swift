@@ -51,7 +51,7 @@ extension JobOptionReader {
             return nil
         }
         guard let key = call.option("key")?.optionText else {
-            self.reportTable("a table needs a field as :key", at: call)
+            self.reportTable("the :key of a table must be a field", at: call)
             return nil
         }
         let format = self.format(of: source, fallback: nil, standard: .json)

@@ -25,7 +25,7 @@ struct ActorsCommand: ToolCommand {
         let types: [Count]
 
         var table: String {
-            guard !self.types.isEmpty else { return "no program has actors\n" }
+            guard !self.types.isEmpty else { return "no program defines any actors\n" }
             let rows = self.types.map { [$0.program, $0.type, "\($0.actors)", "\($0.letters)", "\($0.deadLetters)"] }
             return TextTable.text([["PROGRAM", "TYPE", "ACTORS", "WAITING", "DEAD LETTERS"]] + rows)
         }

@@ -7,7 +7,7 @@ import Platform
 struct ClusterCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster",
-        abstract: "Create a cluster, and let other machines join it.",
+        abstract: "Create a cluster and add machines to it.",
         subcommands: [InitializeClusterCommand.self, MakeJoinTokenCommand.self]
     )
 }

@@ -49,7 +49,9 @@ struct EvalCommand: ToolCommand {
 
     func validate() throws {
         try ParameterDefinition.checkUnique(self.parameters)
-        guard self.file == nil || self.expression == nil else { throw ValidationError("give a file or -e, not both") }
+        guard self.file == nil || self.expression == nil else {
+            throw ValidationError("specify either a file or -e, not both")
+        }
     }
 
     func perform(_ console: Console) -> CommandStatus {

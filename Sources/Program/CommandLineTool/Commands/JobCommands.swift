@@ -147,8 +147,8 @@ struct SubmitCommand: ToolCommand {
         guard let file = CheckedFile.load(self.file, console: console) else { return .refused }
         guard file.source.bytes.count <= JobSubmission.sourceBytesLimit else {
             console.note(
-                "error: cannot submit '\(file.source.name)': it has \(file.source.bytes.count) bytes, but nodes accept "
-                    + "at most \(JobSubmission.sourceBytesLimit); move its data to files"
+                "error: cannot submit '\(file.source.name)': its size is \(file.source.bytes.count) bytes, but nodes "
+                    + "accept at most \(JobSubmission.sourceBytesLimit); move its data to files"
             )
             return .refused
         }
@@ -219,7 +219,7 @@ struct CancelCommand: ToolCommand {
         case .failure(let problem): return problem.status
         case .success(let job):
             guard !self.options.json else { return .done }
-            let stopping = "\(job.id) is stopping; weir job \(job.id) --wait waits until it has ended"
+            let stopping = "\(job.id) is stopping; use 'weir job \(job.id) --wait' to wait for it to end"
             console.write(job.hasEnded ? job.report.text : MarkedText(stopping))
             return .done
         }
@@ -231,7 +231,7 @@ struct ResultsCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "results",
         abstract: "Print the output of a job that has ended.",
-        discussion: "The request can go to any node, which locates the node that has the output directory."
+        discussion: "The request can be sent to any node, which then locates the node that stores the output directory."
     )
 
     @Argument(help: "The job id, as listed by weir jobs.", completion: JobCompletion.kind)

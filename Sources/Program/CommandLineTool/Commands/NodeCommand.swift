@@ -102,8 +102,8 @@ struct NodeCommand: ToolCommand {
 
     @Option(
         help: ArgumentHelp(
-            "The number of concurrent worker processes that this node adds to the cluster's capacity. Jobs wait if all "
-                + "slots are in use.",
+            "The number of worker processes that this node can run concurrently. Jobs wait if all slots in the cluster "
+                + "are in use.",
             valueName: "n"
         )
     )
@@ -111,7 +111,7 @@ struct NodeCommand: ToolCommand {
 
     @Option(
         help: ArgumentHelp(
-            "The name of the cluster to create. A joining node joins only a cluster with this name.",
+            "The name of the cluster to create. With --join, the existing cluster must have this name.",
             valueName: "name"
         )
     )

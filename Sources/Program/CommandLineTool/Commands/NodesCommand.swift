@@ -12,8 +12,8 @@ struct NodesCommand: ToolCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Permanently remove this node before listing the nodes. If it is running, it exits once other nodes have "
-                + "taken over its vote.",
+            "Permanently remove this node before listing the nodes. If it is running, it exits once its voting role "
+                + "has been transferred to other nodes.",
             valueName: "number"
         )
     )

@@ -162,7 +162,7 @@ extension JobSimulation.Trial {
 
     fileprivate var text: String {
         let count = self.outcome.lostWorkers
-        let disks = self.outcome.lostDisks == 0 ? "" : ", \(self.outcome.lostDisks) of them with loss of stored data"
+        let disks = self.outcome.lostDisks == 0 ? "" : ", \(self.outcome.lostDisks) of them with disk loss"
         let text = "  seed \(self.seed): \(count) worker\(count == 1 ? "" : "s") lost\(disks); "
         guard self.outcome.summary.state == .finished else {
             return text + "\(self.outcome.summary.state.rawValue): \(self.outcome.summary.failure)\n"

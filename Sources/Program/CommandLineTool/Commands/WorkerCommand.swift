@@ -33,7 +33,7 @@ struct WorkerCommand: ToolCommand {
     @Option(help: "The index of the worker within the job, starting at 0.")
     var place: Int
 
-    @Option(name: .customLong("life"), help: "The incarnation number of the worker with this index, starting at 1.")
+    @Option(name: .customLong("life"), help: "The incarnation number of this worker, starting at 1.")
     var incarnation = 1
 
     @Option(

@@ -18,7 +18,7 @@ struct HistoryFile: ~Copyable {
         /// The end of a message stating that the field `f` names no operation of this kind of history.
         var functions: String {
             switch self {
-            case .registers: "is neither \"read\" nor \"write\" nor \"cas\""
+            case .registers: "is not \"read\", \"write\" or \"cas\""
             case .transactions: "is not \"txn\""
             case .queues: "is neither \"enqueue\" nor \"dequeue\""
             }

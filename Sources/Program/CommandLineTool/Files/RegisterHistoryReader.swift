@@ -58,8 +58,8 @@ struct RegisterHistoryReader {
         let process = self.processes.names.texts[operation.client]
         guard operation.key == key, operation.action.name == line.function.rawValue else {
             throw line.error(
-                "process \(process) has a response to a \(line.function) of key \(self.keys.texts[key]), but invoked a "
-                    + "\(operation.action.name) of key \(self.keys.texts[operation.key]) on line "
+                "process \(process) received a response to a \(line.function) of key \(self.keys.texts[key]), but "
+                    + "invoked a \(operation.action.name) of key \(self.keys.texts[operation.key]) on line "
                     + "\(operation.invokedAt)"
             )
         }
@@ -67,7 +67,7 @@ struct RegisterHistoryReader {
             let answered = try line.text(of: line.value)
             guard Array(answered.utf8) == Array(wanted.utf8) else {
                 throw line.error(
-                    "process \(process) has a response to a \(line.function) of \(answered), but invoked it with "
+                    "process \(process) received a response to a \(line.function) of \(answered), but invoked it with "
                         + "\(wanted) on line \(operation.invokedAt)"
                 )
             }

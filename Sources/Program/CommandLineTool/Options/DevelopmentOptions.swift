@@ -49,7 +49,7 @@ struct DevelopmentOptions: ParsableArguments {
             throw ConnectorError(.user, retry: .never, message)
         }
         let run = try DevelopmentRun(topics: self.fill.map(\.topic))
-        console.note("development broker, in memory, at least once: \(run.brokers)")
+        console.note("started an in-memory development broker (at-least-once delivery): \(run.brokers)")
         for fill in self.fill {
             let count = try fill.perform(run)
             console.note("  \(fill.topic): \(Quantity.exact(count)) records from '\(fill.path)'")

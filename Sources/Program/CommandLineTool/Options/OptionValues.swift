@@ -14,9 +14,9 @@ struct ParameterDefinition: Hashable, Sendable {
         let parts = text.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         guard parts.count == 2, !parts[0].isEmpty else {
             throw ValidationError(
-                "a parameter must have the form name=value (as in -D input=books/emma.txt) or name@file, or be only a "
-                    + "name if the variable "
-                    + "\(ParameterSources.variable(of: parts[0].isEmpty ? "name" : String(parts[0]))) holds its value"
+                "a parameter must have the form name=value (as in -D input=books/emma.txt) or name@file; a name alone "
+                    + "is allowed if the environment variable "
+                    + "\(ParameterSources.variable(of: parts[0].isEmpty ? "name" : String(parts[0]))) is set"
             )
         }
         return ParameterDefinition(name: String(parts[0]), value: String(parts[1]))
@@ -32,7 +32,7 @@ struct ParameterDefinition: Hashable, Sendable {
             guard let first = values.updateValue(definition.value, forKey: definition.name) else { continue }
             let name = definition.name
             let shown = Secret.isSecret(name) ? "" : ", as '\(first)' and as '\(definition.value)'"
-            throw ValidationError("the parameter -D \(name)=… is given twice\(shown); give it once")
+            throw ValidationError("the parameter -D \(name)=… is given twice\(shown); specify it only once")
         }
     }
 }
@@ -91,7 +91,7 @@ enum OptionValue {
     private static func size(_ text: String, minimum: Int64) throws -> Int64 {
         guard let bytes = MemorySize.bytes(of: text) else {
             throw ValidationError(
-                "a size is a number and a unit, as in 512MiB, 1.5g or 500MB: K, M, G and T, also KiB to TiB, are powers "
+                "a size must be a number and a unit, as in 512MiB, 1.5g or 500MB: K, M, G, T and KiB to TiB are powers "
                     + "of 1024, and KB to TB are powers of 1000"
             )
         }

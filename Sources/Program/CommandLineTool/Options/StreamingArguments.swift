@@ -64,7 +64,7 @@ struct StreamingArguments: ParsableArguments {
     )
     var untilIdle: Int64?
 
-    @Flag(help: "Fire all open windows when stopping, as if event time had ended.")
+    @Flag(help: "Fire all open windows when stopping, as if the end of the input had been reached.")
     var drain = false
 
     @Flag(help: "With --resume, drop state that is incompatible with the changed program.")

@@ -105,7 +105,7 @@ enum ActorReport {
                 return (["no messages are queued\(others)"], hasWorst ? worst?["type"]?.text.string : nil)
             }
             var lines = [
-                "\(self.name(of: longest)) has the longest mailbox: \(self.messages(longest["letters"]))"
+                "\(self.name(of: longest)) has the largest mailbox: \(self.messages(longest["letters"]))"
             ]
             if let oldest = members["oldest"].map({ self.members(of: $0) }) {
                 let name = self.name(of: oldest)

@@ -45,13 +45,14 @@ struct ActorStoryReport {
         }
         if self.search.failsEveryRun {
             text +=
-                "error: the simulation fails because a message failed in every run; fix its clause, or catch the error\n"
+                "error: the simulation failed because a message failed in every run; fix the clause that handles it, "
+                + "or catch the error\n"
         }
         guard self.search.cutCount > 0 else { return text }
         let count = self.search.cutCount == self.search.runCount ? "all" : "\(self.search.cutCount)"
         return text
-            + "\(count) of them were stopped after \(SimulatedActors.changesLimit) changes, while the program was "
-            + "still running\n"
+            + "\(count) of them were stopped after \(SimulatedActors.changesLimit) state changes, while the program "
+            + "was still running\n"
     }
 
     /// Returns a description of the state at the end of the failing run.

@@ -52,7 +52,8 @@ struct CombinerReport: Sendable {
         case .tried(let verdict):
             guard verdict.counterexample == nil else { return nil }
             guard !verdict.shapes.isEmpty else { return self.note(of: verdict.refused) }
-            let unreduced = verdict.triesReduce ? "" : "; its reduce function accepts none of them and was not tested"
+            let unreduced =
+                verdict.triesReduce ? "" : "; its reduce function rejects all of these samples and was not tested"
             return "job \(self.job): no counter-example to its combiner among "
                 + "\(Quantity.exact(Int64(verdict.sampleCount))) samples of \(verdict.shapes.joined(separator: ", ")) "
                 + "(seed \(self.seed); floats are compared to nine digits)\(unreduced)"

@@ -47,7 +47,7 @@ struct JobSelection {
     func table(of jobs: [JobDocument], now: Int64) -> MarkedText {
         let (places, matching) = self.places(in: jobs)
         guard !places.isEmpty else {
-            return MarkedText(jobs.isEmpty ? "no jobs" : "no jobs that are \(self.states.joined(separator: " or "))")
+            return MarkedText(jobs.isEmpty ? "no jobs" : "no jobs are \(self.states.joined(separator: " or "))")
         }
         let shown = places.map { jobs[$0] }
         let head = ["JOB", "STATE", "RESTARTS", "SUBMITTED", "TOOK", "PROGRAM"]

@@ -35,7 +35,7 @@ struct TraceReport {
 
     func text(of job: String) -> String {
         guard !self.roots.isEmpty else {
-            return "trace \(self.trace) of \(job): no node has any of its spans\n"
+            return "trace \(self.trace) of \(job): no spans were found on any node\n"
         }
         let rows = self.rows(of: self.roots, depth: 0)
         let title = "trace \(self.trace) of \(job), \(Self.duration(self.end - self.start))\n"

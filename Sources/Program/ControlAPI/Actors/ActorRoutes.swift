@@ -132,7 +132,7 @@ struct ActorRoutes {
         guard row != nil || member != nil || mailbox.count > 0 || !deadLetters.isEmpty else {
             throw Problem(
                 .notFound,
-                "cannot find the actor \(address.type) of \(address.program): it has neither a state nor messages; "
+                "cannot find the actor \(address.type) of \(address.program): it has no state and no messages; "
                     + (address.key == nil
                         ? "add /KEY to the path unless it is a singleton"
                         : "no message has started an actor with this key, or the actor has stopped")

@@ -126,7 +126,10 @@ extension DataAccess {
             let names =
                 candidates.isEmpty
                 ? "no program has actors yet" : "the candidates are \(candidates.joined(separator: ", "))"
-            throw Problem(.badRequest, "cannot determine the program; add program=NAME; \(names)")
+            throw Problem(
+                .badRequest,
+                "cannot determine which program is meant; add program=NAME to the query; \(names)"
+            )
         }
         return candidates[0]
     }

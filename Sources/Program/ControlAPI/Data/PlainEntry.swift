@@ -57,7 +57,8 @@ package enum PlainEntry {
         let encoded = try ValueDocument.encoded(content)
         guard encoded.count <= DataStore.valueBytesLimit else {
             throw PlainEntryError(
-                reason: "the encoded value has \(encoded.count) bytes, but the limit is \(DataStore.valueBytesLimit)"
+                reason: "the encoded value is \(encoded.count) bytes long, but the limit is "
+                    + "\(DataStore.valueBytesLimit)"
             )
         }
         guard milliseconds.map({ $0.integer >= (isRow ? 1 : 0) }) ?? true else {

@@ -97,7 +97,7 @@ struct QueueRoutes {
         guard let item = Self.item(text) else {
             throw Problem(
                 .badRequest,
-                "cannot finish '\(text)': it must be the item ID from a lease, such as 4521984-1"
+                "cannot finish the item '\(text)': expected an item ID returned by a lease, such as 4521984-1"
             )
         }
         let transaction = DataTransaction(

@@ -112,7 +112,7 @@ extension RequestedTransaction {
         case "dequeue": return .dequeue
         default:
             guard let item = QueueRoutes.item(try fields.text("item")) else {
-                throw fields.problem("the field \"item\" must be the item ID from a lease, such as \"4521984-1\"")
+                throw fields.problem("the field \"item\" must be an item ID returned by a lease, such as \"4521984-1\"")
             }
             return .finish(number: item.number, attempt: item.attempt)
         }

@@ -251,7 +251,7 @@ struct RequestedTransaction: Sendable {
     }
 
     private static func failedTest(_ entry: Entry?) -> Refusal {
-        let state = entry.map { $0.version.map { "the key's version is \($0)" } ?? "the key has just been written" }
+        let state = entry.map { $0.version.map { "the key's version is \($0)" } ?? "the key has an uncommitted write" }
         return Refusal(reason: "the tested condition is false: \(state ?? "there is no such key")", isTest: true)
     }
 

@@ -42,7 +42,7 @@ enum ValueDocument {
         guard encoded.count <= DataStore.valueBytesLimit else {
             throw Problem(
                 .contentTooLarge,
-                "cannot store \(noun): it has \(encoded.count) bytes when encoded, but the limit is "
+                "cannot store \(noun): its encoded size is \(encoded.count) bytes, but the limit is "
                     + "\(DataStore.valueBytesLimit); split it into smaller values"
             )
         }

@@ -105,7 +105,7 @@ extension JobRoutes {
         let copy = running.first { !$0.checkpoints.isEmpty && $0.program.hasParameters(of: program) }
         let remark = copy.map {
             "\(JobName.text(of: $0.id)) runs a program with the same name and parameters, so both may write the same "
-                + "output; --replace hands its streams over instead"
+                + "output; use --replace to take over its streams instead"
         }
         return JobDeployment(predecessor: program.predecessor, remarks: remark.map { [$0] } ?? [])
     }

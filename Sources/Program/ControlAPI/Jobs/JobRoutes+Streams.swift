@@ -68,8 +68,8 @@ extension JobRoutes {
         guard target.directory.hasPrefix("/") else {
             throw Problem(
                 .badRequest,
-                "cannot create a savepoint in '\(target.directory)': it is written by the node that receives the "
-                    + "request, so specify an absolute path"
+                "cannot create a savepoint in '\(target.directory)': the path must be absolute, because the node that "
+                    + "receives the request writes the savepoint"
             )
         }
         let job = try await self.job(try Self.id(context))

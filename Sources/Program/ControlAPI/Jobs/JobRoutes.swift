@@ -145,7 +145,7 @@ struct JobRoutes {
         var candidate = try await self.candidate(in: request, context) { try await self.reviews.check($0) }
         candidate.program.showsValues = true
         guard candidate.program.isAcceptable else {
-            throw Problem(.contentTooLarge, "the request has too many args; omit some of them")
+            throw Problem(.contentTooLarge, "the request has too many entries in args; omit some of them")
         }
         let submitted = try await self.submit(candidate, span)
         let job = try await self.job(submitted.id, waiting: 1_000 * Self.waitSecondsLimit)
@@ -372,7 +372,7 @@ struct JobRoutes {
     private static func wait(_ request: Request) throws -> Int64 {
         guard let text = request.uri.queryParameters.get("wait") else { return 0 }
         guard let seconds = Int64(text.hasSuffix("s") ? text.dropLast() : text[...]), seconds >= 0 else {
-            throw Problem(.badRequest, "cannot wait for '\(text)': the value must be in seconds, such as wait=25s")
+            throw Problem(.badRequest, "invalid wait time '\(text)': the value must be in seconds, such as wait=25s")
         }
         return 1_000 * min(seconds, self.waitSecondsLimit)
     }

@@ -140,7 +140,7 @@ struct KeyValueRoutes {
         if let chosen, let known = await self.node.directory.groups[group], known.times ?? .usual != chosen {
             throw Problem(
                 .conflict,
-                "cannot change the timing of '\(group)': a group keeps the timing that it was created with"
+                "cannot change the timing of '\(group)': the timing of a group is fixed when the group is created"
             )
         }
         return Response(status: .noContent)

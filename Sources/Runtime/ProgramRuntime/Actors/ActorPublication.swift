@@ -56,7 +56,7 @@ struct ActorPublication {
         let content = program.encoded
         guard content.count <= DataStore.valueBytesLimit else {
             throw .host(
-                message: "the program has \(content.count) bytes, but the limit is \(DataStore.valueBytesLimit)"
+                message: "the program is \(content.count) bytes long, but the limit is \(DataStore.valueBytesLimit)"
             )
         }
         try self.checkServiceNames(of: program, cluster)

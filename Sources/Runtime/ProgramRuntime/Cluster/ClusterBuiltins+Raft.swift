@@ -89,11 +89,14 @@ extension ClusterBuiltins {
     mutating func propose(_ arguments: [Value], at range: SourceRange) throws(EvaluationError) -> Bool {
         let (index, group) = try self.group(of: arguments[0], .raftPropose, at: range)
         guard !self.forms.isWaiting(index) else {
-            let message = "\(group) is restored only after the form that defines it; change it in a later form"
+            let message =
+                "\(group) is not restored until the form that defines it has been evaluated; modify it in a later form"
             throw EvaluationError(.host(message: message), at: range)
         }
         let change = arguments[1]
-        let usage = "it takes a map like {:operation 'set :key \"limit\" :value 5}, or 'delete, or 'cas with :expected"
+        let usage =
+            "it takes a map like {:operation 'set :key \"limit\" :value 5}; the operation can also be 'delete, or 'cas "
+            + "with :expected"
         let invalid = EvaluationError(.invalidArgument(operation: Builtin.raftPropose.name, reason: usage), at: range)
         guard change.tag == .map, let operation = change.member("operation"), operation.isText,
             let key = change.member("key")

@@ -19,7 +19,7 @@ extension ProgramContext {
         if let access = self.membership.access { return access }
         guard self.isClusterOfOne else {
             let message =
-                "a worker process cannot use cluster: and raft: forms; use the same version of weir on all nodes"
+                "a worker process cannot use cluster:* or raft:* forms; use the same version of weir on all nodes"
             throw EvaluationError(.host(message: message), at: range)
         }
         let directory = self.options.streaming.stateDirectory.map { "\($0)/.raft" }

@@ -23,7 +23,7 @@ struct HeldLock {
     }
 
     var lost: EvaluationError.Code {
-        let advice = "give it a longer :lease"
+        let advice = "increase its :lease"
         return .host(
             message:
                 "the lock \(self.name) was lost: its lease expired after \(self.leaseMilliseconds) ms without a write "
@@ -218,8 +218,8 @@ extension DataBuiltins {
             if case .done(let token, _) = try self.send([isFree], [take], calls, replying: Value.nil) { return token }
             guard !calls.isOver else {
                 let reason =
-                    "timed out after \(lock.timeoutMilliseconds) ms waiting for \(lock.name); try again later, or give "
-                    + "it a longer :timeout"
+                    "timed out after \(lock.timeoutMilliseconds) ms waiting for \(lock.name); try again later, or "
+                    + "increase its :timeout"
                 throw .invalidArgument(operation: Builtin.withLock.name, reason: reason)
             }
             let watching = watch ?? DataWatch(calls.log) { $0[key] == nil }

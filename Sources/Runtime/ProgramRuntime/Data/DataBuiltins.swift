@@ -299,7 +299,7 @@ extension ProgramTransaction {
         guard !self.calls.isOver else {
             let reason =
                 "the transaction was aborted after \(self.tryCount) conflicts in \(self.calls.timeoutMilliseconds) ms; "
-                + "read less data in it, or give it a longer :timeout"
+                + "read less data in it, or increase its :timeout"
             // This is not a program error, because a later attempt may succeed.
             throw .host(message: "\(builtin.name): \(reason)")
         }

@@ -101,8 +101,8 @@ struct MapWatch {
     private func removals(leaving present: [DataKey], version: UInt64) -> [MapChanges.Change] {
         let effect =
             self.keys.isComplete
-            ? "it gets nil for each removed key, and then the newest values"
-            : "it gets the newest values, and may have missed removals"
+            ? "it will receive nil for each removed key, followed by the latest values"
+            : "it will receive the latest values, but may have missed removals"
         self.context.observer.log(.warning, "watch-map of \(self.map) fell behind: \(effect)")
         return self.keys.removals(leaving: present, version: version)
     }

@@ -103,7 +103,10 @@ struct ProgramHost: ~Copyable, MachineHost {
 
     private mutating func leavingOut(_ builtin: Builtin, at range: SourceRange) -> EvaluationError {
         self.hasLeftOut = true
-        return EvaluationError(.host(message: "\(builtin.name) has a result only when the program runs"), at: range)
+        return EvaluationError(
+            .host(message: "the result of \(builtin.name) is available only when the program runs"),
+            at: range
+        )
     }
 
     /// Prints the value of a form, unless it is nil or too large.

@@ -117,7 +117,7 @@ package final class ProgramSession: Sendable {
     private func run(_ description: ProgramDescription, _ security: NodeTLS?) -> (JobState, failure: String?) {
         let source = SourceFile(name: description.sourceName, bytes: description.source)
         guard let checked = Frontend.check(source, connectors: self.runtime.checking).program else {
-            return (.failed, "the program fails its checks on this node; use the same version of weir everywhere")
+            return (.failed, "the program fails validation on this node; use the same version of weir everywhere")
         }
         let program = LocalProgram(
             checked,

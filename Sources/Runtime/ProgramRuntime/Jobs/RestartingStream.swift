@@ -55,9 +55,9 @@ final class RestartingStream: JobDriver {
             guard let loss = job.lossOfWorker, job.canRestart else { return summary }
             guard fruitlessCount < Self.fruitlessLimit else {
                 self.note(
-                    "\(loss); the stream is not restarted after \(fruitlessCount) consecutive failures without a new "
-                        + "checkpoint; find out why the workers exit, such as insufficient memory, and continue with "
-                        + "--resume"
+                    "\(loss); the stream will not be restarted after \(fruitlessCount) consecutive failures without a "
+                        + "new checkpoint; find out why the workers exit (for example, insufficient memory), and then "
+                        + "continue with --resume"
                 )
                 return summary
             }

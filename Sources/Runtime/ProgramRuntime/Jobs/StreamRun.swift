@@ -76,7 +76,7 @@ extension ProgramContext {
         guard stream.settings.time == nil, let timeless = sources.parts.firstIndex(where: \.isBounded) else { return }
         let call = stream.sources[timeless].call
         let message =
-            "\(call.name) provides no timestamps for its records; use :time to specify where the event time is"
+            "\(call.name) provides no timestamps for its records; use :time to specify the event time of each record"
         throw EvaluationError(.host(message: message), at: call.range)
     }
 

@@ -419,14 +419,15 @@ package final class ActorSystem: DataFollower {
     private func report(_ warning: JournalWriter.Warning) {
         guard case .discarded(let count, let reason) = warning else { return self.noteFull() }
         let text =
-            "the store refused \(count) writes of the transient actors of \(self.program), so they are lost: \(reason)"
+            "the store rejected \(count) writes by the transient actors of \(self.program), so these writes are lost: "
+            + "\(reason)"
         self.context.notify(ActorStep.Line(kind: .error, text: Array(text.utf8)))
     }
 
     private func noteFull() {
         self.note(
-            "actors are blocked: the states and messages of \(self.program), its dead letters or a map reached the "
-                + "size limit; run 'weir data' to see which, and free space with 'weir data remove'",
+            "actors are blocked: the size limit was reached by the states and messages of \(self.program), its dead "
+                + "letters or a map; run 'weir data' to see which, and free space with 'weir data remove'",
             after: .zero
         )
     }

@@ -316,7 +316,8 @@ package final class TransientSystem: Sendable {
                 // The usual description recommends an Idempotency-Key, which only clients of the HTTP API have.
                 if case .failure(.unknownOutcome) = result {
                     reason =
-                        "the write may or may not have committed, because the leader was lost; read before you retry"
+                        "the write may or may not have committed, because the leader was lost; check the data before "
+                        + "you retry"
                 }
                 board.change {
                     $0.schedule.add(.committed(ticket: ticket, try? result.get(), reason: reason), to: shard)

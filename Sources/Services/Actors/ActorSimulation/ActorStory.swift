@@ -137,7 +137,7 @@ package struct ActorStory: Sendable {
             if let item = before.items(of: key, after: number - 1, limit: 1).first, item.number == number {
                 "takes \(StoryText.text(item.content)) out of \(StoryText.name(key))"
             } else {
-                "is done with an item of \(StoryText.name(key))"
+                "finishes an item of \(StoryText.name(key))"
             }
         case .dequeue(let key): "takes the first item of \(StoryText.name(key))"
         case .lease(let key, let milliseconds, _, _):
@@ -201,7 +201,8 @@ package struct ActorStory: Sendable {
         case .spawn: return "spawns \(name)"
         case .watch: return "watches \(name)"
         case .restart: return "restarts \(name)"
-        case .restartOthers(let types, _): return "requests a restart of all \(types.joined(separator: ", "))"
+        case .restartOthers(let types, _):
+            return "requests a restart of all actors of type \(types.joined(separator: ", "))"
         case .reply, nil: return "schedules a reply"
         }
     }

@@ -72,7 +72,8 @@ package struct ActorOutline: Hashable, Sendable {
         let isAlike = self.shape == old.shape || self.shape.isEmpty || old.shape.isEmpty
         guard !isAlike, self.version == old.version || !self.hasUpgrade else { return nil }
         let (now, before) = (self.shape.trimmingPrefix("a "), old.shape.trimmingPrefix("a "))
-        return "the :state of \(self.name) is a \(now), but its stored states started as a \(before); \(advice)"
+        return "the :state of \(self.name) is a \(now), but its stored states were initialised as a \(before); "
+            + "\(advice)"
     }
 }
 

@@ -64,7 +64,10 @@ extension ActorTurn {
         } catch {
             guard error.code != .cancelled else { throw error }
             let name = machine.supervisors[supervisor].name
-            self.note("supervisor \(name) failed to decide about \(self.address.type): \(error.code.message)")
+            self.note(
+                "supervisor \(name) raised an error while handling a failure of \(self.address.type): "
+                    + "\(error.code.message)"
+            )
             return .escalate
         }
     }

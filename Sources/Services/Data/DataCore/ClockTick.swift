@@ -83,7 +83,7 @@ package struct ClockTick: Hashable, Sendable {
         let readings = try reader.readArray { reader throws(MessageError) in try ClockReading(from: &reader) }
         guard readings.count <= Self.readingsLimit,
             zip(readings, readings.dropFirst()).allSatisfy({ $0.node < $1.node })
-        else { throw .invalid("the clocks of a tick", offset: reader.position) }
+        else { throw .invalid("the list of clock readings", offset: reader.position) }
         self.readings = readings
     }
 }

@@ -157,7 +157,7 @@ extension StoreClock {
         self.offsets = Dictionary(offsets) { first, _ in first }
         self.proposals = try reader.readArray { reader throws(MessageError) in
             let (first, last) = (try reader.read(UInt64.self), try reader.read(UInt64.self))
-            guard first <= last else { throw .invalid("the versions of a proposal", offset: reader.position) }
+            guard first <= last else { throw .invalid("the version range of a proposal", offset: reader.position) }
             return Proposal(versions: first...last, reading: try ClockReading(from: &reader))
         }
     }

@@ -348,7 +348,12 @@ package final class ClusterDataLog: DataLog, NodeService {
     package func count(into metrics: inout NodeMetrics) {
         guard let measured = self.state.withLock({ $0.metrics }) else { return }
         metrics.add("data_bytes", "Size of the transactional store on this node.", .gauge, [("", measured.byteCount)])
-        metrics.add("data_spaces", "Maps, queues, locks and programs with actors.", .gauge, [("", measured.spaceCount)])
+        metrics.add(
+            "data_spaces",
+            "Number of maps, queues, locks and programs with actors.",
+            .gauge,
+            [("", measured.spaceCount)]
+        )
         metrics.add(
             "data_led_seconds_total",
             "The store clock, which determines when entries expire and timers fire.",

@@ -43,16 +43,17 @@ package struct DataCalls {
     package static let doubt = EvaluationError.Code.host(
         message:
             "timed out, outcome unknown: the cluster did not respond in time, and the write committed either once or "
-            + "not at all; read before you retry; to survive the loss of a node, increase :timeout and list all "
-            + "nodes in --server"
+            + "not at all; check the data before you retry; to survive the loss of a node, increase :timeout and "
+            + "list all nodes in --server"
     )
 
     /// Returns the error to throw when the store rejects a transaction that cannot conflict.
     package static func refusal(_ outcome: DataOutcome) -> EvaluationError.Code {
         guard outcome == .full else { return self.unreadable }
         return .host(
-            message: "cannot write: a map, a queue or a program's actors are limited to 1 GiB each, and the store to 8 "
-                + "GiB; remove data, give entries a :ttl, or send messages no faster than actors handle them"
+            message: "cannot write: the size limit is 1 GiB for each map, each queue and the actors of each program, "
+                + "and 8 GiB in total; remove data, give entries a :ttl, or send messages no faster than actors "
+                + "handle them"
         )
     }
 

@@ -112,8 +112,8 @@ package final class JournalWriter: Sendable {
             guard error == .incomplete else { throw .host(message: "another node has taken over the program") }
             throw .host(
                 message:
-                    "cannot resume the program after its node was lost: its journal had exceeded the size limit; "
-                    + "nothing was done twice; submit the remaining work as a new program, and use actors for "
+                    "cannot resume the program after its node was lost: its journal had exceeded the size limit; no "
+                    + "operation was repeated; submit the remaining work as a new program, and use actors for "
                     + "work that runs indefinitely"
             )
         }

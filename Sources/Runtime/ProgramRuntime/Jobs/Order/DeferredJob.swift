@@ -28,7 +28,7 @@ struct JobPrerequisites: Sendable {
             guard summary.state != .finished else { continue }
             let outcome = summary.state == .failed ? "failed" : "was cancelled"
             return
-                "it was not started, because it reads \(output.summary) and job \(summary.name), which writes there, "
+                "it was not started, because its input \(output.summary) is written by job \(summary.name), which "
                 + outcome
         }
         return nil

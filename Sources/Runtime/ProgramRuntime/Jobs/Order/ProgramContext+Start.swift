@@ -73,8 +73,8 @@ extension ProgramContext {
     private static func text(of hazard: JobOrder.Hazard, _ jobs: [RunningJob]) -> String {
         switch hazard {
         case .readsUnfinished(let output, let writer):
-            "it reads \(output.summary) while the stream \(jobs[writer].name) is writing there, and sees only the "
-                + "output so far; run it after the stream has ended to read all of it"
+            "it reads \(output.summary) while the stream \(jobs[writer].name) is still writing to it, and sees only "
+                + "the output written so far; to read the complete output, run it after the stream has ended"
         case .writesAfterRead(let output, let reader):
             "it writes \(output.summary), but job \(jobs[reader].name) was submitted first and reads the previous "
                 + "contents; submit the writer first, or await \(jobs[reader].name) if this order is intended"

@@ -167,7 +167,7 @@ final class SinkTarget: Sendable {
             }
             guard found.placement == .keyed || found.placement == .singleton else {
                 let message =
-                    "a record cannot address an actor of this type; define the type with :placement 'keyed or "
+                    "records cannot be routed to actors of this type; define the type with :placement 'keyed or "
                     + "'singleton"
                 throw StoreFailure(message, isTransient: false)
             }
@@ -204,12 +204,13 @@ enum RecordRouting: Sendable {
             let message =
                 keyCount == 0
                 ? "a record has no key; emit a key that is not nil, group the records, or give them a field :key"
-                : "a key has \(keyCount) bytes, but the limit is \(keyLimit); choose a shorter key"
+                : "a key is \(keyCount) bytes long, but the limit is \(keyLimit); choose a shorter key"
             throw StoreFailure(message, isTransient: false)
         }
         guard valueCount > DataLimits.valueBytes else { return }
         let message =
-            "a value has \(valueCount) bytes, but the limit is \(DataLimits.valueBytes); split it into smaller values"
+            "a value is \(valueCount) bytes long, but the limit is \(DataLimits.valueBytes); split it into smaller "
+            + "values"
         throw StoreFailure(message, isTransient: false)
     }
 

@@ -43,7 +43,7 @@ struct StoreConnectors: ConnectorResolver {
     func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> any Source {
         let origin: StoreSource.Origin
         switch call.name {
-        case StoreConnector.map.rawValue: throw call.error("a stream reads a map with (changes MAP)")
+        case StoreConnector.map.rawValue: throw call.error("use (changes MAP) to read a map in a stream")
         case StoreConnector.queue.rawValue:
             guard call.boolean("failures") != true else {
                 throw call.error("failed items arrive out of order, so a stream cannot read them; use dequeue!")

@@ -116,7 +116,9 @@ private final class PageFetcher: Sendable {
         position = page.through
         let hasChanged = self.state.withLock { state in
             if !page.records.isEmpty { state.pages.append(fetched) }
-            state.warning = page.isBlocked ? "the rest of the snapshot is waiting for a checkpoint; raise :retain" : nil
+            state.warning =
+                page.isBlocked
+                ? "the rest of the snapshot cannot be read until a checkpoint completes; increase :retain" : nil
             return exchange(&state.remainingCount, with: page.remainingCount) != page.remainingCount
         }
         if hasChanged || !page.records.isEmpty { wake() }

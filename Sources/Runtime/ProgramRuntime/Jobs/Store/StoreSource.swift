@@ -117,7 +117,11 @@ final class StoreSource: RetainingSource {
     }
 
     private var endless: ConnectorError {
-        ConnectorError(.user, retry: .never, "cannot read \(self.summary) to its end: only a stream can read it")
+        ConnectorError(
+            .user,
+            retry: .never,
+            "cannot read \(self.summary) as a bounded input: only a stream can read it"
+        )
     }
 
     func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] { throw self.endless }

@@ -134,7 +134,9 @@ package enum Signal: Hashable, Sendable {
                     remainingMilliseconds: Int64(reader.readCount())
                 )
             }
-            guard !migration.timers.isEmpty else { throw .invalid("the timers of an actor", offset: reader.position) }
+            guard !migration.timers.isEmpty else {
+                throw .invalid("the timer list of an actor", offset: reader.position)
+            }
             return .arrival(migration)
         case Tag.timer: return .timer(name: try reader.readBytes(), number: try reader.read())
         default: throw .invalid("a signal", offset: 0)

@@ -37,8 +37,7 @@ extension TransientActors {
         self.waitingCount += 1
         if self.waitingCount * self.shard.setting.shardCount > Self.waitingLimit {
             event = .failure(
-                "overloaded: \(Self.waitingLimit) actors are waiting on this node; reduce the number that work "
-                    + "concurrently"
+                "overloaded: this node already has \(Self.waitingLimit) suspended actors; reduce the concurrency"
             )
         }
         switch wait {
@@ -211,7 +210,11 @@ extension TransientActors {
         if path.first == actor, waiting.number == request {
             let cycle = (path + [actor]).map { self.address(of: $0).text }.joined(separator: " → ")
             let advice = "have one of them receive its reply as a message instead of using await"
-            self.withdraw(waiting, of: actor, "deadlock: actors wait for each other in a cycle: \(cycle); \(advice)")
+            self.withdraw(
+                waiting,
+                of: actor,
+                "deadlock: actors are waiting for each other in a cycle: \(cycle); \(advice)"
+            )
         } else if !path.contains(actor), path.count < Signal.pathLimit {
             self.send(.probe(request: request, path: path + [actor]), to: receiver)
         }
