@@ -58,12 +58,15 @@ import Testing
         (["run", "job.fl", "--parallelism", "0"], "the number of threads must be from 1 to 256"),
         (["run", "job.fl", "--parallelism", "257"], "the number of threads must be from 1 to 256"),
         (["run", "job.fl", "--parallelism", "two"], "the number of threads must be from 1 to 256"),
-        (["run", "job.fl", "--memory", "much"], "a size is a number and a unit, as in 512MiB"),
-        (["run", "job.fl", "--memory", "-5"], "The value '-5' is invalid for '--memory <size>': a size is"),
+        (["run", "job.fl", "--memory", "much"], "a size must be a number and a unit, as in 512MiB"),
+        (["run", "job.fl", "--memory", "-5"], "The value '-5' is invalid for '--memory <size>': a size must be"),
         (["run", "job.fl", "--record-memory", "-1"], "The value '-1' is invalid for '--record-memory <size>'"),
         (["run", "job.fl", "--parallelism", "-2"], "the number of threads must be from 1 to 256"),
         (["check", "job.fl", "--combiner", "--seed", "-1"], "The value '-1' is invalid for '--seed <n>'"),
-        (["run", "job.fl", "-D", "a=1", "-D", "a=2"], "-D a=… is given twice, as '1' and as '2'; give it once"),
+        (
+            ["run", "job.fl", "-D", "a=1", "-D", "a=2"],
+            "-D a=… is given twice, as '1' and as '2'; specify it only once"
+        ),
         (["check", "job.fl", "-Da=1", "-Da=1"], "-D a=… is given twice"),
         (["run", "job.fl", "--memory", "1KiB"], "the size is too small; specify at least 16 MiB"),
         (["run", "job.fl", "--table-memory", "1B"], "specify at least 64 B"),

@@ -53,7 +53,7 @@ import Testing
 
         #expect(
             lines == [
-                "cart ann has the longest mailbox: 1,234 messages",
+                "cart ann has the largest mailbox: 1,234 messages",
                 #"the oldest message is queued for cart bob: ["add","pen",2]"#,
             ]
         )

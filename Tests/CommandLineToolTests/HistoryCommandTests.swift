@@ -77,7 +77,7 @@ import Testing
         let call = try self.judge(Self.write.replacingOccurrences(of: reply + "1", with: reply + "2"))
 
         #expect(call.status == .refused)
-        #expect(call.notes.contains("has a response to a write of 2, but invoked it with 1 on line 1"))
+        #expect(call.notes.contains("received a response to a write of 2, but invoked it with 1 on line 1"))
     }
 
     @Test func `the JSON output contains the failing operations`() throws {
@@ -138,7 +138,7 @@ import Testing
             {"process": 1, "type": "invoke", "f": "read", "key": 1}
             {"process": 1, "type": "ok", "f": "read", "key": 2}
             """,
-            "line 2: process 1 has a response to a read of key 2, but invoked a read of key 1 on line 1"
+            "line 2: process 1 received a response to a read of key 2, but invoked a read of key 1 on line 1"
         ),
     ])
     func `an invalid line is reported with its number`(text: String, problem: String) throws {

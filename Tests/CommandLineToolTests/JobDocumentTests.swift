@@ -61,7 +61,7 @@ import Testing
 
         #expect(failing.filter { $0.text.hasPrefix("job-") }.count == 1)
         #expect(running == #"[{"id":"job-2","new":1},{"id":"job-3"}]"#)
-        #expect(JobSelection(states: ["failed"]).table(of: jobs, now: 0).text() == "no jobs that are failed")
+        #expect(JobSelection(states: ["failed"]).table(of: jobs, now: 0).text() == "no jobs are failed")
     }
 
     @Test func `a name with an escape sequence and a newline is shown on one line`() throws {

@@ -33,7 +33,7 @@ import Testing
         }
 
         #expect(replies.map(\.status) == [413, 413])
-        #expect(Self.text(replies[0]).contains("it has 1800005 bytes when encoded, but the limit is 1048576"))
+        #expect(Self.text(replies[0]).contains("its encoded size is 1800005 bytes, but the limit is 1048576"))
     }
 
     @Test func `a string and a number are different keys, and equal numbers are the same key`() async throws {

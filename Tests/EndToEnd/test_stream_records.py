@@ -77,7 +77,7 @@ class Messages(harness.WithDirectory):
     def test_a_window_cannot_keep_headers(self):
         done = self.run_program("""(define-stream-processor p :source (kafka-topic "a") :sink (kafka-topic "b" :keep-headers true)
             (window (global-window) (group-by :id (aggregate :n (count)))))""", "-D", f"kafka.brokers={self.address}")
-        self.assertIn("has no single source message", done.stderr)
+        self.assertIn("does not come from a single source message", done.stderr)
 
 
 class NamedTimers(WithEvents):

@@ -56,7 +56,7 @@ import Testing
                 "job.fl:12:83: error[option-type]: :pattern of kafka-topic must be true or false",
                 "job.fl:13:31: error[unknown-option]: kafka-topic does not accept :key",
                 "job.fl:14:34: error[option-type]: kafka-topic is only for streams: a batch job cannot read it",
-                "define-stream-processor; here the valid connectors are (distributed-files …), (generate …)",
+                "define-stream-processor; in a batch job, the valid connectors are (distributed-files …), (generate …)",
                 "  (define-mapreduce endless :input (kafka-topic \"t\") :output (stdout) :map (lambda (r) (emit r 1)))\n"
                     + "                                   ^^^^^^^^^^^^^^^^^\n",
             ]

@@ -59,7 +59,7 @@ import Testing
         let outcome = try self.folder.run("-D", "word=a", "-D", "word=b")
 
         #expect(outcome.code == 2)
-        expect(outcome.notes, contains: ["-D word=… is given twice", "as 'a' and as 'b'", "give it once"])
+        expect(outcome.notes, contains: ["-D word=… is given twice", "as 'a' and as 'b'", "specify it only once"])
         #expect(self.folder.isWithoutOutput)
     }
 

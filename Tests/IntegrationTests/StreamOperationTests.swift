@@ -186,7 +186,10 @@ import Testing
         )
 
         #expect(outcome.code == 0, "\(outcome.notes)")
-        expect(outcome.notes, contains: ["development broker, in memory, at least once", "shop: 4,000 records"])
+        expect(
+            outcome.notes,
+            contains: ["in-memory development broker (at-least-once delivery)", "shop: 4,000 records"]
+        )
         #expect(try self.folder.lines().sorted() == self.events.results(size: 300_000, slide: 60_000))
     }
 

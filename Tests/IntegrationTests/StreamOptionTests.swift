@@ -45,7 +45,7 @@ import Testing
 
         #expect(outcome.code == 2)
         expect(outcome.notes, contains: ["cannot use --dev-broker, --fill: only streams support them"])
-        #expect(!outcome.notes.contains("development broker, in memory"))
+        #expect(!outcome.notes.contains("started an in-memory development broker"))
         #expect(!outcome.notes.contains("none.jsonl"))
     }
 

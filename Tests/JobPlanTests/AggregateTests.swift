@@ -25,7 +25,7 @@ struct AggregateTests {
         ("(count-distinct vs)", "partial aggregation is not supported for count-distinct"),
         (
             "[(count vs) (sum (map (fn (v) (* v v)) vs))]",
-            "partial aggregation is not supported for sum of a part of each value"
+            "partial aggregation is not supported for sum over a component of each value"
         ),
     ])
     func `aggregates without partial states are computed after the shuffle, and the plan reports it`(
@@ -168,7 +168,7 @@ struct AggregateTests {
         #expect(closure.lambda.parameters.count == 1)
         #expect(
             plan.reason(.combiner)
-                == "the combiner lambda runs on the values of each key that the combine tables collect before the "
+                == "the combiner lambda runs on each key's values, which the combine tables collect before the "
                 + "shuffle, and again when a reduce table is spilled; reduce receives its results"
         )
         #expect(plan.optimised.rewrite(.combiner)?.isApplied == true)

@@ -47,12 +47,12 @@ import Testing
             ":offset of tumbling-window must be shorter than the window"
         ),
         ("(session-window \"1 month\")", "the gap of session-window needs a duration of at most 36525 days"),
-        ("(do (parse-time \"\" \"YYYY\") (global-window))", "the pattern \"YYYY\" has the letter Y"),
-        ("(do (format-time 0 \"DD\") (global-window))", "the pattern \"DD\" has the letter D"),
-        ("(do (parse-time \"\" \"hh:mm\") (global-window))", "the pattern \"hh:mm\" has hh"),
+        ("(do (parse-time \"\" \"YYYY\") (global-window))", "the pattern \"YYYY\" contains the letter Y"),
+        ("(do (format-time 0 \"DD\") (global-window))", "the pattern \"DD\" contains the letter D"),
+        ("(do (parse-time \"\" \"hh:mm\") (global-window))", "the pattern \"hh:mm\" contains the 12-hour field 'hh'"),
         (
             "(do (format-time 0 \"yyy\") (global-window))",
-            "the pattern \"yyy\" has yyy, which is the wrong number of letters"
+            "the pattern \"yyy\" contains yyy, which has the wrong number of letters"
         ),
     ])
     func `invalid windows and time patterns are rejected by the checker`(window: String, message: String) {

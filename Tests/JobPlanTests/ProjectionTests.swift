@@ -113,11 +113,14 @@ struct LineElisionTests {
     }
 
     @Test(arguments: [
-        ("(emit line 1)", "the map is not one loop over (split line …)"),
+        ("(emit line 1)", "the map is not a single loop over (split line …)"),
         (#"(for (w (split line " ")) (emit w line))"#, "the loop also reads the whole line or its key"),
         (#"(for (w (split line " ")) (emit w key))"#, "the loop also reads the whole line or its key"),
         (#"(for (w (split line (str key))) (emit w 1))"#, "the separator is not a constant"),
-        (##"(for (w (split (lower line) #"[^a-z]+")) (emit w 1))"##, "the map is not one loop over (split line …)"),
+        (
+            ##"(for (w (split (lower line) #"[^a-z]+")) (emit w 1))"##,
+            "the map is not a single loop over (split line …)"
+        ),
     ])
     func `any other map needs whole lines, and the plan reports why`(body: String, reason: String) throws {
         let plan = try JobText.plan(":map (lambda (key line) \(body))")

@@ -23,7 +23,7 @@ struct StreamExplanationTests {
                   map (lambda (user-id page time-on-page) (emit user-id [page time-on-page]))
                   shuffle by key, ships 2 values
                   window sliding, 5 min, one every 30 s
-                  trigger at the end, at each late record
+                  trigger at the end, on each late record
                   reduce (lambda (group count unique-pages duration) (emit group {:user-id group :count count \
                 :unique-pages unique-pages :duration duration :window-start (window-start) :window-end (window-end)})) \
                 over count, count-distinct of value 0, sum of value 1
@@ -52,7 +52,8 @@ struct StreamExplanationTests {
         #expect(text.contains("stream job (job.fl:1:1)\n  on error: skip\n"))
         #expect(text.contains("  time (lambda (ts) ts)\n"))
         #expect(text.contains("  watermark 1500 ms behind the newest event time, idle after 10 s\n"))
-        #expect(text.contains("  window session, ended by 30 min without a record, kept 1 h for late records\n"))
+        let session = "  window session, with an inactivity gap of 30 min, retained for 1 h to accept late records\n"
+        #expect(text.contains(session))
         #expect(
             text.contains(
                 "  trigger every 10 s before the end, every 5 records before the end, at the end, for late records in "

@@ -95,7 +95,7 @@ import Testing
 
         let second = try self.run(text, on: DyingLog(log, with: .max), epoch: 2, parameters: ["key": "b"])
 
-        #expect("\(second.outcome)".contains("it behaves differently here"))
+        #expect("\(second.outcome)".contains("its behaviour differs from the earlier run"))
         #expect(log.inspect { $0.keys(in: "map:m", prefix: []).count } == 1)
     }
 }

@@ -111,7 +111,8 @@ import Testing
         )
 
         let circle = (0...size).map { "link \(($0 + size - 1) % size)" }.joined(separator: " → ")
-        #expect(run.lines.first?.contains("actors wait for each other in a cycle: \(circle);") == true, "\(run.lines)")
+        let expected = "actors are waiting for each other in a cycle: \(circle);"
+        #expect(run.lines.first?.contains(expected) == true, "\(run.lines)")
         #expect(run.notes.count == size)
     }
 
