@@ -81,7 +81,9 @@ struct CompressedSupply: ByteSupply, ~Copyable {
             produced += progress.producedCount
             if progress.producedCount == 0 && progress.consumedCount == 0 {
                 guard isLastInput else {
-                    throw self.failure(.corrupt(offset: self.decompressor.offset, reason: "no progress is possible"))
+                    throw self.failure(
+                        .corrupt(offset: self.decompressor.offset, reason: "the decompressor cannot make progress")
+                    )
                 }
                 break
             }

@@ -270,15 +270,15 @@ struct FileFinder {
         case .pipe where isNamed:
             guard self.readsPipes else {
                 let message =
-                    "cannot read '\(path)': it is a pipe, which only `weir run` can read, and only without --processes "
-                    + "and :follow; remove those options, or write its content to a file first"
+                    "cannot read '\(path)': it is a pipe; pipes can be read only by `weir run` without --processes or "
+                    + ":follow; remove those options, or write its content to a file first"
                 throw ConnectorError(.user, retry: .never, message)
             }
             try self.add(status, as: path)
         case .symbolicLink, .pipe, .other:
             // Sockets and pipes inside a directory are skipped, but naming one explicitly is an error.
             guard isNamed else { return }
-            let message = "cannot read '\(path)': it is neither a file nor a directory; name a regular file"
+            let message = "cannot read '\(path)': it is neither a file nor a directory; specify a regular file"
             throw ConnectorError(.user, retry: .never, message)
         }
     }
@@ -379,8 +379,8 @@ extension FileFinder {
 
     private static func tooDeep(_ path: String) -> ConnectorError {
         let message =
-            "cannot list '\(path)': directories are nested more than \(self.depthLimit) levels deep; specify a deeper "
-            + "directory"
+            "cannot list '\(path)': directories are nested more than \(self.depthLimit) levels deep; specify a "
+            + "subdirectory instead"
         return ConnectorError(.user, retry: .never, message)
     }
 

@@ -269,8 +269,8 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
 
     private func tooLong(_ what: String, limit: Int, offset: Int64, unit: String) -> ConnectorError {
         let message =
-            "cannot read '\(self.path)': \(what) longer than \(limit) bytes at byte \(offset); check that it should be "
-            + "read as \(unit)"
+            "cannot read '\(self.path)': \(what) longer than \(limit) bytes at byte \(offset); check that the input is "
+            + "meant to be read as \(unit)"
         return ConnectorError(.user, retry: .never, message)
     }
 }

@@ -58,7 +58,7 @@ final class PartWriter: SinkWriter {
         do {
             if self.isDurable { try self.file.synchronize() }
         } catch {
-            throw error.error("make the \(self.bytes) bytes of '\(self.file.path)' durable")
+            throw error.error("flush \(self.bytes) bytes of '\(self.file.path)' to disk")
         }
         return SinkPart(partition: self.partition, attempt: self.attempt, bytes: self.bytes, token: self.token)
     }

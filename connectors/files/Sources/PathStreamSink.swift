@@ -101,7 +101,7 @@ public final class PathStreamSink: StreamSink {
         for token in tokens {
             let staged = token.split(separator: "/").last.map(String.init) ?? ""
             guard let place = OutputDirectory.place(of: staged) else {
-                throw ConnectorError(.internal, retry: .never, "'\(token)' is not a part of '\(self.path)'")
+                throw ConnectorError(.internal, retry: .never, "'\(token)' is not a part file of '\(self.path)'")
             }
             let from = output.file(token)
             var to = output.file(place.name)

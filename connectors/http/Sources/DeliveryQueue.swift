@@ -167,7 +167,9 @@ struct DeliveryQueue {
         let elapsed = now - self.firstFailureMilliseconds
         guard elapsed < self.limits.retryMilliseconds else {
             self.phase = .failed
-            let attempts = "attempt \(self.failureCount) of a batch failed after \(elapsed / 1_000) s (see :retry-for)"
+            let attempts =
+                "delivery of a batch was abandoned at attempt \(self.failureCount), after \(elapsed / 1_000) s (see "
+                + ":retry-for)"
             return [.fail("\(attempts): \(reason)", isPermanent: false), .wake]
         }
         self.phase = .backingOff

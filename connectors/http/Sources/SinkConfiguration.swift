@@ -112,10 +112,10 @@ struct SinkConfiguration: Sendable {
     private static func timeRule(atLeast minimum: Int64) -> SettingRule {
         .either([
             .integer(minimum...self.millisecondsLimit, noun: "milliseconds from \(minimum)"),
-            .meaningful("a time of at most 30 days, such as \"5 s\"") { text in
+            .meaningful("a duration of at most 30 days, such as \"5 s\"") { text in
                 let time = TimeSpan.milliseconds(ofText: text) ?? -1
                 let isValid = (minimum...Self.millisecondsLimit).contains(time)
-                return isValid ? nil : "must be a time of at most 30 days, such as \"5 s\""
+                return isValid ? nil : "must be a duration of at most 30 days, such as \"5 s\""
             },
         ])
     }

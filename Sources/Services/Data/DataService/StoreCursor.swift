@@ -64,9 +64,9 @@ package struct MapCursor: StoreCursor {
     }
 
     private static let historyGone = StoreFailure(
-        "the changes that this stream has not read are gone, because they exceeded :retain, the store dropped them to "
-            + "free space for other readers, or this is a different store; start the stream without its checkpoint to "
-            + "read a new snapshot",
+        "the changes that this stream has not read yet are no longer available: they exceeded :retain, the store "
+            + "dropped them to free space for other readers, or this is a different store; start the stream without "
+            + "its checkpoint to read a new snapshot",
         isTransient: false
     )
 

@@ -184,8 +184,9 @@ extension EventualReplica {
         if delta.highest(of: self.writer) > self.collections[collection].shards[position].issued {
             self.replaceWriter()
             self.output.warnings.append(
-                "other nodes have writes from this node that are missing on its disk, so its eventually consistent "
-                    + "data was restored from an older copy; writes that it has accepted since it started may be lost"
+                "other nodes have writes from this node that are missing from its disk, so its eventually consistent "
+                    + "data must have been restored from an older copy; writes that it has accepted since it started "
+                    + "may be lost"
             )
         }
         let (writer, now) = (self.writer, self.moment.now)

@@ -76,7 +76,7 @@ package final class EventualNodeService: NodeService {
         let end = store.now + Self.handoffMilliseconds
         while store.hasHandoffs {
             guard store.now < end else {
-                return self.node.note("warning: writes of eventually consistent data have not reached any replica")
+                return self.node.note("warning: some writes to eventually consistent data have not reached any replica")
             }
             Wakeup().wait(milliseconds: Self.pollMilliseconds)
         }

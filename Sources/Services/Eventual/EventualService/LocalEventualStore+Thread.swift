@@ -112,13 +112,13 @@ extension LocalEventualStore {
                 try write()
                 guard hasFailed else { return true }
                 self.state.withLock { $0.failure = $0.isClosed ? Self.closed : nil }
-                self.configuration.warn("eventually consistent data is being stored again")
+                self.configuration.warn("eventually consistent data can be stored again")
                 return true
             } catch {
                 if !hasFailed { self.fail(error, flushes) }
                 hasFailed = true
                 guard !isLast else {
-                    self.configuration.warn("the last writes of eventually consistent data are lost: \(error)")
+                    self.configuration.warn("the most recent writes to eventually consistent data were lost: \(error)")
                     return false
                 }
             }

@@ -142,8 +142,10 @@ package final class LocalEventualStore: EventualStore {
             { replica.restore($0) }
         }
         for path in log?.damaged ?? [] {
-            let repair = configuration.link == nil ? "" : ", and are copied from other nodes if those have them"
-            configuration.warn("'\(path)' is damaged or ends in an incomplete write; those writes are skipped\(repair)")
+            let repair = configuration.link == nil ? "" : " and will be recovered from other nodes if possible"
+            configuration.warn(
+                "'\(path)' is damaged or ends in an incomplete write; the affected writes are skipped\(repair)"
+            )
         }
         var now = replica.restoredMoment?.now ?? 0
         // A cluster node does not count its downtime, so that a wrong time of day cannot expire entries for the whole

@@ -86,7 +86,7 @@ extension RemoteEventualStore {
             let idle = RemoteEventualStore.idleSockets.withLock { $0.popLast() }
             socket = if let idle { idle } else { try ParentSocket.connect(service: WorkerEventualServer.service) }
         } catch {
-            return .failure(.node("a worker cannot reach eventually consistent data: \(error.detail)"))
+            return .failure(.node("the worker cannot access eventually consistent data: \(error.detail)"))
         }
         guard socket.writeFrame(call), let reply = socket.readFrame(limit: RemoteEventualStore.replyBytesLimit) else {
             return .failure(.unknownOutcome)

@@ -77,7 +77,8 @@ package struct FailureText {
         let line = self.sight.line(of: first.place)
         let record = line?.text ?? RecordExcerpt.shown(first.line)
         let place = Self.text(of: first.place, line)
-        return "; \(first.value) was emitted for it by the record at \(place)" + (record.isEmpty ? "" : ": \(record)")
+        return "; the value \(first.value) was emitted for this key by the record at \(place)"
+            + (record.isEmpty ? "" : ": \(record)")
     }
 
     /// Describes the position of a skipped record and why it was skipped.

@@ -75,7 +75,7 @@ struct JobSpans {
 
     /// Ends the job's span and all other spans that are still open.
     mutating func end(_ summary: JobSummary) {
-        for span in self.subtasks.values { span.end(failure: "the job ended before the subtask") }
+        for span in self.subtasks.values { span.end(failure: "the job ended before the subtask finished") }
         self.subtasks = [:]
         for span in self.workers.values { span.end() }
         self.workers = [:]

@@ -65,9 +65,9 @@ extension BatchDiagnosis.Verdict: CustomStringConvertible {
         case .starting: "the job has not read anything yet: its workers are starting, or its input is being listed"
         case .uneven(let name, let subtask, let count, let percent):
             "subtask \(subtask) of \(name) received \(percent) % of the records of all \(count) subtasks: a few keys "
-                + "have most of the records; add a :combiner to reduce them before the shuffle"
+                + "account for most of the records; add a :combiner to reduce them before the shuffle"
         case .slowInput(let percent):
-            "the input is slow: the map was busy \(percent) % of the time"
+            "the input is slow: the map stage was busy only \(percent) % of the time"
         case .spilling(let bytes):
             "\(Quantity.bytes(bytes)) did not fit in memory and spilled to disk; increase :memory to speed the job up"
         case .noProblems: "no problems found"

@@ -51,19 +51,24 @@ extension StreamDiagnosis.Verdict: CustomStringConvertible {
         case .checkpointsFailing(let reason):
             "checkpoints are failing: \(reason); the stream keeps running and will attempt the next checkpoint"
         case .checkpointOverdue(let age):
-            age.map { "the newest checkpoint is \(Self.span($0)) old: barriers are delayed, or parts are missing" }
-                ?? "no checkpoint has completed yet: barriers are queued behind records, or parts are missing"
+            age.map {
+                "the newest checkpoint is \(Self.span($0)) old: barriers are delayed, or parts of the next checkpoint "
+                    + "are missing"
+            }
+                ?? "no checkpoint has completed yet: barriers are queued behind records, or parts of the checkpoint "
+                + "are missing"
         case .slowSink(let percent):
-            "the sink is slow: windows waited for it \(percent) % of the time; the system that receives their output "
-                + "is the bottleneck"
+            "the sink is slow: window operators waited for it \(percent) % of the time; the system that receives their "
+                + "output is the bottleneck"
         case .slowDelivery(let milliseconds):
             "delivering the output of a checkpoint to its sink has taken \(Self.span(milliseconds)) so far; no new "
                 + "checkpoint starts until it finishes"
         case .slowWindows(let percent):
-            "windows are slow: the source waited for them \(percent) % of the time; a higher --parallelism may help"
+            "window operators are slow: the source waited for them \(percent) % of the time; a higher --parallelism "
+                + "may help"
         case .slowSubtask(let name, let subtask, let count, let percent):
-            "a few keys have most of the records: subtask \(subtask) of \(name) receives \(percent) % of the records "
-                + "of all \(count) subtasks, and the source waits for it; a higher --parallelism will not help"
+            "a few keys account for most of the records: subtask \(subtask) of \(name) receives \(percent) % of the "
+                + "records of all \(count) subtasks, and the source waits for it; a higher --parallelism will not help"
         case .driftLimit(let held, let split):
             "\(held) split\(held == 1 ? " is" : "s are") waiting for \(split.map { "'\($0)'" } ?? "the slowest split") "
                 + "because of :drift-limit"

@@ -196,7 +196,7 @@ package struct StreamSupervisor: Sendable {
         case .running(let node): "runs on node \(node)"
         case .preparing(let node, _): "is starting on node \(node)"
         case .pausing where self.places.isEmpty:
-            self.lacking.isEmpty ? "is waiting for a node" : "is waiting for a node with its labels"
+            self.lacking.isEmpty ? "is waiting for a node" : "is waiting for a node with the required labels"
         case .pausing: self.missing.map { Self.text(ofMissing: $0) } ?? "is restarting"
         case .ended: "has ended"
         }
@@ -268,9 +268,9 @@ package struct StreamSupervisor: Sendable {
         switch self.phase {
         case .running(let node) where self.lacking.contains(node):
             [.endWorker(incarnation: self.incarnation)]
-                + self.lose("node \(node) no longer has its labels or input", isNodeLost: true)
+                + self.lose("node \(node) no longer has the required labels or input", isNodeLost: true)
         case .preparing(let node, let order) where self.lacking.contains(node):
-            self.copied(order, "it no longer has the program's labels or input", isNodeLost: true)
+            self.copied(order, "it no longer has the required labels or input", isNodeLost: true)
         default: []
         }
     }

@@ -221,13 +221,13 @@ final class OutboundConnection: ChannelInboundHandler, @unchecked Sendable {
             default: .tls(error.description)
             }
         case HTTPParserError.invalidEOFState, is IOError, is ChannelError: .disconnected
-        case HTTPParserError.headerOverflow: .invalidResponse("its headers are too large or too many")
+        case HTTPParserError.headerOverflow: .invalidResponse("it has too many headers, or they are too large")
         default: .invalidResponse("\(error)")
         }
     }
 
     private static func text(of error: any Error) -> String {
-        if case ChannelError.connectTimeout = error { return "the host does not respond" }
+        if case ChannelError.connectTimeout = error { return "the host is not responding" }
         guard let code = (error as? IOError)?.errnoCode, let text = unsafe strerror(code) else { return "\(error)" }
         return unsafe String(cString: text).lowercased()
     }

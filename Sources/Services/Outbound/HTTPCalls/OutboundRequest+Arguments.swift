@@ -61,7 +61,7 @@ private struct RequestArguments {
         if let value = self.values["timeout"] {
             guard let time = Self.amount(value, TimeSpan.milliseconds(ofText:)),
                 (1...Self.timeoutMillisecondsLimit).contains(time)
-            else { throw InvalidRequest(":timeout must be a time from 1 ms to 1 d, such as 5000 or \"5 s\"") }
+            else { throw InvalidRequest(":timeout must be a duration from 1 ms to 1 d, such as 5000 or \"5 s\"") }
             request.timeoutMilliseconds = time
         }
         if let value = self.values["max-bytes"] {
@@ -105,7 +105,7 @@ private struct RequestArguments {
         do {
             try json.append(value, to: &buffer)
         } catch .notStorable(let tag) {
-            throw InvalidRequest("the body contains \(tag.typeName), which has no JSON form")
+            throw InvalidRequest("the body contains \(tag.typeName), which cannot be represented in JSON")
         } catch {
             throw InvalidRequest(
                 "the body is larger than \(OutboundRequest.bodyBytesLimit >> 20) MiB or nested too deeply"

@@ -58,8 +58,8 @@ extension OutboundResponse {
     private func undecoded(_ reason: String, in arena: inout Arena) throws(EvaluationError.Code) -> Value {
         guard self.isSuccess else { return try arena.string(self.body) }
         throw .host(
-            message: "cannot decode the response of \(self.origin) with status \(self.status): \(reason); "
-                + ":decode false returns the body as a string"
+            message: "cannot decode the response from \(self.origin) with status \(self.status): \(reason); set "
+                + ":decode false to get the body as a string"
         )
     }
 

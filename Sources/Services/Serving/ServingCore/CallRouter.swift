@@ -99,12 +99,13 @@ package struct CallRouter: Sendable {
                 return [
                     pending.failing(
                         .failed,
-                        "calls are nested deeper than \(Self.depthLimit); do services call each other in a cycle?"
+                        "calls are nested more than \(Self.depthLimit) levels deep; do services call each other in a "
+                            + "cycle?"
                     )
                 ]
             }
             guard self.attempts.count + self.waiting.count < Self.pendingLimit else {
-                return [pending.failing(.unavailable, "\(Self.pendingLimit) calls are in progress on this node")]
+                return [pending.failing(.unavailable, "this node already has \(Self.pendingLimit) calls in progress")]
             }
             return self.dispatch(pending, at: now)
         case .announced(let announcement, let node):

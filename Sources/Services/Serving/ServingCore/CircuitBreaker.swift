@@ -56,7 +56,8 @@ package struct CircuitBreaker: Sendable {
         let delay = self.millisecondsUntilTrial(at: now)
         guard delay == 0 else {
             self.rejectedCount += 1
-            let outlook = self.trial == nil ? "the next trial is in \(delay) ms" : "a trial call is in progress"
+            let outlook =
+                self.trial == nil ? "the next trial call is allowed in \(delay) ms" : "a trial call is in progress"
             throw CallFailure(
                 .circuitOpen,
                 "\(self.settings.name): circuit open; \(outlook)",

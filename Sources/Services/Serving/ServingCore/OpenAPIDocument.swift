@@ -39,7 +39,9 @@ package enum OpenAPIDocument {
         return JSONValue([
             "parameters": described.isEmpty ? nil : .array(described),
             "requestBody": ["POST", "PUT", "PATCH"].contains(method) ? JSONValue(["content": content]) : nil,
-            "responses": JSONValue(["default": JSONValue(["description": .string("The value of the handler.")])]),
+            "responses": JSONValue([
+                "default": JSONValue(["description": .string("The value that the handler returns.")])
+            ]),
         ])
     }
 }

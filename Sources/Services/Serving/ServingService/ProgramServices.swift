@@ -185,7 +185,9 @@ package final class ProgramServices: TaskHosting {
                 return store?.reader
             }
         }
-        guard let reader else { return completion(.failure(.host(message: "the program has no data"))) }
+        guard let reader else {
+            return completion(.failure(.host(message: "the program has no access to the transactional store")))
+        }
         switch call.request {
         case .entry(let place, let timeout): reader.read(place, deadline: min(call.deadline, now + timeout), completion)
         case .rows(let map, let prefix, let hasValues):

@@ -329,7 +329,7 @@ struct FileTracker: Sendable {
         }
         if sample.kind == .plain, !new.isFinal, new.readableLength < new.record.length {
             let lost = new.record.length - new.readableLength
-            self.effects.append(.warn("'\(file.path)' has shrunk by \(lost) bytes, which had not been read"))
+            self.effects.append(.warn("'\(file.path)' was truncated, and \(lost) unread bytes were lost"))
             new.record.length = new.readableLength
         }
         if new.record.head != old.record.head {

@@ -108,7 +108,7 @@ enum FailureKind: Hashable, Sendable {
         case .notAuthenticated:
             "check security.protocol and the sasl.… and ssl.… settings in :properties against those of the brokers"
         case .notAuthorized:
-            "grant this user the permission (an ACL on the topic, the transactional id or the cluster)"
+            "grant this user the required permission (an ACL on the topic, the transactional id or the cluster)"
         case .groupNotAuthorized:
             "grant this user permission to read the consumer group, or specify another group with "
                 + ":group"
@@ -117,10 +117,10 @@ enum FailureKind: Hashable, Sendable {
             "these records were deleted before the job read them, or the topic was recreated; increase retention.ms, "
                 + "and start the job without its checkpoints, with :from 'earliest or 'latest"
         case .tooLarge:
-            "raise message.max.bytes in :properties and max.message.bytes of the topic, or write smaller records"
+            "raise message.max.bytes in :properties and max.message.bytes on the topic, or write smaller records"
         case .largerThanQueue: "raise queue.buffering.max.kbytes in :properties, or write smaller records"
         case .timeRefused:
-            "raise message.timestamp.before.max.ms or message.timestamp.after.max.ms of the topic, or check the clocks "
+            "raise message.timestamp.before.max.ms or message.timestamp.after.max.ms on the topic, or check the clocks "
                 + "of its brokers"
         case .notAcknowledged:
             "check that the brokers are running and enough replicas are in sync; message.timeout.ms sets how long Weir "
@@ -131,7 +131,7 @@ enum FailureKind: Hashable, Sendable {
         case .unsupported: "upgrade the broker or librdkafka"
         case .wrongSetting: "check :properties"
         case .transactionTooLong:
-            "lower transaction.timeout.ms in :properties, or raise transaction.max.timeout.ms of the brokers"
+            "lower transaction.timeout.ms in :properties, or raise transaction.max.timeout.ms on the brokers"
         case .dropped, .other: "see the brokers' logs"
         }
     }

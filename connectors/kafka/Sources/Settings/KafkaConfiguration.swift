@@ -7,7 +7,7 @@ internal import ConnectorKit
 struct KafkaConfiguration: Sendable {
     /// The options that sources and sinks share.
     static let options = [
-        OptionDeclaration("brokers", .texts("a string, \"host:port,host:port\"")),
+        OptionDeclaration("brokers", .texts("a string of the form \"host:port,host:port\"")),
         OptionDeclaration(
             "properties",
             .map(example: "{\"compression.type\" \"zstd\"}") { name, value in

@@ -49,7 +49,7 @@ enum KafkaProperty {
         ("every delivery must be reported", ["delivery.report.only.error"]),
         ("the end of a partition must be reported", ["enable.partition.eof"]),
         (
-            "a program must not make the engine run other code",
+            "a program is not allowed to load plugins or run external commands",
             ["plugin.library.paths", "ssl.engine.location", "sasl.kerberos.kinit.cmd"]
         ),
         (

@@ -190,8 +190,8 @@ extension DistributedJobState {
         self.step(.outputsFound(found.map(\.output), on: worker))
         let splitCount = self.coordinator.progress.finishedSplitCount - before.finishedSplitCount
         guard splitCount > 0 else { return }
-        let text = "worker \(worker.place) has earlier output for \(splitCount) of \(before.splitCount) splits"
-        self.deferred.append(.notify("\(text); they are not read again"))
+        let text = "worker \(worker.place) already has output for \(splitCount) of \(before.splitCount) splits"
+        self.deferred.append(.notify("\(text); those splits will not be read again"))
     }
 }
 

@@ -211,8 +211,8 @@ struct DistributedJobState {
         }
         let places = failure.places.map(self.text).joined(separator: ", or ")
         let message =
-            "\(self.coordinator.configuration.lossLimit) worker processes were lost on the same input: \(places); last "
-            + "failure: \(failure.message); inspect those records, or give the job more memory"
+            "\(self.coordinator.configuration.lossLimit) worker processes were lost while processing the same input: "
+            + "\(places); last failure: \(failure.message); inspect those records, or give the job more memory"
         self.failures.append(JobFailure(failure.cause, message: message))
     }
 

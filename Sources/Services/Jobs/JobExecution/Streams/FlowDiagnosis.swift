@@ -27,8 +27,8 @@ struct FlowDiagnosis {
             if index > 0, found.takenCount > 0, found.steps.received == 0 {
                 let stage = self.plan.stages[index - 1]
                 guard let name = Self.name(of: stage.operation) else { continue }
-                return "the \(name) in line \(self.line(stage.range)) has taken \(Self.records(found.takenCount)) and "
-                    + "emitted nothing so far"
+                return "the \(name) on line \(self.line(stage.range)) has received \(Self.records(found.takenCount)) "
+                    + "and emitted nothing so far"
             }
             if found.steps.received > 0, found.steps.passed == 0 { return self.text(of: probe, dropping: found.steps) }
         }
@@ -44,7 +44,8 @@ struct FlowDiagnosis {
         guard let last = suspects.last else { return nil }
         if suspects.count == 1 { return "\(last) dropped \(all)" }
         if traced.isEmpty { return "\(suspects.joined(separator: " and ")) together dropped \(all)" }
-        return "none of \(Self.records(flow.received)) has passed: \(last) dropped each sampled record that reached it"
+        return "\(Self.records(flow.received)) arrived, but none passed through: \(last) dropped each sampled record "
+            + "that reached it"
     }
 
     /// A description of the fields that the program reads but that are missing from every sampled record.
@@ -67,7 +68,8 @@ struct FlowDiagnosis {
             guard found.nilKeyCount > 0, let name = Self.name(of: stage.operation) else { return nil }
             let isJoin = if case .join = stage.operation { true } else { false }
             return
-                "\(Self.records(found.nilKeyCount)) had nil in the key of the \(name) in line \(self.line(stage.range)), "
+                "\(Self.records(found.nilKeyCount)) had nil in the key of the \(name) on line "
+                + "\(self.line(stage.range)), "
                 + (isJoin
                     ? "which joins such records with each other"
                     : "which treats such records as duplicates of each other")

@@ -257,8 +257,8 @@ final class OutboxDelivery: Sendable {
             throw ConnectorError(
                 .external,
                 retry: .never,
-                "cannot determine whether checkpoint \(checkpoint) was delivered: the output topic's marker is gone "
-                    + "(brokers discard the offsets of idle groups), or this is a different cluster; pass "
+                "cannot determine whether checkpoint \(checkpoint) was delivered: the output topic's commit marker is "
+                    + "missing (brokers discard the offsets of idle groups), or this is a different cluster; pass "
                     + "--allow-duplicates to deliver it anyway"
             )
         case .markerAbove(let marker):

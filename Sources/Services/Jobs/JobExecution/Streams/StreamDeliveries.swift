@@ -142,9 +142,9 @@ struct StreamDeliveries {
             throw ConnectorError(
                 .external,
                 retry: .never,
-                "checkpoint \(recorded) was delivered, but the sink's marker for it is gone: brokers discard the "
-                    + "offsets of idle groups, or this is a different cluster or store; pass --allow-duplicates to "
-                    + "continue without it"
+                "checkpoint \(recorded) was delivered, but its commit marker is missing from the sink: brokers discard "
+                    + "the offsets of idle groups, or this is a different cluster or store; pass --allow-duplicates "
+                    + "to continue without it"
             )
         }
     }
@@ -240,7 +240,7 @@ struct StreamDeliveries {
         while self.deliveries.contains(where: \.isBusy), self.job.now < end {
             self.job.wakeup.wait(milliseconds: Self.pollMilliseconds)
         }
-        for span in self.spans.values { span.end(failure: "the stream failed during the delivery") }
+        for span in self.spans.values { span.end(failure: "the stream failed while its output was being delivered") }
         self.spans = [:]
     }
 

@@ -59,10 +59,9 @@ extension StreamJob {
 
     private func futureText(_ findings: TimeFindings) -> String? {
         guard let record = findings.future else { return nil }
-        return "the record at \(record.place.resource), offset \(record.place.offset), has the time "
-            + "\(Timestamp.text(record.time)), which is further ahead of the clock than :future-limit allows: such "
-            + "records do not advance event time, and their windows emit results when that time is reached or the "
-            + "input ends"
+        return "the record at \(record.place.resource), offset \(record.place.offset), has the event time "
+            + "\(Timestamp.text(record.time)), which is further in the future than :future-limit allows: such records "
+            + "do not advance event time, and their windows emit results when that time is reached or the input ends"
     }
 
     /// A description of the record that advanced event time the most, if any records were late.

@@ -167,8 +167,8 @@ struct StreamRecovery {
         let known = (0..<stream.stageCount).map { stream.channelsID(before: $0) }
         if manifest.parallelism != stream.parallelism {
             reason =
-                "can only be restored at its own parallelism, \(manifest.parallelism), not at \(stream.parallelism): "
-                + "resume with --parallelism \(manifest.parallelism)"
+                "can only be restored at its original parallelism, \(manifest.parallelism), not at "
+                + "\(stream.parallelism): resume with --parallelism \(manifest.parallelism)"
         } else if !job.options.allowsDrop, let lost = channels.subtracting(known).sorted().first {
             reason =
                 "holds records for a stage that the program no longer has "

@@ -166,9 +166,9 @@ struct StreamRunner {
             found.allSatisfy({ self.recovery.splits[$0.name] == nil })
         else { return }
         let note =
-            "none of the inputs that the checkpoint recorded, such as "
+            "none of the inputs recorded in the checkpoint, such as "
             + "'\(self.job.endpoints.sources.title(ofSplit: known))', was found under the same name, so all input "
-            + "was read as new; use the earlier names to resume from the recorded positions"
+            + "was read from the beginning; use the earlier names to resume from the recorded positions"
         self.job.state.withLock { $0.metrics.note = $0.metrics.note ?? note }
     }
 
@@ -341,7 +341,7 @@ struct StreamRunner {
         let seconds = SilenceWatch.responseTimeout / 1_000
         let reason = self.job.counters.warning.map { " (\($0))" } ?? ""
         let message =
-            "cannot determine for --until-idle whether any input is left: the source did not respond for \(seconds) "
+            "--until-idle cannot determine whether any input is left: the source did not respond for \(seconds) "
             + "s\(reason); make sure that it is reachable and run the job again"
         return ConnectorError(.external, retry: .never, message)
     }

@@ -72,9 +72,9 @@ struct StreamSpans {
 
     /// Ends the stream's span and all other spans that are still open.
     mutating func end(_ summary: JobSummary) {
-        for subtask in self.subtasks.keys { self.end(subtask, failure: "the stream ended before the subtask") }
+        for subtask in self.subtasks.keys { self.end(subtask, failure: "the stream ended before the subtask finished") }
         for number in self.checkpoints.keys {
-            self.end(checkpoint: number, failure: "the stream ended before the checkpoint")
+            self.end(checkpoint: number, failure: "the stream ended before the checkpoint completed")
         }
         self.stream?.end(summary)
         self.stream = nil

@@ -165,7 +165,9 @@ struct ClusterFiles: SpreadSource {
         let others = nodes.filter { $0 != own }
         if !others.isEmpty { seeing.formUnion(self.survey.sharing(directory, among: others)) }
         guard !seeing.isEmpty else {
-            throw Self.problem("none of the nodes that may run the job can see '\(directory)', which is on node \(own)")
+            throw Self.problem(
+                "none of the nodes that may run the job can access '\(directory)', which is on node \(own)"
+            )
         }
         return UnitedFiles.List(nodes: seeing, splits: splits)
     }
@@ -306,7 +308,9 @@ struct ClusterFiles: SpreadSource {
             guard let other = locality.blind.min(by: { $0.key < $1.key }) else { continue }
             // The first part of the reason names the file.
             let what = other.value.split(separator: ":").first ?? "cannot read a file"
-            throw Self.isAmbiguous("node \(other.key) \(what) as other nodes listed it")
+            throw Self.isAmbiguous(
+                "node \(other.key) \(what), or its copy differs from the one that other nodes listed"
+            )
         }
     }
 
@@ -357,7 +361,8 @@ struct ClusterFiles: SpreadSource {
             ? "submit it with --workers \(shortage.neededCount) or more"
             : "set :partitions to \(shortage.neededCount) or more"
         throw Self.problem(
-            "'\(self.summary)' is spread over several nodes, and the job has too few readers to cover them; \(advice)"
+            "'\(self.summary)' is spread over several nodes, and the job has too few readers to run one on each; "
+                + "\(advice)"
         )
     }
 }

@@ -163,8 +163,8 @@ struct SpreadInspection {
         }
         if hasOldNode { return nil }
         let message =
-            "cannot infer the types of '\(self.input.summary)': node \(nodes.list) has some of its files and does not "
-            + "reply; submit the job again"
+            "cannot infer the types of '\(self.input.summary)': node \(nodes.list) has some of its files and is not "
+            + "responding; submit the job again"
         throw ConnectorError(.external, retry: .never, message)
     }
 }

@@ -51,10 +51,10 @@ extension FileListing {
         case FramingTag.lines: self.framing = .lines(lengthLimit: try reader.readCount())
         case FramingTag.stream: self.framing = .stream
         case FramingTag.whole: self.framing = .whole(lengthLimit: try reader.readCount())
-        default: throw .invalid("the framing of files", offset: reader.position - 1)
+        default: throw .invalid("the file framing", offset: reader.position - 1)
         }
         self.targetBytes = Int64(try reader.readCount())
-        guard self.targetBytes > 0 else { throw .invalid("the size of splits", offset: reader.position - 8) }
+        guard self.targetBytes > 0 else { throw .invalid("the split size", offset: reader.position - 8) }
     }
 }
 

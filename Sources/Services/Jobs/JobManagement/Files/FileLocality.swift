@@ -178,7 +178,7 @@ package struct InputLocality: Sendable {
                 let advice =
                     isRelative
                     ? "; a relative path is resolved against the directory in which each node was started" : ""
-                return ["no node sees the input: \(reason)\(advice)"]
+                return ["no node can access the input: \(reason)\(advice)"]
             }
             var remarks: [String] = []
             var blind: [ReplicaID] = []
@@ -191,7 +191,7 @@ package struct InputLocality: Sendable {
             }
             if !blind.isEmpty {
                 let who = blind.count == 1 ? "node \(blind[0]) does not" : "nodes \(blind.list) do not"
-                remarks.append("\(who) see '\(input.summary)'; other nodes will read it")
+                remarks.append("\(who) have access to '\(input.summary)'; other nodes will read it")
             }
             return remarks
         }

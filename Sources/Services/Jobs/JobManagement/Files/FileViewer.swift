@@ -144,7 +144,11 @@ final class FileViewer: Sendable {
             do throws(EnvironmentError) {
                 let output = JobOutput(directory: directory)
                 if let byteCount, !output.holds(bytes: byteCount) {
-                    return give(.unseen("'\(directory)' does not contain the job's output, or no longer does"))
+                    return give(
+                        .unseen(
+                            "'\(directory)' does not contain the job's output; it may have been removed or replaced"
+                        )
+                    )
                 }
                 let page = try output.page(from: place)
                 give(.page(page.lines, next: page.next.text))

@@ -74,7 +74,7 @@ package struct CatalogClient {
     }
 
     private static func reason(ofTakingOver last: ReplicaID?, by manager: ReplicaID) -> String {
-        if last == JobCatalog.resumed { return "the job that was to replace it did not start" }
+        if last == JobCatalog.resumed { return "its replacement job did not start" }
         guard let last, last != JobCatalog.noManager else { return "the node that managed it was stopped" }
         return "node \(last.node), which managed it, was \(last.node == manager.node ? "restarted" : "lost")"
     }

@@ -49,7 +49,7 @@ final class CheckpointCopies: Sendable {
             for order in due { copies[order.number]?.isAsked = true }
             return (due, lost)
         }
-        for order in lost { complete(order.number, "it does not respond") }
+        for order in lost { complete(order.number, "it is not responding") }
         for order in requests {
             let request = NodeRequest.copy(order, job: self.job, epoch: epoch)
             self.node.post { node in

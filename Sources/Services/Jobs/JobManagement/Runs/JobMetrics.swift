@@ -134,11 +134,11 @@ extension NodeMetrics {
             ),
             (
                 "source_pressure_percent", \.sourcePressure, .gauge,
-                "Percentage of time that the source was blocked by backpressure from windows."
+                "Percentage of time that the source was blocked by backpressure from window operators."
             ),
             (
                 "window_pressure_percent", \.windowPressure, .gauge,
-                "Percentage of time that windows were blocked by backpressure from a sink."
+                "Percentage of time that window operators were blocked by backpressure from a sink."
             ),
             ("checkpoint_bytes", \.checkpointBytes, .gauge, "Size on disk of the newest checkpoint."),
         ]

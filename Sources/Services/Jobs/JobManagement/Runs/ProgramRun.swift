@@ -137,7 +137,7 @@ final class ProgramRun: ManagedRun {
         guard let report else { return isOver ? nil : JobStartup("is preparing its program") }
         guard registersActors, !self.hasStarted(report) else { return nil }
         return JobStartup(
-            report.isDeployed ? "is evaluating its top level" : "has not registered its actors and services yet"
+            report.isDeployed ? "is evaluating its top-level code" : "has not registered its actors and services yet"
         )
     }
 
@@ -157,7 +157,7 @@ final class ProgramRun: ManagedRun {
     /// Descriptions of the top level's current activities, other than running jobs.
     var activities: [String] {
         let (report, problem) = self.state.withLock { ($0.report, $0.problem) }
-        return [report?.actorActivity, problem.map { "its top level is being retried: \($0)" }].compactMap(\.self)
+        return [report?.actorActivity, problem.map { "its top-level code is being retried: \($0)" }].compactMap(\.self)
     }
 
     private func finish(_ end: End) {

@@ -379,7 +379,7 @@ final class StreamProgramRun: ManagedRun {
             self.enqueue(
                 .workerEnded(
                     incarnation: number,
-                    how: "could not be started because the manager cannot listen for it: \(error)",
+                    how: "could not be started because the job's manager cannot listen for its connection: \(error)",
                     isNodeLost: false
                 )
             )

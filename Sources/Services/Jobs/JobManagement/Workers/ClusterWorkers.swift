@@ -327,7 +327,9 @@ final class ClusterWorkers: Sendable {
             return (true, nil)
         }
         if let unplaced {
-            self.node.post { _ in unplaced.onEnd(.other("was never started: it waited for \(unplaced.needs.summary)")) }
+            self.node.post { _ in
+                unplaced.onEnd(.other("was never started: it was waiting for \(unplaced.needs.summary)"))
+            }
         } else if isOrdered {
             self.resendCommands(only: number)
         } else if let target {

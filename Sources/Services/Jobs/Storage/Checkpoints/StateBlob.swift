@@ -217,7 +217,7 @@ package struct CheckpointReader {
     /// Advances to the next part.
     private mutating func end(_ part: Part, _ pieces: [Int: CheckpointManifest.Piece]) throws(CheckpointError) {
         guard pieces.keys.allSatisfy({ self.found.contains($0) }) else {
-            throw .damaged(part.blob.file, "it lacks a piece that the manifest lists")
+            throw .damaged(part.blob.file, "a section listed in the manifest is missing")
         }
         self.parts.removeLast()
         self.reader = nil

@@ -129,7 +129,7 @@ extension ShuffleFile.Block {
     fileprivate init(from reader: inout MessageReader) throws(MessageError) {
         self.channel = Int(try reader.read(UInt32.self))
         guard let form = RecordBatch.Form(rawValue: try reader.read()) else {
-            throw .invalid("the form of rows", offset: reader.position)
+            throw .invalid("the row format", offset: reader.position)
         }
         self.form = form
         self.rowCount = Int(try reader.read(UInt32.self))
@@ -138,7 +138,7 @@ extension ShuffleFile.Block {
         self.storedBytes = Int(try reader.read(UInt32.self))
         self.checksum = try reader.readOptional { reader throws(MessageError) in try reader.read() }
         guard self.checksum == nil || self.storedBytes == self.contentBytes else {
-            throw .invalid("the length of rows", offset: reader.position)
+            throw .invalid("the row length", offset: reader.position)
         }
     }
 }
@@ -208,7 +208,7 @@ package final class ShuffleFileReader {
         of file: any DiskFile
     ) throws {
         let count = try unsafe file.read(at: block.offset, into: buffer)
-        guard count == block.storedBytes else { throw self.damage(of: block, file, "the file ends there") }
+        guard count == block.storedBytes else { throw self.damage(of: block, file, "unexpected end of file") }
     }
 
     private func damage(of block: ShuffleFile.Block, _ file: any DiskFile, _ detail: String) -> SpillError {

@@ -128,8 +128,9 @@ private struct RecordTable: Sendable {
     private func silence(_ reader: any StreamReader) -> ConnectorError {
         let reason = reader.warning.map { " (\($0))" } ?? ""
         let message =
-            "cannot read \(self.source.summary) to its end for a table: no data arrived for "
-            + "\(Self.silenceTimeout.components.seconds) s\(reason); check that it is reachable, and run the job again"
+            "cannot load a table from \(self.source.summary): no data arrived for "
+            + "\(Self.silenceTimeout.components.seconds) s\(reason); check that it is reachable, and run the job "
+            + "again"
         return ConnectorError(.external, retry: .never, message)
     }
 

@@ -187,7 +187,7 @@ extension RelayedPiece {
     fileprivate init(from reader: inout MessageReader) throws(MessageError) {
         let (partition, attempt) = (try reader.readCount(), try reader.readCount())
         guard let content = SinkContent(rawValue: try reader.readText()) else {
-            throw .invalid("the format of records", offset: reader.position)
+            throw .invalid("the record format", offset: reader.position)
         }
         self.init(partition: partition, attempt: attempt, content: content, bytes: try reader.readBytes())
         self.areDeadLetters = try reader.readFlag()

@@ -123,7 +123,7 @@ final class HTTPListener: Sendable {
         case .draining: break
         case .overloaded:
             self.noteRefusal(status: 503)
-            exchange.send(.error(503, "the service is at its limit of requests in flight; try again later"))
+            exchange.send(.error(503, "the service has reached its limit of concurrent requests; try again later"))
         case nil: exchange.send(.error(503, "the service has stopped"))
         }
     }

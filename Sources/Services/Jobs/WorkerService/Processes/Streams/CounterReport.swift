@@ -143,7 +143,7 @@ extension CounterReport {
         let findings = try reader.readArray { reader throws(MessageError) in
             (Int(try reader.read(UInt32.self)), try OperatorFindings(from: &reader))
         }
-        guard !findings.isEmpty else { throw .invalid("the findings of operators", offset: reader.position) }
+        guard !findings.isEmpty else { throw .invalid("the list of operator diagnostics", offset: reader.position) }
         self.findings = Dictionary(findings) { $1 }
     }
 }

@@ -253,7 +253,7 @@ extension StreamWorkerRequest {
             let sink = try WrittenOutput.Sink(from: &reader)
             let subtask = try reader.readCount()
             guard let content = SinkContent(rawValue: try reader.readText()) else {
-                throw .invalid("the format of records", offset: reader.position)
+                throw .invalid("the record format", offset: reader.position)
             }
             self = .makeWriter(number, sink, subtask: subtask, content)
         case .write: self = .write(try reader.readCount(), try SentRecords(from: &reader))
