@@ -82,7 +82,7 @@ private struct CheckpointedReader {
         for number in UInt8(0)..<20 { Self.put(number, [number], in: log) }
 
         let error = #expect(throws: StoreFailure.self) { try cursor.read(after: 0) }
-        #expect(error?.message.contains("are gone") == true && error?.isTransient == false)
+        #expect(error?.message.contains("are no longer available") == true && error?.isTransient == false)
         #expect(log.store.keys(in: "map:m", prefix: []).count == 20)
     }
 

@@ -171,7 +171,7 @@ class NilKeys(WithEvents):
         for key, options in [(":id", []), ("[:ts :id]", ["--parallelism", "2", "--processes", "2"])]:
             passed, errors = self.deduplicated(key, "", *options)
             self.assertEqual(passed, [1, 2, 6])
-            self.assertIn("3 records had nil in the key of the deduplicate in line 2", errors)
+            self.assertIn("3 records had nil in the key of the deduplicate on line 2", errors)
 
     def test_each_suggested_option_works_and_ends_the_warning(self):
         for policy, expected in [("pass", [1, 2, 4, 5, 6]), ("drop", [1, 6]), ("match", [1, 2, 6])]:
@@ -231,7 +231,7 @@ class Why(WithEvents):
 
     def test_it_names_the_filter_that_drops_everything_and_the_missing_field(self):
         text = self.why(f'(filter :product)\n(filter (lambda (sale) (= (get sale :prodcut) "P1")))\n(filter :ts) {self.WINDOW}')
-        self.assertIn("the filter in line 3 dropped all 50 records", text)
+        self.assertIn("the filter on line 3 dropped all 50 records", text)
         self.assertIn("no record has the field prodcut (line 3); the first record has product, ts", text)
 
     def test_it_names_a_missing_field_at_the_start_of_a_path(self):
@@ -240,9 +240,9 @@ class Why(WithEvents):
 
     def test_it_names_other_operators_that_drop_everything(self):
         for number, (clauses, expected) in enumerate([
-            ("(filter :ts) (flat-map (lambda (sale) []))", "the flat-map in line 2 dropped all 50 records"),
-            ("(process :product (on-event (lambda (sale) nil)))", "the process in line 2 has taken 50 records and emitted nothing"),
-            ("(key-by :product) (filter :ts)\n(filter :price)", "the filter in line 3 dropped all 50 records"),
+            ("(filter :ts) (flat-map (lambda (sale) []))", "the flat-map on line 2 dropped all 50 records"),
+            ("(process :product (on-event (lambda (sale) nil)))", "the process on line 2 has received 50 records and emitted nothing"),
+            ("(key-by :product) (filter :ts)\n(filter :price)", "the filter on line 3 dropped all 50 records"),
         ]):
             self.assertIn(expected, self.why(clauses, number))
 

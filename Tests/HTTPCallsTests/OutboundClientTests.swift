@@ -114,7 +114,7 @@ extension OutboundResponse {
         let header = await self.client.failure(server.url + "/header")
 
         #expect(body?.reason == .responseTooLarge(limitBytes: 10_000))
-        #expect(header?.reason == .invalidResponse("its headers are too large or too many"))
+        #expect(header?.reason == .invalidResponse("it has too many headers, or they are too large"))
     }
 
     @Test func `a surplus response is not given to the next call`() async throws {

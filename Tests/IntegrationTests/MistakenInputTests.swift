@@ -24,13 +24,13 @@ import Testing
 
     @Test func `a stream that resumes with another path to its files warns that it reads them again`() throws {
         let outcome = try self.folder.run("--state", "state")
-        #expect(outcome.code == 0 && !outcome.notes.contains("as new"), "\(outcome.notes)")
+        #expect(outcome.code == 0 && !outcome.notes.contains("read from the beginning"), "\(outcome.notes)")
 
         let resumed = try self.folder.run("--state", "state", "--resume", "-D", "input=\(self.folder.file("in/*"))")
 
         expect(
             resumed.notes,
-            contains: ["that the checkpoint recorded, such as 'in/events.jsonl", "use the earlier names"]
+            contains: ["recorded in the checkpoint, such as 'in/events.jsonl", "use the earlier names"]
         )
     }
 
@@ -52,7 +52,7 @@ import Testing
         let outcome = try self.folder.run()
 
         #expect(outcome.code == 0)
-        expect(outcome.notes, contains: ["stream job: 'in/latin' is not valid UTF-8 (byte E9 in line 2)"])
+        expect(outcome.notes, contains: ["stream job: 'in/latin' is not valid UTF-8 (byte E9 on line 2)"])
     }
 
     @Test func `weir submit refuses a parameter that the program does not read`() throws {

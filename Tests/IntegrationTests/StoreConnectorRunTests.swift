@@ -118,7 +118,10 @@ import Testing
         let outcome = try self.run(stream, Self.resuming)
 
         #expect(outcome.code != 0 && outcome.results.isEmpty)
-        #expect(outcome.notes.contains("the changes that this stream has not read are gone"), "\(outcome.notes)")
+        #expect(
+            outcome.notes.contains("the changes that this stream has not read yet are no longer available"),
+            "\(outcome.notes)"
+        )
     }
 
     @Test func `lookup follows the changes of a map while a stream runs`() throws {

@@ -124,7 +124,7 @@ import Testing
         #expect(outcome.code == 1)
         expect(
             outcome.notes,
-            contains: ["can only be restored at its own parallelism, 2", "--parallelism 2", "savepoint"]
+            contains: ["can only be restored at its original parallelism, 2", "--parallelism 2", "savepoint"]
         )
     }
 }

@@ -65,7 +65,10 @@ import Testing
         #expect(outcome.code == 1)
         expect(
             outcome.notes,
-            contains: ["3 worker processes were lost on the same input: in/only, in the records starting at byte 0"]
+            contains: [
+                "3 worker processes were lost while processing the same input: in/only, in the records "
+                    + "starting at byte 0"
+            ]
         )
         #expect(self.folder.isWithoutOutput)
     }

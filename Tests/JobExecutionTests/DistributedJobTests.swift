@@ -117,7 +117,7 @@ import WorkerService
         let summary = run.job.run()
 
         #expect(summary.state == .failed)
-        #expect(summary.failure.contains("3 worker processes were lost on the same input: text-0"))
+        #expect(summary.failure.contains("3 worker processes were lost while processing the same input: text-0"))
         #expect(run.sink.partitions == nil)
         #expect(run.sink.events.last == .aborted)
     }

@@ -48,7 +48,7 @@ import Testing
         #expect(locality.problem == "node 2 reports: cannot read /a/1")
         #expect(
             locality.remarks == [
-                "node 2 reports: cannot read /a/1", "node 3 does not see '/a'; other nodes will read it",
+                "node 2 reports: cannot read /a/1", "node 3 does not have access to '/a'; other nodes will read it",
             ]
         )
     }
@@ -58,8 +58,8 @@ import Testing
 
         #expect(locality.seeingAll == [Self.nodes[1], Self.nodes[2]])
         #expect(locality.seeingAny == [Self.nodes[1], Self.nodes[2]])
-        #expect(locality.remarks[0] == "node 1 does not see '/a'; other nodes will read it")
-        #expect(locality.remarks[1].hasPrefix("no node sees the input: no b; a relative path"))
+        #expect(locality.remarks[0] == "node 1 does not have access to '/a'; other nodes will read it")
+        #expect(locality.remarks[1].hasPrefix("no node can access the input: no b; a relative path"))
     }
 
     @Test func `input that only a lost node had is reported as missing`() {

@@ -56,7 +56,7 @@ import Testing
         var supervisor = StreamSupervisor(job: 7, checkpoints: [Self.checkpoint(3, on: [Self.nodes[2]])])
         Self.check(&supervisor, .tick(now: 0), gives: [])
         Self.check(&supervisor, .present(Self.nodes, lacking: Set(Self.nodes)), gives: [])
-        #expect(supervisor.situation == "is waiting for a node with its labels")
+        #expect(supervisor.situation == "is waiting for a node with the required labels")
 
         let commands = Self.commands(supervisor.step(.present(Self.nodes, lacking: [Self.nodes[1], Self.nodes[2]])))
         let order = try #require(commands.first)

@@ -92,7 +92,7 @@ extension FilesSource {
         }
         guard let first else { return nil }
         let digits = String(first.finding.byte, radix: 16, uppercase: true)
-        let place = first.finding.line.map { "in line \($0)" } ?? "at byte \(first.finding.offset)"
+        let place = first.finding.line.map { "on line \($0)" } ?? "at byte \(first.finding.offset)"
         let others = count > 1 ? ", and neither are \(count - 1) of the other sampled files" : ""
         return
             "'\(first.path)' is not valid UTF-8 (byte \(digits) \(place))\(others); specify the encoding, such as "

@@ -97,7 +97,7 @@ import Testing
         let remarks = try self.remarks(on: [latin, plain])
 
         #expect(remarks.count == 1)
-        #expect(remarks.first?.contains("'\(latin)' is not valid UTF-8 (byte DF in line 3)") == true)
+        #expect(remarks.first?.contains("'\(latin)' is not valid UTF-8 (byte DF on line 3)") == true)
         #expect(remarks.first?.contains(":encoding \"windows-1252\"") == true)
         #expect(try self.remarks(on: [plain]) == [])
     }

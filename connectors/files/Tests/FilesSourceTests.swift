@@ -129,8 +129,8 @@ import Testing
         #expect(blocks.flatMap(\.bytes).count == 605)
         #expect(
             error?.message
-                == "cannot read '\(bad)': a line is longer than 300 bytes at byte 305; check that it should be read "
-                + "as lines"
+                == "cannot read '\(bad)': a line is longer than 300 bytes at byte 305; check that the input is "
+                + "meant to be read as lines"
         )
         #expect(error?.domain == .user)
     }

@@ -96,7 +96,7 @@ extension DeliveryQueue {
 
         let effects = queue.step(.completed(.transient("down", retryAfterMilliseconds: nil), milliseconds: 5_000))
 
-        let text = "attempt 2 of a batch failed after 5 s (see :retry-for): down"
+        let text = "delivery of a batch was abandoned at attempt 2, after 5 s (see :retry-for): down"
         #expect(effects == [.fail(text, isPermanent: false), .wake])
         #expect(!queue.isEmpty)
     }

@@ -28,7 +28,10 @@ import Testing
 
         let error = #expect(throws: ConnectorError.self) { try self.makeSource().discoverSplits() }
 
-        #expect(error?.message.contains("grant this user the permission") == true, "\(String(describing: error))")
+        #expect(
+            error?.message.contains("grant this user the required permission") == true,
+            "\(String(describing: error))"
+        )
     }
 
     @Test func `unreachable brokers cause a retryable external error`() {
@@ -141,7 +144,7 @@ import Testing
         let error = #expect(throws: ConnectorError.self) { try driver.read(1) }
 
         #expect(error?.message.contains("cannot read clicks/0 at position 0") == true, "\(String(describing: error))")
-        #expect(error?.message.contains("grant this user the permission") == true)
+        #expect(error?.message.contains("grant this user the required permission") == true)
     }
 
     @Test func `resuming at a position that was deleted from the log fails with that position`() throws {
@@ -262,7 +265,7 @@ import Testing
         let error = #expect(throws: ConnectorError.self) { try driver.deliver(.make([("key-1", "x")])) }
 
         #expect(error?.message.contains("with key 'key-1' to topic results") == true, "\(String(describing: error))")
-        #expect(error?.message.contains("grant this user the permission") == true)
+        #expect(error?.message.contains("grant this user the required permission") == true)
     }
 
     @Test func `a topic that disappears during a write is reported with the record's key`() throws {
@@ -323,7 +326,10 @@ import Testing
         _ = unsafe rd_kafka_test_fatal_error(writer.handle, code, "not allowed")
         let error = #expect(throws: ConnectorError.self) { try driver.deliver(.make([("k", "v")])) }
 
-        #expect(error?.message.contains("grant this user the permission") == true, "\(String(describing: error))")
+        #expect(
+            error?.message.contains("grant this user the required permission") == true,
+            "\(String(describing: error))"
+        )
     }
 
     @Test func `a record that is larger than the producer's queue fails instead of waiting`() throws {

@@ -96,8 +96,9 @@ import Testing
     @Test(arguments: [
         ("enable.auto.commit", "from its checkpoints"), ("transactional.id", "fences the old one"),
         ("enable.idempotence", "never duplicated"), ("acks", "all replicas"), ("auto.offset.reset", ":from"),
-        ("bootstrap.servers", ":brokers"), ("group.id", ":group"), ("plugin.library.paths", "other code"),
-        ("sasl.kerberos.kinit.cmd", "other code"), ("dr_msg_cb", "call librdkafka"),
+        ("bootstrap.servers", ":brokers"), ("group.id", ":group"),
+        ("plugin.library.paths", "load plugins or run external commands"),
+        ("sasl.kerberos.kinit.cmd", "load plugins or run external commands"), ("dr_msg_cb", "call librdkafka"),
         ("group.instance.id", "assigns the partitions to its subtasks"),
     ])
     func `a property that the guarantees depend on is refused with the reason`(name: String, reason: String) {

@@ -71,7 +71,7 @@ function breakersPanel(breakers) {
   const details = ({ state, openSince, consecutiveFailures, lastFailure, nextTrialMilliseconds }) => [
     openSince === undefined ? null : `since ${time(openSince)}`,
     consecutiveFailures ? `the last ${consecutiveFailures} calls failed, most recently with: ${lastFailure}` : null,
-    state === "open" ? `the next trial is in ${duration(nextTrialMilliseconds)}` : null,
+    state === "open" ? `the next trial call is in ${duration(nextTrialMilliseconds)}` : null,
   ].filter(Boolean).join("; ");
   const row = (breaker) => h("tr", { key: `${breaker.job}/${breaker.name}/${breaker.node}` },
     h("th", { scope: "row" }, breaker.name), h("td", {}, `node ${breaker.node}`),

@@ -39,7 +39,7 @@ struct FlowDiagnosis {
         let all = flow.received == 1 ? "the only record" : "all \(Self.records(flow.received))"
         let traced = probe.steps.indices.filter { flow.droppingSteps & 1 << $0 != 0 }.map { probe.steps[$0] }
         let suspects = (traced.isEmpty ? probe.steps.filter(\.drops) : traced).map {
-            "the \($0.name) in line \(self.line($0.range))"
+            "the \($0.name) on line \(self.line($0.range))"
         }
         guard let last = suspects.last else { return nil }
         if suspects.count == 1 { return "\(last) dropped \(all)" }
