@@ -128,8 +128,8 @@ PART ?= $(shell echo $$((0x$$(git rev-parse --short=7 HEAD 2>/dev/null || echo 0
 .NOTPARALLEL:
 # The checks of the binary mostly wait, so the tests are compiled meanwhile. `-o` keeps two builds from running at once.
 verify:          ## Run the CI checks: all tests, and one part of the long checks (PART=1 to 5)
-	@scripts/setup --lint --test-broker
-	@scripts/overlap 'lint layers' 'build $(if $(filter 1,$(PART)),simulator)'
+	@scripts/setup
+	@scripts/overlap 'test-broker lint layers' '-o setup build $(if $(filter 1,$(PART)),simulator)'
 	@scripts/overlap build-tests '-o build -o simulator verify-binary verify-part-$(PART)'
 	@$(MAKE) --no-print-directory -o build-tests test
 	@echo 'verify: passed, with part $(PART) of the long checks'

@@ -48,8 +48,10 @@ struct CheckCommand: ToolCommand {
     var parameters: [ParameterDefinition] = []
 
     @Flag(
-        help: "Print all diagnostics as a JSON array. With --combiner, print an object that also contains the test "
-            + "results."
+        help: ArgumentHelp(
+            "Print all diagnostics as a JSON array. With --combiner, print an object that also contains the test "
+                + "results."
+        )
     )
     var json = false
 

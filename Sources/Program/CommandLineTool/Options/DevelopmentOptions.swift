@@ -7,8 +7,10 @@ import ProgramRuntime
 /// The options with which `weir run` starts an embedded Kafka broker for development.
 struct DevelopmentOptions: ParsableArguments {
     @Flag(
-        help: "Start an in-memory development broker with at-least-once delivery for this run, and use it as "
-            + "kafka.brokers."
+        help: ArgumentHelp(
+            "Start an in-memory development broker with at-least-once delivery for this run, and use it as "
+                + "kafka.brokers."
+        )
     )
     var devBroker = false
 
