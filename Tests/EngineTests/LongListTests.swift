@@ -84,7 +84,7 @@ import Testing
         }
         let rank = max(1, Int((share * Double(numbers.count)).rounded(.up)))
         let expected = sorted.isEmpty ? Value.nil : sorted[rank - 1].element
-        let reply = search.reply
+        let reply = search.result
         #expect(reply.bits == expected.bits && reply.meta == expected.meta, "replay with seed \(seed)")
     }
 }
