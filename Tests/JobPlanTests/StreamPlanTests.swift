@@ -246,7 +246,9 @@ struct ColumnPlacementTests {
         )
 
         #expect(plan.aggregateTexts == nil)
-        #expect(plan.rewrite(.aggregates)?.reason == "the map passes a function that emits as a value")
+        #expect(
+            plan.rewrite(.aggregates)?.reason == "the map passes an emitting function as a value instead of calling it"
+        )
     }
 
     @Test func `a reduce that never reads its values counts them`() throws {

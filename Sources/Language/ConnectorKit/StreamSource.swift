@@ -30,8 +30,8 @@ public protocol StreamSource: Source {
 
     /// Returns a copy of the source that reports what it is waiting for during split discovery.
     ///
-    /// The copy may call `notify` from any thread, any number of times. Each message is a sentence without a full stop.
-    func telling(_ notify: @escaping @Sendable (String) -> Void) -> any StreamSource
+    /// The copy may call `tell` from any thread, any number of times. Each message is a sentence without a full stop.
+    func telling(_ tell: @escaping @Sendable (String) -> Void) -> any StreamSource
 
     /// Creates the reader for one subtask, which reads nothing until splits are added to it.
     ///
@@ -51,7 +51,7 @@ extension StreamSource {
     public var isBounded: Bool { false }
     public var discoveryMilliseconds: Int64 { 30_000 }
     public func recall(_ splits: [StreamSplit]) {}
-    public func telling(_ notify: @escaping @Sendable (String) -> Void) -> any StreamSource { self }
+    public func telling(_ tell: @escaping @Sendable (String) -> Void) -> any StreamSource { self }
     public func makeWitness() -> (any StreamWitness)? { nil }
     public func title(ofSplit name: String) -> String { name }
 
