@@ -561,7 +561,7 @@ let fuzzTargets: [Target] =
         fuzz("Eventual", ["EventualCore", "EventualService"]),
         fuzz("ActorMessages", ["ActorsCore", "Engine", "FluentSyntax"]),
         fuzz("Services", ["ServingCore", "Engine", "FluentSyntax"]),
-        fuzz("History", ["CommandLineTool", "Engine", "JobPlan"]),
+        fuzz("History", ["CommandLineTool", "Engine", "JobPlan", "WireFormat"]),
     ]
 
 let allTargets: [Target] =

@@ -1,6 +1,7 @@
 @testable import CommandLineTool
 import Engine
 import JobPlan
+import WireFormat
 
 /// Parses the fuzzer's input as the lines of a history and checks the history.
 ///
