@@ -1,0 +1,86 @@
+/// A growing column that owns copies of its text, so that it keeps no input block alive.
+///
+/// A builder is used by one thread, and a copy of it must not be appended to.
+package struct ColumnBuilder {
+    package let storage: Storage
+    package private(set) var count = 0
+    private var capacity: Int
+    private var values: Buffer
+    private var nulls: Buffer?
+    private var arena = TextArena()
+
+    package init(_ storage: Storage, capacity: Int = 0) {
+        self.storage = storage
+        self.capacity = capacity
+        self.values = Buffer(byteCount: capacity * storage.width)
+    }
+
+    /// The rows appended so far, which later appends do not change.
+    package var column: Column {
+        Column(self.storage, count: self.count, values: self.values, nulls: self.nulls, owners: self.arena.blocks)
+    }
+
+    /// The allocated memory in bytes.
+    package var byteCount: Int { self.values.byteCount + (self.nulls?.byteCount ?? 0) + self.arena.byteCount }
+
+    /// Appends the selected rows of a column, or all of its rows.
+    package mutating func append(_ column: Column, _ selection: Selection? = nil) {
+        precondition(column.storage == self.storage, "a builder takes columns of one storage")
+        let added = selection?.count ?? column.count
+        self.reserve(self.count + added)
+        self.copy(column.values, width: self.storage.width, selection, count: added, to: self.values)
+        if let from = column.nulls {
+            let nulls = self.nulls ?? Buffer(byteCount: self.capacity, isZeroed: true)
+            self.nulls = nulls
+            self.copy(from, width: 1, selection, count: added, to: nulls)
+        }
+        if self.storage == .bytes {
+            let texts = self.values.cells(TextView.self)
+            for row in self.count..<self.count + added where !texts[row].isInline {
+                texts[row] = self.arena.store(texts[row].outOfLine)
+            }
+        }
+        self.count += added
+    }
+
+    private func copy(_ from: Buffer, width: Int, _ selection: Selection?, count: Int, to: Buffer) {
+        if let selection {
+            Column.gather(from, width: width, selection, into: to, at: self.count)
+        } else {
+            unsafe (to.base + self.count * width).copyMemory(from: from.base, byteCount: count * width)
+        }
+    }
+
+    private mutating func reserve(_ needed: Int) {
+        guard needed > self.capacity else { return }
+        self.capacity = max(needed, 2 * self.capacity)
+        let values = Buffer(byteCount: self.capacity * self.storage.width)
+        unsafe values.base.copyMemory(from: self.values.base, byteCount: self.count * self.storage.width)
+        self.values = values
+        guard let old = self.nulls else { return }
+        let nulls = Buffer(byteCount: self.capacity, isZeroed: true)
+        unsafe nulls.base.copyMemory(from: old.base, byteCount: self.count)
+        self.nulls = nulls
+    }
+}
+
+/// A growing batch that owns copies of its text.
+package struct BatchBuilder {
+    private var builders: [ColumnBuilder]
+    package private(set) var count = 0
+
+    package init(_ storages: [Storage], capacity: Int = 0) {
+        self.builders = storages.map { ColumnBuilder($0, capacity: capacity) }
+    }
+
+    /// The rows appended so far, which may be more than ``ColumnBatch/rowLimit``.
+    package var batch: ColumnBatch { ColumnBatch(self.builders.map(\.column), count: self.count) }
+
+    package var byteCount: Int { self.builders.reduce(0) { $0 + $1.byteCount } }
+
+    /// Appends the selected rows of a batch, or all of its rows.
+    package mutating func append(_ batch: ColumnBatch, _ selection: Selection? = nil) {
+        for index in self.builders.indices { self.builders[index].append(batch.columns[index], selection) }
+        self.count += selection?.count ?? batch.count
+    }
+}

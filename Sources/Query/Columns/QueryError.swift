@@ -1,0 +1,46 @@
+/// An error in a query, its input or its output.
+package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
+    package enum Cause: Hashable, Sendable {
+        /// The query or its data is wrong, so a retry would fail in the same way.
+        case query
+        /// The machine or another system failed in a way that a retry may fix.
+        case transient
+        /// The machine or another system failed in a way that a retry cannot fix, such as a full disk.
+        case permanent
+        /// The consumer has closed the output.
+        case readerGone
+        case cancelled
+    }
+
+    /// A stable identifier, such as `unknown-column` or `overflow`.
+    package let code: String
+    package var message: String
+
+    /// Advice on what to do, or an empty string.
+    package var help: String
+
+    /// The bytes of the SQL text that the error is about.
+    package var range: Range<Int>?
+    package var cause: Cause
+
+    /// The row of the batch that an expression failed on, from which a scan derives the file and line.
+    package var row: Int?
+
+    package init(
+        _ code: String,
+        _ message: String,
+        help: String = "",
+        at range: Range<Int>? = nil,
+        cause: Cause = .query
+    ) {
+        self.code = code
+        self.message = message
+        self.help = help
+        self.range = range
+        self.cause = cause
+    }
+
+    package static let cancelled = QueryError("cancelled", "the query was cancelled", cause: .cancelled)
+
+    package var description: String { self.help.isEmpty ? self.message : "\(self.message); \(self.help)" }
+}

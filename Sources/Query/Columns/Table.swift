@@ -1,0 +1,142 @@
+/// A named column of a table.
+package struct Field: Hashable, Sendable {
+    package var name: String
+    package var type: SQLType
+
+    /// Whether the column may contain NULL.
+    ///
+    /// False is a promise that the optimiser relies on.
+    package var isNullable: Bool
+
+    package init(_ name: String, _ type: SQLType, isNullable: Bool = true) {
+        self.name = name
+        self.type = type
+        self.isNullable = isNullable
+    }
+}
+
+/// A finite input of a query, such as a set of files.
+package protocol Table: AnyObject, Sendable {
+    /// The name of the table in plans and messages, which contains no secret.
+    var summary: String { get }
+    var fields: [Field] { get }
+    var statistics: TableStatistics { get }
+
+    /// Lists the splits in the order of their rows, omitting any that the request's bounds prove irrelevant.
+    func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit]
+
+    /// Creates a reader for one thread.
+    ///
+    /// It must be able to open splits that the same table listed in another process.
+    func makeReader(for request: ScanRequest) throws(QueryError) -> any TableReader
+}
+
+/// A reader that decodes only the columns and rows that a scan asks for.
+///
+/// ## Order of calls
+/// Call `open`, then `advance` until it returns 0. After each `advance`, call `column` at most once for each column.
+/// `open` may be called again at any time, and abandons the current split.
+package protocol TableReader: AnyObject {
+    func open(_ split: TableSplit) throws(QueryError)
+
+    /// Moves to the next rows and returns their number, at most ``ColumnBatch/rowLimit``, or 0 at the end of the split.
+    func advance() throws(QueryError) -> Int
+
+    /// Returns the current rows of the column at `position` in the request, or only the selected rows, which ascend.
+    func column(_ position: Int, rows: Selection?) throws(QueryError) -> Column
+
+    /// Returns where a current row is stored, such as `orders.csv, line 7`, for an error message.
+    func location(ofRow row: Int) -> String?
+
+    /// The total weight of the input that this reader has consumed, in the unit of ``TableSplit/weightBytes``.
+    var consumedBytes: Int64 { get }
+
+    /// The total number of malformed records that this reader has skipped.
+    var rejectedCount: Int64 { get }
+}
+
+/// A part of a table that one reader processes.
+package struct TableSplit: Hashable, Sendable {
+    package let resource: String
+
+    /// The position of the split in its resource, in a unit that the table chooses.
+    package let start: Int64
+    package let end: Int64?
+    package let weightBytes: Int64
+
+    package init(resource: String, start: Int64, end: Int64?, weightBytes: Int64) {
+        self.resource = resource
+        self.start = start
+        self.end = end
+        self.weightBytes = weightBytes
+    }
+}
+
+/// The columns that a scan reads, and what it requires of their values.
+package struct ScanRequest: Hashable, Sendable {
+    /// The distinct indexes of the fields to read, which may be none.
+    package var columns: [Int]
+
+    /// Conditions that every row of the result meets.
+    ///
+    /// A table may use them to skip rows. The scan still tests each row.
+    package var bounds: [ColumnBound]
+
+    package init(columns: [Int], bounds: [ColumnBound] = []) {
+        self.columns = columns
+        self.bounds = bounds
+    }
+}
+
+/// The condition that a field is not NULL and lies in a closed range.
+///
+/// The limits have the storage of the field's type, and nil means unlimited. NaN is greater than every other double.
+package struct ColumnBound: Hashable, Sendable {
+    package let field: Int
+    package let lower: Scalar?
+    package let upper: Scalar?
+
+    package init(field: Int, lower: Scalar?, upper: Scalar?) {
+        self.field = field
+        self.lower = lower
+        self.upper = upper
+    }
+}
+
+/// Estimates of a table's contents, which affect the speed of a query and never its result.
+package struct TableStatistics: Hashable, Sendable {
+    package var rowCount: Double
+
+    /// The estimates for each field, or an empty list if there are none.
+    package var columns: [ColumnStatistics]
+
+    package init(rowCount: Double, columns: [ColumnStatistics] = []) {
+        self.rowCount = rowCount
+        self.columns = columns
+    }
+}
+
+/// Estimates of the values in one column, each of which is nil if it is unknown.
+package struct ColumnStatistics: Hashable, Sendable {
+    /// The range of the stored numbers: unscaled for decimals, days for dates, and microseconds for times.
+    package var range: ClosedRange<Double>?
+    package var distinctCount: Double?
+
+    /// The average length of a text value in bytes.
+    package var averageBytes: Double?
+
+    package init(range: ClosedRange<Double>? = nil, distinctCount: Double? = nil, averageBytes: Double? = nil) {
+        self.range = range
+        self.distinctCount = distinctCount
+        self.averageBytes = averageBytes
+    }
+}
+
+/// An encoder that turns batches into the bytes of one file.
+package protocol TableEncoder: AnyObject {
+    /// Encodes a batch, and passes any bytes that are complete to `output`.
+    func encode(_ batch: ColumnBatch, to output: (Bytes) throws(QueryError) -> Void) throws(QueryError)
+
+    /// Passes the remaining bytes to `output`.
+    func finish(to output: (Bytes) throws(QueryError) -> Void) throws(QueryError)
+}

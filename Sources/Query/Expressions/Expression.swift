@@ -1,0 +1,154 @@
+package import Columns
+
+/// A typed scalar expression.
+///
+/// Every conversion is explicit, so the operands of an operation have the types that its kernel expects. Equality
+/// ignores the source range.
+package struct Expression: Hashable, Sendable {
+    package enum Kind: Hashable, Sendable {
+        /// A column: its identifier in a logical plan, and its position in the input batch in a stage.
+        case column(Int)
+        case literal(Scalar)
+        /// A conjunction of two or more arguments.
+        ///
+        /// An argument that can fail is evaluated only for the rows that the earlier ones have not decided. The same holds
+        /// for `or`, `conditional` and `coalesce`.
+        case and
+        case or
+        case not
+        /// A comparison of two arguments of the same type.
+        case compare(Comparison)
+        /// `IS NOT DISTINCT FROM`, for two arguments of the same type.
+        case isSame
+        case isNull
+        /// Whether the first argument equals any of the others, which are literals of its type.
+        case inList
+        /// `CASE`: pairs of a condition and its result, followed by the default result.
+        case conditional
+        case coalesce
+        case arithmetic(Arithmetic)
+        /// A conversion to the expression's type, which yields NULL instead of an error if `isLenient` is set.
+        case cast(isLenient: Bool)
+        /// A call of the scalar function with this canonical name.
+        case call(String)
+    }
+
+    package enum Comparison: String, Hashable, Sendable {
+        case equal = "="
+        case notEqual = "<>"
+        case less = "<"
+        case lessOrEqual = "<="
+        case greater = ">"
+        case greaterOrEqual = ">="
+
+        /// The comparison that gives the same result for swapped operands.
+        package var mirrored: Comparison {
+            switch self {
+            case .equal, .notEqual: self
+            case .less: .greater
+            case .lessOrEqual: .greaterOrEqual
+            case .greater: .less
+            case .greaterOrEqual: .lessOrEqual
+            }
+        }
+
+        package var negated: Comparison {
+            switch self {
+            case .equal: .notEqual
+            case .notEqual: .equal
+            case .less: .greaterOrEqual
+            case .lessOrEqual: .greater
+            case .greater: .lessOrEqual
+            case .greaterOrEqual: .less
+            }
+        }
+    }
+
+    package enum Arithmetic: String, Hashable, Sendable {
+        case add = "+"
+        case subtract = "-"
+        case multiply = "*"
+        case divide = "/"
+        case remainder = "%"
+    }
+
+    package var kind: Kind
+    package var arguments: [Expression]
+    package var type: SQLType
+
+    /// The bytes of the SQL text that the expression was written as, if any.
+    package var range: Range<Int>?
+
+    package init(_ kind: Kind, _ arguments: [Expression] = [], type: SQLType, at range: Range<Int>? = nil) {
+        self.kind = kind
+        self.arguments = arguments
+        self.type = type
+        self.range = range
+    }
+
+    package static func == (left: Expression, right: Expression) -> Bool {
+        left.kind == right.kind && left.type == right.type && left.arguments == right.arguments
+    }
+
+    package func hash(into hasher: inout Hasher) {
+        hasher.combine(self.kind)
+        hasher.combine(self.arguments)
+    }
+}
+
+extension Expression {
+    package static let always = Expression.literal(.boolean(true), .boolean)
+    package static let never = Expression.literal(.boolean(false), .boolean)
+
+    package static func column(_ id: Int, _ type: SQLType) -> Expression { Expression(.column(id), type: type) }
+
+    package static func literal(_ value: Scalar, _ type: SQLType) -> Expression {
+        Expression(.literal(value), type: type)
+    }
+
+    /// Returns the conjunction of any number of conditions.
+    package static func all(_ conditions: [Expression]) -> Expression {
+        conditions.count > 1 ? Expression(.and, conditions, type: .boolean) : conditions.first ?? .always
+    }
+
+    /// Returns the disjunction of any number of conditions.
+    package static func any(_ conditions: [Expression]) -> Expression {
+        conditions.count > 1 ? Expression(.or, conditions, type: .boolean) : conditions.first ?? .never
+    }
+
+    package var negated: Expression { Expression(.not, [self], type: .boolean) }
+    package var isNullTest: Expression { Expression(.isNull, [self], type: .boolean) }
+
+    package var columnID: Int? { if case .column(let id) = self.kind { id } else { nil } }
+    package var literalValue: Scalar? { if case .literal(let value) = self.kind { value } else { nil } }
+
+    /// The conditions that must all be true for this one to be true.
+    package var conjuncts: [Expression] {
+        self.kind == .and ? self.arguments.flatMap(\.conjuncts) : self == .always ? [] : [self]
+    }
+
+    /// The columns that the expression reads.
+    package var columnIDs: Set<Int> {
+        var ids: Set<Int> = []
+        self.addColumnIDs(to: &ids)
+        return ids
+    }
+
+    package func addColumnIDs(to ids: inout Set<Int>) {
+        if case .column(let id) = self.kind { ids.insert(id) }
+        for argument in self.arguments { argument.addColumnIDs(to: &ids) }
+    }
+
+    /// Whether this expression or any part of it satisfies the predicate.
+    package func contains(where predicate: (Expression) -> Bool) -> Bool {
+        predicate(self) || self.arguments.contains { $0.contains(where: predicate) }
+    }
+
+    /// Replaces each column for which `replacement` returns an expression.
+    package func replacingColumns(_ replacement: (Int, SQLType) -> Expression?) -> Expression {
+        if case .column(let id) = self.kind { return replacement(id, self.type) ?? self }
+        var copy = self
+        copy.arguments = self.arguments.map { $0.replacingColumns(replacement) }
+        return copy
+    }
+}

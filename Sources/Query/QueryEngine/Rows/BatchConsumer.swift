@@ -1,0 +1,26 @@
+package import Columns
+
+/// An operator that is passed batches, and usually passes its results to another consumer.
+///
+/// Isolation: one thread.
+package protocol BatchConsumer: AnyObject {
+    /// Processes a batch of 1 to `ColumnBatch.rowLimit` rows.
+    func consume(_ batch: ColumnBatch) throws(QueryError)
+
+    /// Passes on everything that the batches so far have produced, and then flushes the next consumer.
+    ///
+    /// More batches may follow, and their results must not depend on the earlier ones, except in a limit.
+    func flush() throws(QueryError)
+
+    /// Whether further input would be ignored, because a limit has been reached.
+    var isSatisfied: Bool { get }
+}
+
+extension BatchConsumer {
+    /// Passes on a batch with any number of rows, in pieces of the allowed size.
+    package func consume(all batch: ColumnBatch) throws(QueryError) {
+        for start in stride(from: 0, to: batch.count, by: ColumnBatch.rowLimit) where !self.isSatisfied {
+            try self.consume(batch[start..<min(start + ColumnBatch.rowLimit, batch.count)])
+        }
+    }
+}

@@ -1,0 +1,83 @@
+package import Columns
+internal import Synchronization
+
+/// The resources that the operators of one subtask use.
+package struct OperatorContext: Sendable {
+    package let memory: MemoryBudget
+    package let spill: any BatchSpillStore
+
+    /// A function that long loops poll, to stop with `QueryError.cancelled`.
+    package let isCancelled: @Sendable () -> Bool
+
+    package init(
+        memory: MemoryBudget,
+        spill: any BatchSpillStore,
+        isCancelled: @escaping @Sendable () -> Bool = { false }
+    ) {
+        self.memory = memory
+        self.spill = spill
+        self.isCancelled = isCancelled
+    }
+
+    package func checkCancellation() throws(QueryError) {
+        if self.isCancelled() { throw .cancelled }
+    }
+}
+
+/// The memory that the queries of a process may use.
+///
+/// Held rows and shared join tables reserve their memory from a common pool and spill if it is exhausted. In addition,
+/// each running subtask may use ``operatorBytes`` for the table or sort buffer of its source, and as much again for that of
+/// its last operator. Those allowances are always available, so a full pool never stops progress.
+package final class MemoryBudget: Sendable {
+    /// The size of the pool, which is half of the limit.
+    package let poolBytes: Int
+    package let operatorBytes: Int
+    private let reserved = Atomic<Int>(0)
+
+    /// Divides a limit among `threadCount` threads.
+    ///
+    /// `tableBytes` caps the pool and each allowance, so that tests can force spilling. An operator always accepts one
+    /// batch, however small its allowance is.
+    package init(limitBytes: Int, threadCount: Int, tableBytes: Int? = nil) {
+        self.poolBytes = min(limitBytes / 2, tableBytes ?? .max)
+        self.operatorBytes = min(limitBytes / (6 * max(threadCount, 1)), tableBytes ?? .max)
+    }
+
+    /// Reserves memory from the pool, or returns false if too little is left.
+    package func reserve(_ byteCount: Int) -> Bool {
+        guard self.reserved.add(byteCount, ordering: .relaxed).newValue > self.poolBytes else { return true }
+        self.release(byteCount)
+        return false
+    }
+
+    package func release(_ byteCount: Int) { self.reserved.subtract(byteCount, ordering: .relaxed) }
+
+    package var reservedBytes: Int { self.reserved.load(ordering: .relaxed) }
+}
+
+/// Disk space for encoded batches, which a job provides from its spill store.
+package protocol BatchSpillStore: Sendable {
+    func makeRun() throws(QueryError) -> any BatchRunWriter
+}
+
+/// A writer of one spilled run, whose disk space is freed if it is released unfinished.
+package protocol BatchRunWriter: AnyObject {
+    /// Appends a record of any size.
+    func append(_ record: Bytes) throws(QueryError)
+    func finish() throws(QueryError) -> any BatchRun
+}
+
+/// A complete spilled run, whose disk space is freed with its last reference.
+package protocol BatchRun: AnyObject, Sendable {
+    /// Opens the run at its start.
+    ///
+    /// Several threads may read a run at once.
+    func makeReader() throws(QueryError) -> any BatchRunReader
+}
+
+/// A sequential reader of one spilled run.
+package protocol BatchRunReader: AnyObject {
+    /// Returns the next record, which is valid until the next call, or nil at the end.
+    func next() throws(QueryError) -> Bytes?
+}

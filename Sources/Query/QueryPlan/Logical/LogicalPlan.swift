@@ -1,0 +1,149 @@
+package import Columns
+package import Expressions
+
+/// A column of a logical plan.
+package struct PlanColumn: Hashable, Sendable {
+    /// An identifier that exactly one operator of a statement defines.
+    package let id: Int
+    package let type: SQLType
+
+    package var expression: Expression { .column(self.id, self.type) }
+}
+
+/// The source of identifiers for the columns and shared plans of a statement.
+package final class PlanIdentifiers {
+    /// The name of each column, which is used only to display plans.
+    package private(set) var names: [String] = []
+    private var sharedCount = 0
+
+    package init() {}
+
+    package func makeColumn(_ name: String, _ type: SQLType) -> PlanColumn {
+        self.names.append(name)
+        return PlanColumn(id: self.names.count - 1, type: type)
+    }
+
+    package func makeShared(_ name: String, _ plan: LogicalPlan, isMaterialised: Bool? = nil) -> SharedPlan {
+        self.sharedCount += 1
+        return SharedPlan(id: self.sharedCount, name: name, plan: plan, isMaterialised: isMaterialised)
+    }
+}
+
+/// A relational operator with its inputs.
+///
+/// Expressions refer to columns by identifier. A subquery is the right input of a join, and is correlated if it refers
+/// to columns that the left input of that join, or of an enclosing join, defines.
+package struct LogicalPlan: Sendable {
+    package enum Operation: Sendable {
+        /// The given fields of a table.
+        case scan(any Table, fields: [Int])
+        /// Rows of expressions that refer to no column.
+        ///
+        /// A `SELECT` without `FROM` reads one row without columns.
+        case values([[Expression]])
+        case filter(Expression)
+        /// One expression for each output column.
+        ///
+        /// An output column keeps the identifier of an input column only if its expression is that column.
+        case project([Expression])
+        /// One output row for each input row and each list of expressions, as grouping sets need.
+        case expand([[Expression]])
+        case join(JoinKind, condition: Expression)
+        /// The keys followed by the aggregates.
+        ///
+        /// Without keys, the result has one row even if the input has none.
+        case aggregate(keys: [Expression], calls: [AggregateCall])
+        /// The input's columns followed by one column for each call.
+        case window(WindowSpecification)
+        /// An ordering, which lasts through the projections, filters and limits directly above it.
+        case sort([SortKey])
+        case limit(count: Int?, offset: Int)
+        /// The rows of all inputs, whose columns match the output by position and type.
+        case unionAll
+        /// A reference to a view or common table expression that is not correlated, with columns matched by position.
+        case shared(SharedPlan)
+    }
+
+    package var operation: Operation
+    package var inputs: [LogicalPlan]
+
+    /// The output columns.
+    package var columns: [PlanColumn]
+
+    package init(_ operation: Operation, _ inputs: [LogicalPlan] = [], columns: [PlanColumn]) {
+        self.operation = operation
+        self.inputs = inputs
+        self.columns = columns
+    }
+}
+
+/// The rows that a join produces.
+package enum JoinKind: Hashable, Sendable {
+    case inner
+    case left
+    case right
+    case full
+    /// The left rows that have a match.
+    case semi
+    /// The left rows that have no match.
+    case anti
+    /// A left join for a scalar subquery, which fails if a left row has two matches.
+    case single(Range<Int>?)
+    /// Each left row with a boolean column: the three-valued `OR` of `test` over its matches.
+    ///
+    /// For `EXISTS`, the test is true. For `x IN (SELECT y …)`, it is `x = y`.
+    case mark(PlanColumn, test: Expression)
+}
+
+/// A plan that a statement may refer to several times.
+package final class SharedPlan: Sendable {
+    package let id: Int
+    package let name: String
+    package let plan: LogicalPlan
+
+    /// Whether the plan is computed once, or nil if the optimiser decides.
+    package let isMaterialised: Bool?
+
+    init(id: Int, name: String, plan: LogicalPlan, isMaterialised: Bool?) {
+        self.id = id
+        self.name = name
+        self.plan = plan
+        self.isMaterialised = isMaterialised
+    }
+}
+
+extension LogicalPlan {
+    /// A plan with one row and no columns.
+    package static let singleRow = LogicalPlan(.values([[]]), columns: [])
+
+    package func filtered(_ condition: Expression) -> LogicalPlan {
+        condition == .always ? self : LogicalPlan(.filter(condition), [self], columns: self.columns)
+    }
+
+    package func projected(_ outputs: [(column: PlanColumn, value: Expression)]) -> LogicalPlan {
+        LogicalPlan(.project(outputs.map(\.value)), [self], columns: outputs.map(\.column))
+    }
+
+    /// Returns a plan with only the given columns of this one, in their order.
+    package func selecting(_ columns: [PlanColumn]) -> LogicalPlan {
+        columns == self.columns ? self : self.projected(columns.map { ($0, $0.expression) })
+    }
+
+    package func joined(_ kind: JoinKind, _ right: LogicalPlan, on condition: Expression = .always) -> LogicalPlan {
+        let columns =
+            switch kind {
+            case .inner, .left, .right, .full, .single: self.columns + right.columns
+            case .semi, .anti: self.columns
+            case .mark(let column, _): self.columns + [column]
+            }
+        return LogicalPlan(.join(kind, condition: condition), [self, right], columns: columns)
+    }
+
+    package func sorted(by keys: [SortKey]) -> LogicalPlan {
+        keys.isEmpty ? self : LogicalPlan(.sort(keys), [self], columns: self.columns)
+    }
+
+    package func limited(count: Int?, offset: Int = 0) -> LogicalPlan {
+        LogicalPlan(.limit(count: count, offset: offset), [self], columns: self.columns)
+    }
+}
