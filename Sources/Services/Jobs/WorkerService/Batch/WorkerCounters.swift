@@ -69,20 +69,24 @@ package final class WorkerCounters: Sendable {
         )
     }
 
-    func addInput(bytes: Int64, records: Int64, pairs: Int64, rejected: Int64) {
+    /// Counts input that was read from splits.
+    package func addInput(bytes: Int64, records: Int64, pairs: Int64 = 0, rejected: Int64 = 0) {
         self.bytes.wrappingAdd(bytes, ordering: .relaxed)
         self.records.wrappingAdd(records, ordering: .relaxed)
         self.pairs.wrappingAdd(pairs, ordering: .relaxed)
         if rejected > 0 { self.rejected.wrappingAdd(rejected, ordering: .relaxed) }
     }
 
-    func addShuffled(rows: Int64, bytes: Int64) {
+    /// Counts rows that were emitted for later stages.
+    package func addShuffled(rows: Int64, bytes: Int64) {
         self.shuffledRowCount.wrappingAdd(rows, ordering: .relaxed)
         self.shuffledByteCount.wrappingAdd(bytes, ordering: .relaxed)
     }
 
-    /// Counts rows that were received from the shuffle.
-    func addReceived(rows: Int64, bytes: Int64) {
+    /// Counts rows that were received from earlier stages.
+    ///
+    /// A ``StageTask`` counts them itself, because one row of a stored batch may encode many of its rows.
+    package func addReceived(rows: Int64, bytes: Int64) {
         self.receivedRowCount.wrappingAdd(rows, ordering: .relaxed)
         self.receivedByteCount.wrappingAdd(bytes, ordering: .relaxed)
     }
@@ -95,16 +99,17 @@ package final class WorkerCounters: Sendable {
         }
     }
 
-    func addOutput(keys: Int64, records: Int64) {
+    /// Counts records that were written to a sink.
+    package func addOutput(keys: Int64 = 0, records: Int64) {
         self.keys.wrappingAdd(keys, ordering: .relaxed)
         self.results.wrappingAdd(records, ordering: .relaxed)
     }
 
-    func addRejected(_ records: Int64) {
+    package func addRejected(_ records: Int64) {
         if records > 0 { self.rejected.wrappingAdd(records, ordering: .relaxed) }
     }
 
-    func addSpilled(bytes: Int64, runs: Int64) {
+    package func addSpilled(bytes: Int64, runs: Int64) {
         self.spilled.wrappingAdd(bytes, ordering: .relaxed)
         self.runs.wrappingAdd(runs, ordering: .relaxed)
     }

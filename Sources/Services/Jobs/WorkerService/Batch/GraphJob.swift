@@ -1,0 +1,169 @@
+package import ConnectorKit
+package import CoreTypes
+package import JobsCore
+internal import Synchronization
+package import WireFormat
+
+/// A batch job whose stages form a directed acyclic graph, such as a SQL query.
+///
+/// Every edge is blocking: a stage starts when all of its inputs are complete. Stages run one at a time in index order,
+/// except that a stage whose output was lost may run again while a later stage continues. Each process creates its own
+/// instance, and all instances must have the same stages.
+package protocol GraphJob: Sendable {
+    var name: String { get }
+
+    /// The stages, of which there is at least one.
+    ///
+    /// The job has finished when all stages without consumers have finished.
+    var stages: [StageShape] { get }
+
+    /// Whether an output that is computed again is interchangeable with the lost one, channel by channel.
+    ///
+    /// This requires that the channel of a row depends only on the row, and not on the reader, the order of arrival or
+    /// the grouping of splits into outputs. If it is false, any failure restarts all stages.
+    var isRepeatable: Bool { get }
+
+    /// A description of the input, such as file patterns.
+    var inputSummary: String { get }
+
+    /// The memory that one stage may use for batches that are in transit between processes.
+    var exchangeBytes: Int64 { get }
+
+    /// The sinks, which are all committed at the end of the job or all aborted.
+    ///
+    /// In a worker process, these are the sinks that were joined with the tickets of the job description.
+    var sinks: [any Sink] { get }
+
+    /// Lists the splits of a stage that reads splits.
+    ///
+    /// Only the managing process calls this method, once per stage and before any stage starts. The IDs are replaced.
+    /// Positions must not be negative.
+    func splits(ofStage stage: Int) throws(JobFailure) -> [Split]
+
+    /// Returns the channels that a subtask receives from the stored outputs of one of its input stages.
+    ///
+    /// Each producing stage numbers its channels from 0 to below ``ChannelWriter/channelLimit``. A channel that several
+    /// subtasks list is broadcast, and each of them receives its own copy.
+    func channels(for subtask: SubtaskID, from producer: Int) -> [Int]
+
+    /// Creates the task of an attempt, on the thread that will run it.
+    func makeTask(_ attempt: SubtaskAttempt, context: StageContext) throws(JobFailure) -> any StageTask
+
+    /// Frees the rows that a stage has kept in memory for its consumers.
+    ///
+    /// This method is called only if the job runs in one process, once for each stage that has consumers: before the
+    /// first stage after its last consumer starts, or else when the job ends in any way.
+    func release(stage: Int)
+}
+
+/// The work of one attempt of a subtask of a ``GraphJob``.
+///
+/// ## Order of calls
+/// 1. `receive` is called for each batch of stored input, and then `endInput` once, even if the stage has no inputs.
+/// 2. In a stage that reads splits, `open` is called for each assigned split, followed by `step` until it returns
+///    false. In any other stage, `step` is called until it returns false.
+/// 3. `flush` is called once, and then `finish`.
+///
+/// `discard` replaces the remaining calls after a failure or a cancellation.
+///
+/// ## Readers with consumers
+/// The outputs of a stage that reads splits and has consumers are identified by their splits, so that any reader can
+/// compute a lost one again. Step 3 therefore differs for such a stage:
+///
+/// - `flush` is called after each group of splits, and more splits may follow. What the task emits for a group must
+///   depend only on those splits and on the stage's inputs. A reader that gets no split is not flushed.
+/// - The stage as a whole is flushed at least once. If it has no splits, one reader is flushed without any `open`, so
+///   a partial aggregate over no rows reaches the consumers.
+/// - A reader is flushed at most once if the job runs in one process, or if it is the only reader of its stage.
+///
+/// The only reader of a stage, with or without consumers, gets the splits in the order in which they were listed.
+///
+/// Isolation: one thread, which may run other tasks between calls. A call may therefore block only for work that
+/// another thread completes within a single call.
+package protocol StageTask: AnyObject {
+    /// Takes ownership of a batch of stored input.
+    ///
+    /// The batches of all inputs are interleaved, so their rows must identify their edge. Only the batches of one
+    /// channel of one output keep their order.
+    func receive(_ batch: RecordBatch) throws(JobFailure)
+
+    func endInput() throws(JobFailure)
+
+    /// Starts reading a split, which has the index `position` in the list of ``GraphJob/splits(ofStage:)``.
+    func open(_ split: Split, position: Int) throws(JobFailure)
+
+    /// Does a few milliseconds of work, and returns false once the open split, or the input of a stage without splits,
+    /// has been processed completely.
+    func step() throws(JobFailure) -> Bool
+
+    /// Emits all rows that the task still holds back.
+    func flush() throws(JobFailure)
+
+    /// Ends the task and returns the parts that it has written to its sink.
+    ///
+    /// The task must not emit rows for its consumers here.
+    func finish() throws(JobFailure) -> [SinkPart]
+
+    /// Abandons the task and removes what it has written to its sink.
+    func discard()
+}
+
+/// The services that a worker provides to a ``StageTask``.
+package struct StageContext {
+    /// A function that returns whether the attempt must stop.
+    ///
+    /// Once it has returned true, the task may return early or throw any failure, because its results are discarded.
+    package let isCancelled: @Sendable () -> Bool
+
+    /// The sink that the stage writes, which may be a relay to the managing process, or nil if it writes none.
+    package let sink: (any Sink)?
+
+    /// Whether edges are stored in files.
+    ///
+    /// If not, the job runs in one process, no attempt is repeated, and the job keeps the rows of its edges itself.
+    package let storesEdges: Bool
+
+    /// The destination of rows for consumers, or nil if edges are not stored or the stage has no consumers.
+    package let output: ChannelWriter?
+    package let group: StageGroup
+    package let counters: WorkerCounters
+}
+
+/// The subtasks of a stage that start together in one process, which can share state such as a hash table.
+package final class StageGroup: Sendable {
+    /// The indexes of the subtasks, in ascending order.
+    package let subtasks: [Int]
+    private let values = Mutex<[ObjectIdentifier: any Sendable]>([:])
+
+    init(subtasks: [Int]) {
+        self.subtasks = subtasks
+    }
+
+    /// Returns the group's value of a type, which the first caller creates with `make` while the others wait.
+    package func shared<Value: Sendable>(_ make: () -> Value) -> Value {
+        self.values.withLock { values in
+            if let known = values[ObjectIdentifier(Value.self)] as? Value { return known }
+            let value = make()
+            values[ObjectIdentifier(Value.self)] = value
+            return value
+        }
+    }
+}
+
+extension SplitID {
+    private static let positionBits = 32
+
+    /// The position of the split that stands for the input of a stage without splits, and is never opened.
+    package static let placeholderPosition = (1 << Self.positionBits) - 1
+
+    /// Creates the ID of a split of a ``GraphJob``, which is unique in the job.
+    package init(stage: Int, position: Int) {
+        self.init(rawValue: stage << Self.positionBits | position)
+    }
+
+    /// The stage that reads this split of a ``GraphJob``.
+    package var stage: Int { self.rawValue >> Self.positionBits }
+
+    /// The index of this split of a ``GraphJob`` within its stage.
+    package var position: Int { self.rawValue & Self.placeholderPosition }
+}
