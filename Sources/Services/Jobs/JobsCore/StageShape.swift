@@ -1,3 +1,4 @@
+internal import CoreTypes
 package import JobPlan
 
 /// The properties of a stage that the coordinator needs.
