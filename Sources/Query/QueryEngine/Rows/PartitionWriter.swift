@@ -1,0 +1,111 @@
+package import Columns
+
+/// A writer that divides rows into partitions by the hash of their keys, and keeps their order within each.
+///
+/// The incomplete batches of all partitions use at most half of an operator's allowance. If the pool is exhausted, the
+/// partition that holds the most memory is spilled first.
+package final class PartitionWriter {
+    /// The least memory for incomplete batches, below which spilled records would be too small to be efficient.
+    private static let minimumBufferBytes = 64 << 10
+
+    private let storages: [Storage]
+    private let keys: [Int]
+    private let seed: UInt64
+    private let context: OperatorContext
+    private let bufferBytesLimit: Int
+    private var writers: [HeldRowsWriter?]
+
+    /// Creates a writer.
+    ///
+    /// Edges use seed 0. Splitting a partition again needs a seed that has not been used for its rows.
+    package init(_ storages: [Storage], keys: [Int], partitionCount: Int, seed: UInt64, _ context: OperatorContext) {
+        self.storages = storages
+        self.keys = keys
+        self.seed = seed
+        self.context = context
+        self.bufferBytesLimit = max(context.memory.operatorBytes / 2, Self.minimumBufferBytes)
+        self.writers = Array(repeating: nil, count: partitionCount)
+    }
+
+    package func append(_ batch: ColumnBatch) throws(QueryError) {
+        guard self.writers.count > 1 else { return try self.append(batch, to: 0) }
+        let hashes = RowHashes(of: self.keys.map { batch.columns[$0] }, count: batch.count, seed: self.seed)
+        let (order, ends) = Self.sort(hashes, count: batch.count, partitionCount: self.writers.count)
+        let isSmall = batch.textByteCount(nil) <= HeldRowsWriter.batchBytesLimit
+        var part = Selection(capacity: batch.count)
+        let (from, to) = (order.rows, part.rows)
+        var start = 0
+        for (partition, end) in ends.enumerated() where end > start {
+            part.count = end - start
+            for index in 0..<part.count { to[index] = from[start &+ index] }
+            let writer = self.writer(partition)
+            if isSmall { try writer.copy(batch, part) } else { try writer.append(batch, part) }
+            start = end
+        }
+        withExtendedLifetime(order) {}
+        try self.limitBuffers()
+    }
+
+    /// Appends a whole batch to one partition, whatever its keys are.
+    package func append(_ batch: ColumnBatch, to partition: Int) throws(QueryError) {
+        try self.writer(partition).append(batch)
+        if self.writers.count > 1 { try self.limitBuffers() }
+    }
+
+    /// Returns the rows of each partition, and leaves the writer empty so that it can be used again.
+    package func finish() throws(QueryError) -> [HeldRows] {
+        // A finished partition can no longer spill in favour of a smaller one.
+        for writer in self.writers { try writer?.endBatch() }
+        let empty = HeldRows(self.storages)
+        var partitions: [HeldRows] = []
+        for writer in self.writers { partitions.append(try writer?.finish() ?? empty) }
+        return partitions
+    }
+
+    /// Returns the writer that holds the most memory of the pool, if that is more than the given amount.
+    func writer(holdingMoreThan byteCount: Int) -> HeldRowsWriter? {
+        var largest: HeldRowsWriter?
+        for case let writer? in self.writers where writer.reservedBytes > largest?.reservedBytes ?? byteCount {
+            largest = writer
+        }
+        return largest
+    }
+
+    private func writer(_ partition: Int) -> HeldRowsWriter {
+        if let writer = self.writers[partition] { return writer }
+        let writer = HeldRowsWriter(self.storages, self.context)
+        writer.owner = self
+        self.writers[partition] = writer
+        return writer
+    }
+
+    private func limitBuffers() throws(QueryError) {
+        var total = self.writers.reduce(0) { $0 + ($1?.bufferedBytes ?? 0) }
+        guard total > self.bufferBytesLimit else { return }
+        for writer in self.writers.compactMap({ $0 }).sorted(by: { $0.bufferedBytes > $1.bufferedBytes }) {
+            total -= writer.bufferedBytes
+            try writer.endBatch()
+            if total <= self.bufferBytesLimit { return }
+        }
+    }
+
+    /// Returns the rows in the order of their partitions, and the end of each partition in that order.
+    private static func sort(_ hashes: RowHashes, count: Int, partitionCount: Int) -> (Selection, [Int]) {
+        let buffer = Buffer(byteCount: partitionCount * 8, isZeroed: true)
+        let order = Selection(capacity: count)
+        let (values, offsets, rows) = (hashes.values, buffer.cells(Int.self), order.rows)
+        for row in 0..<count {
+            values[row] = ((values[row] &>> 32) &* UInt64(truncatingIfNeeded: partitionCount)) &>> 32
+            offsets[Int(truncatingIfNeeded: values[row])] &+= 1
+        }
+        var total = 0
+        for partition in 0..<partitionCount { (offsets[partition], total) = (total, total + offsets[partition]) }
+        for row in 0..<count {
+            let partition = Int(truncatingIfNeeded: values[row])
+            rows[offsets[partition]] = UInt32(truncatingIfNeeded: row)
+            offsets[partition] &+= 1
+        }
+        defer { withExtendedLifetime(buffer) {} }
+        return (order, (0..<partitionCount).map { offsets[$0] })
+    }
+}
