@@ -1,0 +1,32 @@
+package import QueryPlan
+
+/// Everything outside a statement that its meaning depends on.
+///
+/// `bind(_ statement: Statement) throws(QueryError) -> BoundStatement` binds a statement in this context.
+package struct BindingContext {
+    package var catalog: Catalog
+    package var resolver: any TableResolver
+
+    /// The source of column identifiers, which the statements of one job share.
+    package var identifiers: PlanIdentifiers
+
+    /// The values of `$name` parameters, by name without the dollar sign.
+    package var parameters: [String: String]
+
+    /// The value of `now()` in microseconds since 1970-01-01 00:00 UTC.
+    package var nowMicroseconds: Int64
+
+    package init(
+        catalog: Catalog,
+        resolver: any TableResolver,
+        identifiers: PlanIdentifiers,
+        parameters: [String: String] = [:],
+        nowMicroseconds: Int64
+    ) {
+        self.catalog = catalog
+        self.resolver = resolver
+        self.identifiers = identifiers
+        self.parameters = parameters
+        self.nowMicroseconds = nowMicroseconds
+    }
+}

@@ -1,0 +1,45 @@
+package import Columns
+package import QueryPlan
+
+/// A checked statement, which the caller executes.
+package enum BoundStatement: Sendable {
+    case query(BoundQuery)
+    /// Adds or replaces a table, and fills it with the rows of the query, if any, which have the table's types.
+    case createTable(TableDefinition, contents: BoundQuery?)
+    /// Adds or replaces a view.
+    case createView(ViewDefinition)
+    /// Removes the tables or views with these names, which exist.
+    case drop([String])
+    /// `INSERT` or `COPY … FROM`, whose query has the columns of the table in their order and with their types.
+    case insert(TableDefinition, BoundQuery)
+    case copy(BoundQuery, to: TableReference)
+    case describe([Field])
+    case showTables
+    /// The plan of a statement that has a ``query``.
+    indirect case explain(BoundStatement, isAnalysed: Bool)
+    /// A statement without effect, such as `CREATE INDEX`, or `DROP TABLE IF EXISTS` of a missing table.
+    case nothing
+
+    /// The query that computes the statement's rows, if it has one.
+    package var query: BoundQuery? {
+        switch self {
+        case .query(let query), .insert(_, let query), .copy(let query, _): query
+        case .createTable(_, let contents): contents
+        case .explain(let statement, _): statement.query
+        case .createView, .drop, .describe, .showTables, .nothing: nil
+        }
+    }
+}
+
+/// A logical plan with the names of its columns.
+package struct BoundQuery: Sendable {
+    package var plan: LogicalPlan
+
+    /// One field for each column of the plan.
+    package var fields: [Field]
+
+    package init(plan: LogicalPlan, fields: [Field]) {
+        self.plan = plan
+        self.fields = fields
+    }
+}

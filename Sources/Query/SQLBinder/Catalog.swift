@@ -1,0 +1,67 @@
+package import Columns
+internal import SQLSyntax
+
+/// The tables and views of a session, whose names match without regard to case.
+///
+/// The binder only reads the catalog. The caller changes it when it executes a ``BoundStatement``.
+package struct Catalog: Sendable {
+    package enum Entry: Sendable {
+        /// A table, with its current rows if it is in memory.
+        case table(TableDefinition, contents: (any Table)?)
+        case view(ViewDefinition)
+
+        package var name: String {
+            switch self {
+            case .table(let definition, _): definition.name
+            case .view(let definition): definition.name
+            }
+        }
+    }
+
+    private var entriesByKey: [String: Entry] = [:]
+
+    package init() {}
+
+    /// All entries, ordered by name.
+    package var entries: [Entry] { self.entriesByKey.sorted { $0.key < $1.key }.map(\.value) }
+
+    package subscript(name: String) -> Entry? { self.entriesByKey[name.lowercased()] }
+
+    /// Adds an entry, or replaces the one with the same name.
+    package mutating func set(_ entry: Entry) { self.entriesByKey[entry.name.lowercased()] = entry }
+
+    package mutating func remove(_ name: String) { self.entriesByKey[name.lowercased()] = nil }
+}
+
+/// The declaration of a table.
+package struct TableDefinition: Sendable {
+    package var name: String
+
+    /// The columns, which are empty for an external table whose columns are inferred.
+    ///
+    /// `NOT NULL` and `PRIMARY KEY` columns are not nullable. The caller enforces this when it inserts rows.
+    package var fields: [Field]
+
+    /// The indexes of the fields that form the primary key, which the caller enforces.
+    package var primaryKey: [Int]
+
+    /// The location of an external table, or nil for a table in memory.
+    package var external: TableReference?
+
+    package init(name: String, fields: [Field], primaryKey: [Int] = [], external: TableReference? = nil) {
+        self.name = name
+        self.fields = fields
+        self.primaryKey = primaryKey
+        self.external = external
+    }
+}
+
+/// A view, which is bound again by each statement that uses it.
+package struct ViewDefinition: Sendable {
+    package let name: String
+    let columns: [Name]
+    let query: QuerySyntax
+
+    /// The text that the ranges of the query refer to.
+    let source: [UInt8]
+}

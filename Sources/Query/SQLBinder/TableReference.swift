@@ -1,0 +1,73 @@
+package import Columns
+
+/// The source of the external tables that a statement reads.
+package protocol TableResolver {
+    /// Opens a table.
+    ///
+    /// The binder calls this once for each distinct reference of a statement, and adds a range to an error without one.
+    func table(_ reference: TableReference) throws(QueryError) -> any Table
+}
+
+/// Files or a connector that a statement reads or writes.
+package struct TableReference: Hashable, Sendable {
+    /// The paths or patterns, from `FROM 'path'`, a table function, `COPY` or the `path` option.
+    package var paths: [String]
+
+    /// The value of the `connector` option.
+    package var connector: String?
+
+    /// The format in lower case, from the `format` option or a function such as `read_csv`.
+    package var format: String?
+
+    /// The other options by their names in lower case.
+    package var options: [String: TableOption]
+
+    /// All columns, from `CREATE TABLE`, `COPY … FROM` or the `columns` option, or nil if they are inferred.
+    package var fields: [Field]?
+
+    /// The types of some of the inferred columns, from the `types` option.
+    package var fieldTypes: [Field]
+
+    package init(
+        paths: [String] = [],
+        connector: String? = nil,
+        format: String? = nil,
+        options: [String: TableOption] = [:],
+        fields: [Field]? = nil,
+        fieldTypes: [Field] = []
+    ) {
+        self.paths = paths
+        self.connector = connector
+        self.format = format
+        self.options = options
+        self.fields = fields
+        self.fieldTypes = fieldTypes
+    }
+}
+
+/// The value of an option, whose equality ignores its position.
+package struct TableOption: Hashable, Sendable {
+    package enum Value: Hashable, Sendable {
+        /// A string, word, number or boolean as text; an option without a value is `true`.
+        case text(String)
+        case list([Value])
+        case structure(names: [String], values: [Value])
+    }
+
+    package var value: Value
+
+    /// The bytes of the option's name in the SQL text.
+    package var range: Range<Int>?
+
+    package init(_ value: Value, at range: Range<Int>? = nil) {
+        self.value = value
+        self.range = range
+    }
+
+    /// The value if it is neither a list nor a structure.
+    package var text: String? { if case .text(let text) = self.value { text } else { nil } }
+
+    package static func == (left: TableOption, right: TableOption) -> Bool { left.value == right.value }
+
+    package func hash(into hasher: inout Hasher) { hasher.combine(self.value) }
+}

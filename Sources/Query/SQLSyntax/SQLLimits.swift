@@ -1,0 +1,50 @@
+package import Columns
+internal import CoreTypes
+
+/// The limits on the size of SQL text, each of which is an error to exceed.
+package enum SQLLimits {
+    /// The levels of nested expressions, queries and views, and the depth of a plan.
+    package static let nesting = 256
+    package static let textBytes = 16 << 20
+    package static let nameBytes = 1_024
+
+    /// The references to tables, views and common table expressions in one statement.
+    package static let tables = 1_000
+    package static let groupingSets = 4_096
+
+    /// The columns of one query or `FROM` clause.
+    package static let columns = 65_536
+
+    /// The number of operators up to which a chain such as `a + b + c` is evaluated strictly from left to right.
+    package static let chainLength = 64
+}
+
+extension QueryError {
+    /// Returns the error for valid SQL that Weir does not implement.
+    package static func unsupportedSyntax(_ feature: String, _ help: String, at range: Range<Int>?) -> QueryError {
+        QueryError("unsupported", "\(feature) is not supported", help: help, at: range)
+    }
+
+    package static func nestedTooDeeply(at range: Range<Int>?) -> QueryError {
+        QueryError(
+            "limit-exceeded",
+            "the statement has more than \(SQLLimits.nesting) levels of nested expressions, queries or joins",
+            help: "simplify it, or store an intermediate result with CREATE TABLE … AS",
+            at: range
+        )
+    }
+}
+
+/// Suggestions for misspelt names.
+package enum Spelling {
+    /// The length beyond which a name gets no suggestion, because the comparison takes quadratic time.
+    private static let lengthLimit = 128
+
+    /// Returns the candidate that is most similar to the name, ignoring case, or nil if none is similar.
+    package static func nearest(to name: String, among candidates: [String]) -> String? {
+        let length = name.utf8.count
+        guard length > 1, length <= Self.lengthLimit else { return nil }
+        let limit = length < 6 ? 1 : length < 12 ? 2 : 3
+        return EditDistance.nearest(to: name, among: candidates, limit: limit) { Array($0.lowercased().utf8) }
+    }
+}

@@ -1,0 +1,142 @@
+/// A query with its common table expressions, ordering and limits.
+package final class QuerySyntax: Sendable {
+    package enum Body: Sendable {
+        indirect case select(SelectSyntax)
+        case values([[ExpressionSyntax]])
+        /// A query in parentheses.
+        case nested(QuerySyntax)
+        /// Set operations, which apply from left to right.
+        case combined(QuerySyntax, [SetOperationSyntax])
+    }
+
+    package let commonTables: [CommonTableSyntax]
+    package let body: Body
+    package let order: [OrderSyntax]
+    package let limit: ExpressionSyntax?
+    package let offset: ExpressionSyntax?
+    package let range: Range<Int>
+
+    init(
+        _ body: Body,
+        commonTables: [CommonTableSyntax] = [],
+        order: [OrderSyntax] = [],
+        limit: ExpressionSyntax? = nil,
+        offset: ExpressionSyntax? = nil,
+        at range: Range<Int>
+    ) {
+        self.commonTables = commonTables
+        self.body = body
+        self.order = order
+        self.limit = limit
+        self.offset = offset
+        self.range = range
+    }
+
+    /// Whether the query consists only of its body.
+    package var isPlain: Bool {
+        self.commonTables.isEmpty && self.order.isEmpty && self.limit == nil && self.offset == nil
+    }
+}
+
+/// A set operator and its right operand.
+package struct SetOperationSyntax: Sendable {
+    package enum Kind: String, Sendable {
+        case union
+        case intersect
+        case except
+    }
+
+    package let kind: Kind
+    package let isAll: Bool
+    package let query: QuerySyntax
+}
+
+/// A common table expression.
+package struct CommonTableSyntax: Sendable {
+    package let name: Name
+    package let columns: [Name]
+    package let isMaterialised: Bool?
+    package let query: QuerySyntax
+}
+
+/// The clauses of one `SELECT`.
+package struct SelectSyntax: Sendable {
+    package var isDistinct = false
+    package var distinctOn: [ExpressionSyntax] = []
+    package var items: [(value: ExpressionSyntax, alias: Name?)] = []
+    package var from: [FromSyntax] = []
+    package var filter: ExpressionSyntax?
+    package var groups: [GroupingSyntax] = []
+    package var groupsByAll = false
+    package var having: ExpressionSyntax?
+    package var windows: [(name: Name, window: WindowSyntax)] = []
+    package var qualify: ExpressionSyntax?
+
+    package init() {}
+}
+
+/// One element of `GROUP BY`.
+package enum GroupingSyntax: Sendable {
+    case keys([ExpressionSyntax])
+    case rollup([[ExpressionSyntax]])
+    case cube([[ExpressionSyntax]])
+    case sets([GroupingSyntax])
+}
+
+/// One item of a `FROM` clause.
+package struct FromSyntax: Sendable {
+    package indirect enum Source: Sendable {
+        /// A table, view or common table expression.
+        case named(Name)
+        /// A string or parameter that names files.
+        case path(ExpressionSyntax)
+        case function(Name, arguments: [OptionSyntax.Value], options: [OptionSyntax])
+        case query(QuerySyntax, isLateral: Bool)
+        /// Joins, which apply from left to right.
+        case joined(FromSyntax, [JoinSyntax])
+    }
+
+    package let source: Source
+    package let range: Range<Int>
+    package var alias: Name?
+    package var columns: [Name] = []
+}
+
+/// A join operator with its right operand and condition.
+package struct JoinSyntax: Sendable {
+    package enum Kind: String, Sendable {
+        case inner
+        case left
+        case right
+        case full
+        case semi
+        case anti
+    }
+
+    package enum Condition: Sendable {
+        case always
+        case on(ExpressionSyntax)
+        case using([Name])
+        case natural
+    }
+
+    package let kind: Kind
+    package let right: FromSyntax
+    package let condition: Condition
+}
+
+/// An option of a table, a table function or `COPY`.
+package struct OptionSyntax: Sendable {
+    package enum Value: Sendable {
+        case expression(ExpressionSyntax)
+        /// An unquoted word, such as `json` in `FORMAT json`.
+        case word(Name)
+        case list([Value])
+        case structure([OptionSyntax])
+    }
+
+    package let name: Name
+
+    /// The value, or nil for an option such as `HEADER` that is written alone.
+    package let value: Value?
+}

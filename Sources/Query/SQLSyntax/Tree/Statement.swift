@@ -1,0 +1,48 @@
+package import Columns
+
+/// One SQL statement as it was written.
+package struct Statement: Sendable {
+    package indirect enum Kind: Sendable {
+        case query(QuerySyntax)
+        case createTable(CreationSyntax, TableSyntax)
+        case createView(CreationSyntax, columns: [Name], QuerySyntax)
+        case createIndex(table: Name)
+        case drop([Name], isView: Bool, isOptional: Bool)
+        case insert(Name, columns: [Name], QuerySyntax)
+        case copyTo(QuerySyntax, path: ExpressionSyntax, options: [OptionSyntax])
+        case copyFrom(Name, columns: [Name], path: ExpressionSyntax, options: [OptionSyntax])
+        case describe(QuerySyntax)
+        case showTables
+        case explain(Statement, isAnalysed: Bool)
+    }
+
+    package let kind: Kind
+
+    /// The bytes of the statement in ``source``, without its semicolon.
+    package let range: Range<Int>
+
+    /// The whole text that the statement is part of.
+    package let source: [UInt8]
+}
+
+/// The name in a `CREATE` statement, and what happens if it is taken.
+package struct CreationSyntax: Sendable {
+    package let name: Name
+    package let replaces: Bool
+
+    /// Whether `IF NOT EXISTS` was given.
+    package let isOptional: Bool
+}
+
+/// The body of `CREATE TABLE`.
+package struct TableSyntax: Sendable {
+    package var columns: [(name: Name, type: SQLType, isNullable: Bool)] = []
+    package var primaryKey: [Name] = []
+
+    /// The options of an external table, or nil for a table in memory.
+    package var options: [OptionSyntax]?
+    package var query: QuerySyntax?
+
+    /// The names that `CREATE TABLE t (a, b) AS …` gives to the columns of the query.
+    package var queryColumns: [Name] = []
+}
