@@ -1,0 +1,48 @@
+/// The words that have a special meaning, in lower case.
+enum Keywords {
+    /// The words that are a name only in quotes, after `AS` in a select list, or after a dot.
+    static let reserved = Self.set(
+        """
+        all and any as asc case cast create desc distinct else end except false fetch for from group having in
+        intersect into lateral limit not null on or order qualify select some table then true union using when where
+        with
+        """
+    )
+
+    /// The words that can name a column or a function, but are an alias only after `AS`.
+    static let notAliases = Self.set(
+        """
+        anti asof between collate cross full ilike inner is isnull join left like match_recognize natural notnull
+        offset outer over pivot positional returning right semi similar tablesample unpivot window
+        """
+    )
+
+    /// The words that are suggested for a misspelling near a syntax error.
+    static let suggestions = Self.set(
+        """
+        between case copy create cross describe distinct drop else except exists explain from group having inner insert
+        intersect into join left like limit offset order over partition qualify right select show table then union
+        using values view when where window with
+        """
+    ).map { $0.uppercased() }
+
+    /// The words with which a query can start.
+    static let queryStarts = Self.set("select with values from table")
+
+    /// The words that can follow a query in parentheses as part of a larger query.
+    static let queryContinuations = Self.set("union intersect except order limit offset fetch )")
+
+    /// The functions that are called without parentheses.
+    static let clockFunctions = Self.set("current_date current_time current_timestamp localtime localtimestamp")
+
+    static let intervalUnits = Self.set(
+        """
+        year years quarter quarters month months week weeks day days hour hours minute minutes second seconds
+        millisecond milliseconds microsecond microseconds
+        """
+    )
+
+    static func set(_ words: String) -> Set<String> {
+        Set(words.split(whereSeparator: \.isWhitespace).map(String.init))
+    }
+}

@@ -1,0 +1,341 @@
+internal import Columns
+
+extension SQLParser {
+    /// Whether the current token is a parenthesis around a query, and not around an expression or a join.
+    var isAtSubquery: Bool {
+        var distance = 0
+        while self.peek(distance).matches("(") {
+            let partner = Int(self.peek(distance).partner)
+            if distance > 0, partner > 0, !self.isAt(anyOf: Keywords.queryContinuations, partner + 1 - self.index) {
+                return false
+            }
+            distance += 1
+        }
+        guard distance > 0, self.isAt(anyOf: Keywords.queryStarts, distance) else { return false }
+        return !self.peek(distance).matches("values") || self.peek(distance + 1).matches("(")
+    }
+
+    func subquery() throws(QueryError) -> QuerySyntax {
+        try self.expect("(")
+        let query = try self.query()
+        try self.expect(")")
+        return query
+    }
+
+    func query() throws(QueryError) -> QuerySyntax {
+        try self.descend()
+        defer { self.depth -= 1 }
+        let start = self.start
+        var commonTables: [CommonTableSyntax] = []
+        if self.accept("with") {
+            try self.refuse("recursive", "WITH RECURSIVE", "use generate_series, or one join for each level")
+            commonTables = try self.list(self.commonTable)
+            try self.refuse("insert", "WITH before INSERT", "write INSERT INTO t WITH … SELECT …")
+            try self.refuseStatement()
+        }
+        let body = try self.setOperations(isIntersection: false)
+        return try self.modified(body, commonTables: commonTables, from: start)
+    }
+
+    /// Parses the clauses that follow the body of a query.
+    private func modified(
+        _ body: QuerySyntax,
+        commonTables: [CommonTableSyntax],
+        from start: Int
+    ) throws(QueryError) -> QuerySyntax {
+        let order = try self.orderClause()
+        var limit: ExpressionSyntax?
+        var offset: ExpressionSyntax?
+        while true {
+            if limit == nil, self.isAt("limit") || self.isAt("fetch") {
+                limit = try self.limit()
+            } else if offset == nil, self.accept("offset") {
+                offset = try self.expression()
+                _ = self.accept("rows") || self.accept("row")
+            } else {
+                break
+            }
+        }
+        try self.refuse("for", "FOR UPDATE", "remove it, because there are no transactions")
+        if commonTables.isEmpty, order.isEmpty, limit == nil, offset == nil { return body }
+        return QuerySyntax(
+            body.isPlain ? body.body : .nested(body),
+            commonTables: commonTables,
+            order: order,
+            limit: limit,
+            offset: offset,
+            at: self.range(from: start)
+        )
+    }
+
+    private func limit() throws(QueryError) -> ExpressionSyntax {
+        let start = self.start
+        if self.accept("limit", "all") { return try self.node(.null, from: start) }
+        if self.accept("limit") {
+            if self.peek(1).matches("percent") || (self.peek(1).matches("%") && self.peek(2).kind != .number) {
+                throw self.unsupported("a percentage in LIMIT", "use QUALIFY percent_rank() OVER (…) < fraction")
+            }
+            let count = try self.expression()
+            try self.refuse(",", "LIMIT offset, count", "write LIMIT count OFFSET offset")
+            return count
+        }
+        self.advance()
+        guard self.accept("first") || self.accept("next") else { throw self.unexpected("FIRST or NEXT") }
+        let count =
+            self.isAt("row") || self.isAt("rows") ? try self.node(.number("1"), from: start) : try self.expression()
+        guard self.accept("rows") || self.accept("row") else { throw self.unexpected("ROWS") }
+        try self.refuse("with", "WITH TIES", "use QUALIFY rank() OVER (ORDER BY …) <= count")
+        try self.expect("only")
+        return count
+    }
+
+    private func commonTable() throws(QueryError) -> CommonTableSyntax {
+        let name = try self.name()
+        let columns = try self.optionalNames()
+        try self.expect("as")
+        let hint: Bool? = self.accept("materialized") ? true : self.accept("not", "materialized") ? false : nil
+        return CommonTableSyntax(name: name, columns: columns, isMaterialised: hint, query: try self.subquery())
+    }
+
+    /// Parses a chain of `INTERSECT`, or a chain of `UNION` and `EXCEPT`, which bind less tightly.
+    private func setOperations(isIntersection: Bool) throws(QueryError) -> QuerySyntax {
+        let start = self.start
+        let first = isIntersection ? try self.simpleQuery() : try self.setOperations(isIntersection: true)
+        var rest: [SetOperationSyntax] = []
+        while self.current.kind == .word, let kind = SetOperationSyntax.Kind(rawValue: self.current.text),
+            (kind == .intersect) == isIntersection
+        {
+            self.advance()
+            let isAll = self.accept("all")
+            if !isAll { self.accept("distinct") }
+            try self.refuse("by", "UNION BY NAME", "list the columns in the same order on both sides")
+            let query = isIntersection ? try self.simpleQuery() : try self.setOperations(isIntersection: true)
+            rest.append(SetOperationSyntax(kind: kind, isAll: isAll, query: query))
+        }
+        return rest.isEmpty ? first : QuerySyntax(.combined(first, rest), at: self.range(from: start))
+    }
+
+    private func simpleQuery() throws(QueryError) -> QuerySyntax {
+        let start = self.start
+        if self.isAt("(") { return try self.subquery() }
+        if self.accept("table") { return try self.wholeTable() }
+        if self.accept("values") { return QuerySyntax(.values(try self.list(self.row)), at: self.range(from: start)) }
+        guard self.isAt("select") || self.isAt("from") else { throw self.unexpected("SELECT") }
+        return QuerySyntax(.select(try self.select()), at: self.range(from: start))
+    }
+
+    private func row() throws(QueryError) -> [ExpressionSyntax] { try self.parenthesised(self.expression) }
+
+    /// Parses a table, path or table function as the query of all its rows.
+    func wholeTable() throws(QueryError) -> QuerySyntax { self.selection(of: [], from: try self.tablePrimary()) }
+
+    /// Returns the query of some columns of a table, or of all if none is given.
+    func selection(of columns: [Name], from table: FromSyntax) -> QuerySyntax {
+        var select = SelectSyntax()
+        select.from = [table]
+        select.items = columns.map { (ExpressionSyntax(.column([$0]), [], source: self.bytes[$0.range]), nil) }
+        if columns.isEmpty { select.items = [(self.implicitStar(at: table.range), nil)] }
+        return QuerySyntax(.select(select), at: table.range)
+    }
+
+    private func implicitStar(at range: Range<Int>) -> ExpressionSyntax {
+        ExpressionSyntax(.star(StarSyntax()), [], source: self.bytes[range])
+    }
+
+    private func select() throws(QueryError) -> SelectSyntax {
+        var select = SelectSyntax()
+        let first = self.current.range
+        if self.accept("from") { select.from = try self.list(self.joinedTable) }
+        if self.accept("select") {
+            try self.selectList(&select)
+        } else {
+            select.items = [(self.implicitStar(at: first), nil)]
+        }
+        try self.refuse("into", "SELECT INTO", "use CREATE TABLE … AS SELECT …")
+        if select.from.isEmpty, self.accept("from") { select.from = try self.list(self.joinedTable) }
+        if self.accept("where") { select.filter = try self.expression() }
+        if self.accept("group") { try self.groupClause(&select) }
+        if self.accept("having") { select.having = try self.expression() }
+        if self.accept("window") { select.windows = try self.list(self.namedWindow) }
+        if self.accept("qualify") { select.qualify = try self.expression() }
+        if select.windows.isEmpty, self.accept("window") { select.windows = try self.list(self.namedWindow) }
+        if self.isAt("using", "sample") { throw self.samplingError }
+        return select
+    }
+
+    private var samplingError: QueryError { self.unsupported("TABLESAMPLE", "use WHERE random() < fraction") }
+
+    private func selectList(_ select: inout SelectSyntax) throws(QueryError) {
+        if self.accept("distinct", "on") {
+            select.distinctOn = try self.row()
+        } else if !self.accept("all") {
+            select.isDistinct = self.accept("distinct")
+        }
+        if self.isAt("top"), self.peek(1).kind == .number || self.peek(1).matches("(") {
+            throw self.unsupported("TOP", "write LIMIT at the end of the query")
+        }
+        repeat {
+            let value = try self.expression()
+            var alias: Name?
+            if self.accept("as") {
+                alias = try self.labelOrString()
+            } else if self.isAtAlias {
+                alias = try self.label()
+            }
+            select.items.append((value, alias))
+        } while self.accept(",") && !self.isAt("from")
+    }
+
+    private func namedWindow() throws(QueryError) -> (name: Name, window: WindowSyntax) {
+        let name = try self.name()
+        try self.expect("as")
+        return (name, try self.window())
+    }
+
+    private func groupClause(_ select: inout SelectSyntax) throws(QueryError) {
+        try self.expect("by")
+        select.groupsByAll = self.accept("all")
+        if !select.groupsByAll { select.groups = try self.list(self.grouping) }
+        if self.isAt("with", "rollup") { throw self.unsupported("WITH ROLLUP", "write GROUP BY ROLLUP (…)") }
+    }
+
+    private func grouping() throws(QueryError) -> GroupingSyntax {
+        if self.accept("grouping", "sets") { return .sets(try self.parenthesised(self.grouping)) }
+        guard self.isAt("rollup", "(") || self.isAt("cube", "(") else { return .keys(try self.groupingKeys()) }
+        let isCube = self.advance().text == "cube"
+        let elements = try self.parenthesised(self.groupingKeys)
+        return isCube ? .cube(elements) : .rollup(elements)
+    }
+
+    private func groupingKeys() throws(QueryError) -> [ExpressionSyntax] {
+        if self.accept("(", ")") { return [] }
+        let key = try self.expression()
+        if case .row = key.kind { return key.operands }
+        return [key]
+    }
+
+    func orderClause() throws(QueryError) -> [OrderSyntax] {
+        guard self.accept("order") else { return [] }
+        try self.expect("by")
+        return try self.list(self.orderKey)
+    }
+
+    func orderKey() throws(QueryError) -> OrderSyntax {
+        var key = OrderSyntax(expression: self.accept("all") ? nil : try self.expression())
+        if !self.accept("asc") { key.isDescending = self.accept("desc") }
+        guard self.accept("nulls") else { return key }
+        key.areNullsFirst = self.isAt("first")
+        guard self.accept("first") || self.accept("last") else { throw self.unexpected("FIRST or LAST") }
+        return key
+    }
+}
+
+extension SQLParser {
+    private func joinedTable() throws(QueryError) -> FromSyntax {
+        let start = self.start
+        let first = try self.aliasedTable()
+        var joins: [JoinSyntax] = []
+        while let join = try self.join() { joins.append(join) }
+        return joins.isEmpty ? first : FromSyntax(source: .joined(first, joins), range: self.range(from: start))
+    }
+
+    private func join() throws(QueryError) -> JoinSyntax? {
+        try self.refuse("asof", "ASOF JOIN", "join on the inequality, and keep one match with QUALIFY row_number()")
+        try self.refuse("positional", "POSITIONAL JOIN", "join on row_number() OVER ()")
+        if self.peek(1).matches("apply") { throw self.unsupported("APPLY", "use JOIN LATERAL (…) ON true") }
+        if self.accept("cross") {
+            try self.expect("join")
+            return JoinSyntax(kind: .inner, right: try self.aliasedTable(), condition: .always)
+        }
+        let isNatural = self.accept("natural")
+        if self.isAt("left", "semi") || self.isAt("left", "anti") { self.advance() }
+        let written = self.current.kind == .word ? JoinSyntax.Kind(rawValue: self.current.text) : nil
+        guard isNatural || written != nil || self.isAt("join") else { return nil }
+        if written != nil { self.advance() }
+        if written == .left || written == .right || written == .full { self.accept("outer") }
+        try self.expect("join")
+        let kind = written ?? .inner
+        var right = try self.aliasedTable()
+        if isNatural { return JoinSyntax(kind: kind, right: right, condition: .natural) }
+        right = try self.nestedJoins(after: right)
+        if self.accept("using") {
+            return JoinSyntax(kind: kind, right: right, condition: .using(try self.parenthesised(self.name)))
+        }
+        guard self.accept("on") else { throw self.unexpected("ON or USING (or write CROSS JOIN)") }
+        return JoinSyntax(kind: kind, right: right, condition: .on(try self.expression()))
+    }
+
+    /// Parses the inner joins of `a JOIN b JOIN c ON x ON y`.
+    private func nestedJoins(after first: FromSyntax) throws(QueryError) -> FromSyntax {
+        if self.isAt("on") || self.isAt("using") { return first }
+        try self.descend()
+        defer { self.depth -= 1 }
+        var joins: [JoinSyntax] = []
+        while let join = try self.join() { joins.append(join) }
+        return FromSyntax(source: .joined(first, joins), range: self.range(from: first.range.lowerBound))
+    }
+
+    private func aliasedTable() throws(QueryError) -> FromSyntax {
+        var table = try self.tablePrimary()
+        if self.isAt("with", "ordinality") { throw self.unsupported("WITH ORDINALITY", "use row_number() OVER ()") }
+        if self.isAt("for", "system_time") { throw Self.streamError(at: self.current.range) }
+        if self.accept("as") || self.isAtAlias {
+            table.alias = try self.name()
+            table.columns = try self.optionalNames()
+        }
+        if self.isAt("tablesample") { throw self.samplingError }
+        try self.refuse("match_recognize", "MATCH_RECOGNIZE", "use window functions such as lag and lead")
+        if self.isAt("pivot") || self.isAt("unpivot") { try self.refuseStatement() }
+        return table
+    }
+
+    private func tablePrimary() throws(QueryError) -> FromSyntax {
+        let start = self.start
+        let isLateral = self.accept("lateral")
+        let source: FromSyntax.Source
+        if self.isAtSubquery {
+            source = .query(try self.subquery(), isLateral: isLateral)
+        } else if self.accept("(") {
+            try self.descend()
+            defer { self.depth -= 1 }
+            source = .joined(try self.joinedTable(), [])
+            try self.expect(")")
+        } else if self.current.kind == .string || self.current.kind == .parameter {
+            source = .path(try self.path())
+        } else if self.isAt("values", "(") {
+            source = .query(try self.simpleQuery(), isLateral: isLateral)
+        } else if self.accept("table", "(") {
+            source = try self.tableFunction()
+            try self.expect(")")
+        } else if self.peek(1).matches("(") {
+            source = try self.tableFunction()
+        } else {
+            guard self.isAtName else { throw self.unexpected("a table or a path in single quotes", canBeName: true) }
+            source = .named(try self.tableName())
+        }
+        return FromSyntax(source: source, range: self.range(from: start))
+    }
+
+    private func tableFunction() throws(QueryError) -> FromSyntax.Source {
+        if self.isAt(anyOf: Keywords.set("tumble hop session cumulate")) {
+            throw Self.streamError(at: self.current.range)
+        }
+        try self.refuse("unnest", "UNNEST", Self.arrayHelp)
+        let name = try self.name()
+        try self.expect("(")
+        var arguments: [OptionSyntax.Value] = []
+        var options: [OptionSyntax] = []
+        while !self.isAt(")") {
+            if self.isAt(anyOf: ["=", "=>", ":="], 1) {
+                let option = try self.labelOrString()
+                self.advance()
+                options.append(OptionSyntax(name: option, value: try self.optionValue()))
+            } else {
+                arguments.append(try self.optionValue())
+            }
+            guard self.accept(",") else { break }
+        }
+        guard self.accept(")") else { throw self.unexpected("',' or ')'") }
+        return .function(name, arguments: arguments, options: options)
+    }
+}

@@ -1,0 +1,258 @@
+internal import Columns
+
+extension SQLParser {
+    private static let streamHelp = "write a stream job with define-stream-processor, or group by date_trunc(…)"
+
+    /// What to write instead of each unsupported statement.
+    private static let alternatives: [(words: Set<String>, help: String)] = [
+        (
+            Keywords.set("update delete merge truncate alter"),
+            "compute the new contents with CREATE OR REPLACE TABLE … AS SELECT …"
+        ),
+        (
+            Keywords.set("begin start commit rollback abort savepoint"),
+            "there are no transactions, and each statement takes effect by itself"
+        ),
+        (Keywords.set("pivot unpivot"), "use aggregates with FILTER (WHERE …), or UNION ALL"),
+        (Keywords.set("set reset pragma"), "settings are options of the command, and the time zone is always UTC"),
+        (Keywords.set("prepare execute deallocate"), "use $name parameters"),
+        (Keywords.set("use attach detach install load"), "read files with FROM 'path'"),
+        (Keywords.set("summarize"), "use DESCRIBE, and aggregates such as min, max and count"),
+        (Keywords.set("grant revoke vacuum analyze call comment checkpoint"), "remove the statement"),
+    ]
+
+    static func streamError(at range: Range<Int>) -> QueryError {
+        .unsupportedSyntax("SQL over streams", Self.streamHelp, at: range)
+    }
+
+    func statement() throws(QueryError) -> Statement {
+        let start = self.start
+        let kind = try self.statementKind()
+        return Statement(kind: kind, range: self.range(from: start), source: self.bytes)
+    }
+
+    private func statementKind() throws(QueryError) -> Statement.Kind {
+        if self.isAt("(") || self.isAt(anyOf: Keywords.queryStarts) { return .query(try self.query()) }
+        if self.accept("create") { return try self.create() }
+        if self.accept("drop") { return try self.drop() }
+        if self.accept("insert") { return try self.insert() }
+        if self.accept("copy") { return try self.copy() }
+        if self.accept("explain") { return try self.explain() }
+        if self.accept("describe") || self.accept("desc") { return .describe(try self.queryOrTable()) }
+        if self.accept("show") {
+            self.accept("all")
+            try self.expect("tables")
+            return .showTables
+        }
+        try self.refuseStatement()
+        throw self.unexpected("a statement such as SELECT")
+    }
+
+    func refuseStatement() throws(QueryError) {
+        for (words, help) in Self.alternatives where self.isAt(anyOf: words) {
+            throw self.unsupported(self.current.text.uppercased(), help)
+        }
+    }
+
+    private func explain() throws(QueryError) -> Statement.Kind {
+        let isParenthesised = self.accept("(", "analyze") || self.accept("(", "analyse")
+        if isParenthesised { try self.expect(")") }
+        let isAnalysed = isParenthesised || self.accept("analyze") || self.accept("analyse")
+        guard !self.isAt("explain") else { throw self.unexpected("a query") }
+        return .explain(try self.statement(), isAnalysed: isAnalysed)
+    }
+
+    private func queryOrTable() throws(QueryError) -> QuerySyntax {
+        self.isAt("(") || self.isAt(anyOf: Keywords.queryStarts) ? try self.query() : try self.wholeTable()
+    }
+
+    private func create() throws(QueryError) -> Statement.Kind {
+        let replaces = self.accept("or", "replace")
+        _ = self.accept("temp") || self.accept("temporary")
+        if self.accept("index") { return try self.createIndex() }
+        if self.isAt("unique", "index") { throw self.unsupported("CREATE UNIQUE INDEX", "declare a PRIMARY KEY") }
+        try self.refuse("materialized", "CREATE MATERIALIZED VIEW", "use CREATE TABLE … AS or CREATE VIEW")
+        try self.refuse("external", "CREATE EXTERNAL TABLE", "use CREATE TABLE … WITH (path = '…')")
+        if self.isAt(anyOf: Keywords.set("function macro procedure trigger schema database sequence type")) {
+            let feature = "CREATE \(self.current.text.uppercased())"
+            throw self.unsupported(feature, "only tables and views can be created; a view can name an expression")
+        }
+        let isView = self.accept("view")
+        guard isView || self.accept("table") else { throw self.unexpected("TABLE or VIEW") }
+        let isOptional = self.accept("if", "not")
+        if isOptional { try self.expect("exists") }
+        let creation = CreationSyntax(name: try self.tableName(), replaces: replaces, isOptional: isOptional)
+        guard !replaces || !isOptional else {
+            let message = "OR REPLACE and IF NOT EXISTS contradict each other"
+            throw QueryError("syntax", message, help: "remove one of them", at: creation.name.range)
+        }
+        guard isView else { return .createTable(creation, try self.tableBody()) }
+        let columns = try self.optionalNames()
+        try self.expect("as")
+        return .createView(creation, columns: columns, try self.query())
+    }
+
+    private func createIndex() throws(QueryError) -> Statement.Kind {
+        if self.accept("if", "not") { try self.expect("exists") }
+        if !self.isAt("on") { _ = try self.name() }
+        try self.expect("on")
+        let table = try self.tableName()
+        if self.accept("using") { _ = try self.name() }
+        _ = try self.parenthesised(self.orderKey)
+        return .createIndex(table: table)
+    }
+
+    private func tableBody() throws(QueryError) -> TableSyntax {
+        var table = TableSyntax()
+        if self.isAt("("), self.tokens[Int(self.current.partner) + 1].matches("as") {
+            table.queryColumns = try self.optionalNames()
+        } else if self.accept("(") {
+            repeat { try self.tableElement(&table) } while self.accept(",") && !self.isAt(")")
+            guard self.accept(")") else { throw self.unexpected("',' or ')'") }
+        }
+        if self.accept("with") {
+            table.options = try self.parenthesised(self.option)
+            try self.refuse("as", "CREATE TABLE … WITH (…) AS", "write the rows with COPY (query) TO 'path'")
+        } else if table.columns.isEmpty {
+            guard self.accept("as") else { throw self.unexpected("a list of columns, AS or WITH") }
+            table.query = try self.query()
+        }
+        return table
+    }
+
+    private func tableElement(_ table: inout TableSyntax) throws(QueryError) {
+        if self.isAt("watermark", "for") { throw Self.streamError(at: self.current.range) }
+        if self.accept("constraint") { _ = try self.name() }
+        if self.isAt("primary", "key") {
+            try self.startPrimaryKey(of: table)
+            table.primaryKey = try self.parenthesised(self.name)
+            return
+        }
+        if self.peek(1).matches("(") || self.isAt("foreign", "key") { try self.refuseConstraint() }
+        let name = try self.name()
+        let type = try self.type()
+        var isNullable = true
+        while true {
+            if self.accept("constraint") { _ = try self.name() }
+            if self.accept("not", "null") {
+                isNullable = false
+            } else if self.isAt("primary", "key") {
+                try self.startPrimaryKey(of: table)
+                table.primaryKey = [name]
+            } else if !self.accept("null"), !self.accept("default", "null") {
+                break
+            }
+        }
+        try self.refuse("default", "DEFAULT", "give the value in each INSERT; an omitted column is NULL")
+        try self.refuseConstraint()
+        table.columns.append((name, type, isNullable))
+    }
+
+    private func startPrimaryKey(of table: TableSyntax) throws(QueryError) {
+        guard table.primaryKey.isEmpty else {
+            let help = "list all its columns in one PRIMARY KEY (…)"
+            throw QueryError("syntax", "a table has only one primary key", help: help, at: self.current.range)
+        }
+        self.index += 2
+    }
+
+    private func refuseConstraint() throws(QueryError) {
+        guard self.isAt(anyOf: Keywords.set("unique check references foreign generated collate")) else { return }
+        throw self.unsupported(self.current.text.uppercased(), "the only constraints are PRIMARY KEY and NOT NULL")
+    }
+
+    private func drop() throws(QueryError) -> Statement.Kind {
+        let isView = self.accept("view")
+        guard isView || self.accept("table") else { throw self.unexpected("TABLE or VIEW") }
+        let isOptional = self.accept("if", "exists")
+        let names = try self.list(self.tableName)
+        try self.refuse("cascade", "CASCADE", "drop each view by its name")
+        return .drop(names, isView: isView, isOptional: isOptional)
+    }
+
+    private func insert() throws(QueryError) -> Statement.Kind {
+        let help = "exclude existing keys with WHERE NOT EXISTS (…)"
+        try self.refuse("or", "INSERT OR …", help)
+        try self.expect("into")
+        let table = try self.tableName()
+        let columns = self.isAtSubquery ? [] : try self.optionalNames()
+        if self.isAt("by", "name") { throw self.unsupported("BY NAME", "list the columns after the table") }
+        let query = try self.query()
+        try self.refuse("on", "ON CONFLICT", help)
+        try self.refuse("returning", "RETURNING", "select the rows in another statement")
+        return .insert(table, columns: columns, query)
+    }
+
+    private func copy() throws(QueryError) -> Statement.Kind {
+        let start = self.start
+        let query: QuerySyntax
+        if self.isAt("(") {
+            query = try self.subquery()
+        } else if self.current.kind == .string || self.current.kind == .parameter {
+            let path = try self.path()
+            query = self.selection(of: [], from: FromSyntax(source: .path(path), range: path.range))
+        } else {
+            let table = try self.tableName()
+            let columns = try self.optionalNames()
+            if self.accept("from") {
+                return .copyFrom(table, columns: columns, path: try self.path(), options: try self.copyOptions())
+            }
+            query = self.selection(of: columns, from: FromSyntax(source: .named(table), range: self.range(from: start)))
+        }
+        try self.expect("to")
+        return .copyTo(query, path: try self.path(), options: try self.copyOptions())
+    }
+
+    func path() throws(QueryError) -> ExpressionSyntax {
+        let token = self.current
+        guard token.kind == .string || token.kind == .parameter else {
+            throw self.unexpected("a path in single quotes")
+        }
+        self.advance()
+        return try self.node(
+            token.kind == .string ? .string(token.text) : .parameter(token.text),
+            from: Int(token.start)
+        )
+    }
+
+    private func copyOptions() throws(QueryError) -> [OptionSyntax] {
+        if self.accept("with") || self.isAt("(") { return try self.parenthesised(self.option) }
+        guard self.isAt(anyOf: Keywords.set("csv header delimiter")) else { return [] }
+        throw self.unsupported("an option without parentheses", "write the options as in (FORMAT csv, HEADER)")
+    }
+
+    /// Parses `name = value`, `name value` or `name`.
+    private func option() throws(QueryError) -> OptionSyntax {
+        let name = try self.labelOrString()
+        if self.isAt(",") || self.isAt(")") { return OptionSyntax(name: name, value: nil) }
+        _ = self.accept("=") || self.accept("=>") || self.accept(":=")
+        return OptionSyntax(name: name, value: try self.optionValue())
+    }
+
+    func optionValue() throws(QueryError) -> OptionSyntax.Value {
+        try self.descend()
+        defer { self.depth -= 1 }
+        if self.accept("{") {
+            var members: [OptionSyntax] = []
+            repeat {
+                let name = try self.labelOrString()
+                try self.expect(":")
+                members.append(OptionSyntax(name: name, value: try self.optionValue()))
+            } while self.accept(",") && !self.isAt("}")
+            try self.expect("}")
+            return .structure(members)
+        }
+        if self.accept("[") {
+            var values: [OptionSyntax.Value] = []
+            repeat { values.append(try self.optionValue()) } while self.accept(",") && !self.isAt("]")
+            try self.expect("]")
+            return .list(values)
+        }
+        let closers: Set<String> = [",", ")", "]", "}"]
+        if self.isAt("("), self.isAt(anyOf: closers, 2) { return .list(try self.parenthesised(self.optionValue)) }
+        let isWord = self.current.kind == .word || self.current.kind == .quotedName
+        guard isWord, self.isAt(anyOf: closers, 1), !self.isAt(anyOf: Keywords.clockFunctions), !self.isAt("null")
+        else { return .expression(try self.expression()) }
+        return .word(try self.label())
+    }
+}

@@ -1,0 +1,188 @@
+package import Columns
+
+/// The recursive-descent parser of SQL text.
+///
+/// It never backtracks, so its time is linear in the length of the text.
+package final class SQLParser {
+    let bytes: [UInt8]
+    let tokens: [Token]
+    var index = 0
+    var depth = 0
+
+    private init(_ bytes: [UInt8]) throws(QueryError) {
+        self.bytes = bytes
+        self.tokens = try Lexer.tokens(of: bytes)
+    }
+
+    /// Parses statements that are separated by semicolons.
+    package static func statements(_ bytes: [UInt8]) throws(QueryError) -> [Statement] {
+        let parser = try SQLParser(bytes)
+        var statements: [Statement] = []
+        while parser.current.kind != .end {
+            if parser.accept(";") { continue }
+            statements.append(try parser.statement())
+            guard parser.current.kind == .end || parser.accept(";") else {
+                throw parser.unexpected("the end of the statement")
+            }
+        }
+        return statements
+    }
+
+    /// Returns whether a prompt should stop asking for more lines.
+    ///
+    /// This is the case if the text ends with a semicolon, contains no token, or has an error that no further text fixes.
+    package static func isComplete(_ bytes: [UInt8]) -> Bool {
+        do {
+            return try Lexer.tokens(of: bytes).dropLast().last?.matches(";") ?? true
+        } catch {
+            return error.code != Lexer.unterminatedCode
+        }
+    }
+
+    /// Parses the name of a type, such as `DECIMAL(12,2)`.
+    package static func type(named text: String) throws(QueryError) -> SQLType {
+        let parser = try SQLParser(Array(text.utf8))
+        let type = try parser.type()
+        guard parser.current.kind == .end else { throw parser.unexpected("the end of the type") }
+        return type
+    }
+}
+
+extension SQLParser {
+    var current: Token { self.tokens[self.index] }
+
+    /// The position of the current token.
+    var start: Int { Int(self.tokens[self.index].start) }
+
+    func peek(_ distance: Int) -> Token { self.tokens[min(self.index + distance, self.tokens.count - 1)] }
+
+    /// Returns the range from a position to the end of the last token that was consumed.
+    func range(from start: Int) -> Range<Int> { start..<max(start, Int(self.tokens[max(self.index - 1, 0)].end)) }
+
+    @discardableResult func advance() -> Token {
+        let token = self.current
+        if token.kind != .end { self.index += 1 }
+        return token
+    }
+
+    func isAt(_ text: String) -> Bool { self.tokens[self.index].matches(text) }
+
+    func isAt(_ first: String, _ second: String) -> Bool { self.isAt(first) && self.peek(1).matches(second) }
+
+    func isAt(anyOf texts: Set<String>, _ distance: Int = 0) -> Bool {
+        let token = self.peek(distance)
+        return (token.kind == .word || token.kind == .symbol) && texts.contains(token.text)
+    }
+
+    @discardableResult func accept(_ text: String) -> Bool {
+        guard self.isAt(text) else { return false }
+        self.index += 1
+        return true
+    }
+
+    @discardableResult func accept(_ first: String, _ second: String) -> Bool {
+        guard self.isAt(first, second) else { return false }
+        self.index += 2
+        return true
+    }
+
+    func expect(_ text: String) throws(QueryError) {
+        guard !self.accept(text) else { return }
+        throw self.unexpected(text.first?.isLetter == true ? text.uppercased() : "'\(text)'")
+    }
+
+    /// Fails if the current token is the keyword that starts an unsupported feature.
+    func refuse(_ keyword: String, _ feature: String, _ help: String) throws(QueryError) {
+        if self.isAt(keyword) { throw self.unsupported(feature, help) }
+    }
+
+    /// Counts one level of recursion, which the caller ends by decrementing ``depth``.
+    func descend() throws(QueryError) {
+        guard self.depth < SQLLimits.nesting else { throw .nestedTooDeeply(at: self.current.range) }
+        self.depth += 1
+    }
+
+    func list<Element>(_ element: () throws(QueryError) -> Element) throws(QueryError) -> [Element] {
+        var elements: [Element] = []
+        repeat { elements.append(try element()) } while self.accept(",")
+        return elements
+    }
+
+    func parenthesised<Element>(_ element: () throws(QueryError) -> Element) throws(QueryError) -> [Element] {
+        try self.expect("(")
+        var elements: [Element] = []
+        repeat { elements.append(try element()) } while self.accept(",") && !self.isAt(")")
+        guard self.accept(")") else { throw self.unexpected("',' or ')'") }
+        return elements
+    }
+
+    var isAtName: Bool {
+        let token = self.current
+        return token.kind == .quotedName || (token.kind == .word && !Keywords.reserved.contains(token.text))
+    }
+
+    var isAtAlias: Bool { self.isAtName && !self.isAt(anyOf: Keywords.notAliases) }
+
+    func name() throws(QueryError) -> Name {
+        guard self.isAtName else { throw self.unexpected("a name", canBeName: true) }
+        return try self.label()
+    }
+
+    /// Parses a name in a position in which reserved words are allowed.
+    func label() throws(QueryError) -> Name {
+        guard self.current.kind == .word || self.current.kind == .quotedName else { throw self.unexpected("a name") }
+        let token = self.advance()
+        guard token.kind == .word else { return Name(token.text, at: token.range, isQuoted: true) }
+        return Name(String(decoding: self.bytes[token.range], as: UTF8.self), at: token.range)
+    }
+
+    /// Parses a name that may also be written as a string.
+    func labelOrString() throws(QueryError) -> Name {
+        guard self.current.kind == .string else { return try self.label() }
+        let token = self.advance()
+        return Name(token.text, at: token.range, isQuoted: true)
+    }
+
+    func optionalNames() throws(QueryError) -> [Name] { self.isAt("(") ? try self.parenthesised(self.name) : [] }
+
+    /// Parses the name of a table, which may be qualified with the default schema of PostgreSQL or DuckDB.
+    func tableName() throws(QueryError) -> Name {
+        if self.isAt("public", ".") || self.isAt("main", ".") { self.index += 2 }
+        let name = try self.name()
+        guard self.isAt(".") || self.isAt("/") else { return name }
+        throw QueryError(
+            "unknown-table",
+            "a table name has only one part, because there are no schemas",
+            help: "to name a file, put its path in single quotes",
+            at: name.range.lowerBound..<Int(self.peek(1).end)
+        )
+    }
+
+    func unsupported(_ feature: String, _ help: String) -> QueryError {
+        .unsupportedSyntax(feature, help, at: self.current.range)
+    }
+
+    /// Returns the error for the current token, or for a misspelt keyword before it that was taken for an alias.
+    func unexpected(_ expectation: String, canBeName: Bool = false) -> QueryError {
+        let token = self.current
+        let shown = String(decoding: self.bytes[token.range].prefix(40), as: UTF8.self)
+        let found = token.kind == .end ? "the end of the text" : token.kind == .string ? shown : "'\(shown)'"
+        var error = QueryError("syntax", "expected \(expectation), but found \(found)", at: token.range)
+        for candidate in self.tokens[max(self.index - 1, 0)...self.index] where candidate.kind == .word {
+            let word = candidate.text
+            guard word.utf8.count > 3, !Keywords.reserved.contains(word), !Keywords.notAliases.contains(word),
+                let keyword = Spelling.nearest(to: word, among: Keywords.suggestions), keyword.lowercased() != word
+            else { continue }
+            let written = String(decoding: self.bytes[candidate.range], as: UTF8.self)
+            error.help = "did you mean \(keyword) instead of '\(written)'?"
+            error.range = candidate.range
+            return error
+        }
+        if canBeName, token.kind == .word {
+            error.help = "\(token.text.uppercased()) is a reserved word; to use it as a name, write \"\(shown)\""
+        } else if self.index > 0, self.isAt("select") || self.isAt("create") || self.isAt("insert") {
+            error.help = "end each statement with a semicolon, and put a subquery in parentheses"
+        }
+        return error
+    }
+}
