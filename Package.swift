@@ -263,6 +263,7 @@ let services: [Target] = [
             "Storage", "SecureChannels", "Telemetry", "WorkerService",
         ]
     ),
+    target("Services/Jobs/QueryExecution", ["CoreTypes", "JobsCore", "ConnectorKit", "Engine", "WorkerService"]),
     target(
         "Services/Jobs/JobManagement",
         [

@@ -22,8 +22,9 @@ package final class HeldRowsWriter {
     /// The memory of the incomplete batch, which is not reserved.
     private(set) var bufferedBytes = 0
 
-    /// The other writers of a partition writer, which spill first if they hold more.
+    /// The writer of all partitions, if this one writes one of them.
     unowned var owner: PartitionWriter?
+    var partition = 0
 
     package init(_ storages: [Storage], _ context: OperatorContext) {
         self.storages = storages
@@ -96,6 +97,10 @@ package final class HeldRowsWriter {
     }
 
     private func store(_ batch: ColumnBatch) throws(QueryError) {
+        if let destination = self.owner?.destination {
+            self.rowCount -= batch.count
+            return try destination(batch, self.partition)
+        }
         self.byteCount += batch.columns.reduce(0) {
             $0 + batch.count * ($1.storage.width + ($1.nulls == nil ? 0 : 1)) + $1.outOfLineByteCount
         }
@@ -166,7 +171,7 @@ extension ColumnBatch {
     }
 
     /// Divides the selected rows into ranges that each have one row or at most the given amount of text.
-    package func ranges(_ selection: Selection?, textBytesLimit: Int) -> [Range<Int>] {
+    func ranges(_ selection: Selection?, textBytesLimit: Int) -> [Range<Int>] {
         let texts = self.columns.filter { $0.storage == .bytes }.map(\.texts)
         let count = selection?.count ?? self.count
         var ranges: [Range<Int>] = []

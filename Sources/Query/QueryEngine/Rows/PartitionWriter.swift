@@ -15,6 +15,9 @@ package final class PartitionWriter {
     private let bufferBytesLimit: Int
     private var writers: [HeldRowsWriter?]
 
+    /// A function that takes each complete batch with its partition, in which case no rows are held.
+    package var destination: ((ColumnBatch, Int) throws(QueryError) -> Void)?
+
     /// Creates a writer.
     ///
     /// Edges use seed 0. Splitting a partition again needs a seed that has not been used for its rows.
@@ -74,7 +77,7 @@ package final class PartitionWriter {
     private func writer(_ partition: Int) -> HeldRowsWriter {
         if let writer = self.writers[partition] { return writer }
         let writer = HeldRowsWriter(self.storages, self.context)
-        writer.owner = self
+        (writer.owner, writer.partition) = (self, partition)
         self.writers[partition] = writer
         return writer
     }

@@ -1,0 +1,294 @@
+internal import Columns
+
+/// A map from each distinct key of a join's build rows to the first row with that key.
+///
+/// Rows are inserted from the last to the first, so that each chain is in the order of the build rows.
+enum JoinIndex: Sendable {
+    case empty
+    /// A join without keys, in which all rows form one chain.
+    case all
+    case direct(DirectIndex)
+    case ranked(RankedIndex)
+    case hashed(HashedIndex)
+
+    init(_ keys: [Column], matchesNull: [Bool], chains: inout JoinChains) {
+        let count = chains.rowCount
+        guard count > 0, !keys.isEmpty else {
+            for row in 0..<max(count - 1, 0) { chains.link(row, to: UInt32(row + 1)) }
+            self = count > 0 ? .all : .empty
+            return
+        }
+        guard keys.count == 1, keys[0].storage == .int64, !matchesNull[0] else {
+            self = .hashed(HashedIndex(keys, matchesNull: matchesNull, chains: &chains))
+            return
+        }
+        var range = KeyRange()
+        range.include(keys[0])
+        if range.isEmpty {
+            self = .empty
+        } else if range.span <= 2 * count + 4_096 {
+            self = .direct(DirectIndex(keys[0], range, chains: &chains))
+        } else if range.span <= 64 * count + 262_144 {
+            self = .ranked(RankedIndex(keys[0], range, chains: &chains))
+        } else {
+            self = .hashed(HashedIndex(keys, matchesNull: matchesNull, chains: &chains))
+        }
+    }
+
+    /// Returns the probe rows whose key is in the index, each with the first build row that has it.
+    func find(_ keys: [Column], count: Int) -> RowPairs {
+        var pairs = RowPairs(capacity: count)
+        switch self {
+        case .empty: break
+        case .all:
+            let (probe, build) = (pairs.probe.rows, pairs.build.rows)
+            for row in 0..<count { (probe[row], build[row]) = (UInt32(truncatingIfNeeded: row), 0) }
+            pairs.count = count
+        case .direct(let index):
+            index.find(keys[0], into: &pairs)
+            pairs.removeProbeRows(flagged: keys[0].nulls)
+        case .ranked(let index):
+            index.find(keys[0], into: &pairs)
+            pairs.removeProbeRows(flagged: keys[0].nulls)
+        case .hashed(let index): index.find(keys, into: &pairs)
+        }
+        return pairs
+    }
+}
+
+/// An array with an entry for every value in the range of a dense `int64` key.
+struct DirectIndex: Sendable {
+    private let range: KeyRange
+
+    /// The first row for each offset, followed by an empty entry for all keys outside of the range.
+    private let firsts: Buffer
+
+    init(_ key: Column, _ range: KeyRange, chains: inout JoinChains) {
+        self.range = range
+        self.firsts = Buffer(noRows: Int(range.span) + 2)
+        let (keys, nulls, firsts) = (key.int64s, key.nullFlags, self.firsts.cells(UInt32.self))
+        for row in (0..<key.count).reversed() where nulls?[row] != 1 {
+            let offset = Int(truncatingIfNeeded: range.offset(of: keys[row]))
+            chains.link(row, to: firsts[offset])
+            firsts[offset] = UInt32(truncatingIfNeeded: row)
+        }
+    }
+
+    func find(_ key: Column, into pairs: inout RowPairs) {
+        let (keys, firsts, range) = (key.int64s, self.firsts.cells(UInt32.self), self.range)
+        let (probe, build, outside) = (pairs.probe.rows, pairs.build.rows, range.span + 1)
+        var count = 0
+        for row in 0..<key.count {
+            let first = firsts[Int(truncatingIfNeeded: min(range.offset(of: keys[row]), outside))]
+            probe[count] = UInt32(truncatingIfNeeded: row)
+            build[count] = first
+            count &+= first == Selection.noRow ? 0 : 1
+        }
+        pairs.count = count
+    }
+}
+
+/// A bitmap of the values of a sparse `int64` key, in which the rank of a bit is the position of its entry.
+///
+/// It needs two bits for each value in the range, so it stays in the cache if a hash table would not.
+struct RankedIndex: Sendable {
+    private let range: KeyRange
+
+    /// For every 32 offsets, their bits in the low half and the number of earlier bits in the high half.
+    private let words: Buffer
+    private let firsts: Buffer
+
+    init(_ key: Column, _ range: KeyRange, chains: inout JoinChains) {
+        self.range = range
+        self.words = Buffer(byteCount: 8 * (Int((range.span + 1) / 32) + 1), isZeroed: true)
+        let (keys, nulls, words) = (key.int64s, key.nullFlags, self.words.cells(UInt64.self))
+        for row in 0..<key.count where nulls?[row] != 1 {
+            let offset = range.offset(of: keys[row])
+            words[Int(truncatingIfNeeded: offset &>> 5)] |= 1 &<< (offset & 31)
+        }
+        var total: UInt64 = 0
+        for index in 0..<words.count {
+            let bits = words[index]
+            words[index] = bits | total &<< 32
+            total &+= UInt64(truncatingIfNeeded: bits.nonzeroBitCount)
+        }
+        self.firsts = Buffer(noRows: Int(total))
+        let firsts = self.firsts.cells(UInt32.self)
+        for row in (0..<key.count).reversed() where nulls?[row] != 1 {
+            let rank = Self.rank(of: range.offset(of: keys[row]), in: words)
+            chains.link(row, to: firsts[rank])
+            firsts[rank] = UInt32(truncatingIfNeeded: row)
+        }
+    }
+
+    @inline(__always) private static func rank(of offset: UInt64, in words: Cells<UInt64>) -> Int {
+        let word = words[Int(truncatingIfNeeded: offset &>> 5)]
+        let earlier = UInt32(truncatingIfNeeded: word & ((1 &<< (offset & 31)) &- 1))
+        return Int(truncatingIfNeeded: word &>> 32) &+ earlier.nonzeroBitCount
+    }
+
+    func find(_ key: Column, into pairs: inout RowPairs) {
+        let (keys, words, range) = (key.int64s, self.words.cells(UInt64.self), self.range)
+        let (probe, build, outside) = (pairs.probe.rows, pairs.build.rows, range.span + 1)
+        var count = 0
+        for row in 0..<key.count {
+            let offset = min(range.offset(of: keys[row]), outside)
+            probe[count] = UInt32(truncatingIfNeeded: row)
+            count &+= Int(truncatingIfNeeded: (words[Int(truncatingIfNeeded: offset &>> 5)] &>> (offset & 31)) & 1)
+        }
+        let firsts = self.firsts.cells(UInt32.self)
+        for index in 0..<count {
+            build[index] = firsts[Self.rank(of: range.offset(of: keys[Int(probe[index])]), in: words)]
+        }
+        pairs.count = count
+    }
+}
+
+/// A hash table with linear probing for keys of any type, which is at most half full.
+struct HashedIndex: Sendable {
+    /// The seed of the hash, which no partitioning uses.
+    private static let seed: UInt64 = 1
+
+    /// The number of rows whose slots are loaded together, so that their cache misses overlap.
+    private static let groupRows = 256
+
+    private let keys: [Column]
+    private let matchesNull: [Bool]
+
+    /// The low half of the hash and one more than the first row for each key, or zero for an empty slot.
+    private let slots: Buffer
+
+    init(_ keys: [Column], matchesNull: [Bool], chains: inout JoinChains) {
+        let count = chains.rowCount
+        self.keys = keys
+        self.matchesNull = matchesNull
+        // A small table is kept emptier, because most failed searches then end at their first slot.
+        self.slots = Buffer(byteCount: 8 * (2 * count + min(6 * count, 8_192)), isZeroed: true)
+        let comparison = KeyComparison(keys, keys, matchesNull: matchesNull)
+        for start in stride(from: 0, to: count, by: ColumnBatch.rowLimit).reversed() {
+            let part = keys.map { $0[start..<min(start + ColumnBatch.rowLimit, count)] }
+            let hashes = RowHashes(of: part, count: part[0].count, seed: Self.seed)
+            self.insert(hashes, from: start, skipping: self.unmatchable(part), comparison, &chains)
+        }
+    }
+
+    /// Returns the flags of the rows that have a NULL in a key that does not match NULL.
+    private func unmatchable(_ keys: [Column]) -> Buffer? {
+        Column.nulls(inAnyOf: keys.indices.filter { !self.matchesNull[$0] }.map { keys[$0] })
+    }
+
+    @inline(__always) private static func home(of hash: UInt64, in slots: Cells<UInt64>) -> Int {
+        Int(truncatingIfNeeded: ((hash &>> 32) &* UInt64(truncatingIfNeeded: slots.count)) &>> 32)
+    }
+
+    /// Returns the first slot from `start` on that is empty or has the tag of the hash.
+    @inline(__always) private static func seek(_ hash: UInt64, from start: Int, in slots: Cells<UInt64>) -> Int {
+        var slot = start
+        while true {
+            if slot == slots.count { slot = 0 }
+            if slots[slot] == 0 || slots[slot] &>> 32 == hash & 0xFFFF_FFFF { return slot }
+            slot &+= 1
+        }
+    }
+
+    /// Returns the row of a slot, which is `Selection.noRow` for an empty one.
+    @inline(__always) private static func row(of entry: UInt64) -> UInt32 { UInt32(truncatingIfNeeded: entry) &- 1 }
+
+    /// Returns the slot that has the key of a row, or the empty slot in which it belongs.
+    private static func slot(of row: Int, _ hash: UInt64, _ slots: Cells<UInt64>, _ keys: KeyComparison) -> Int {
+        var slot = self.seek(hash, from: self.home(of: hash, in: slots), in: slots)
+        while slots[slot] != 0, !keys.isEqual(row, Int(self.row(of: slots[slot]))) {
+            slot = self.seek(hash, from: slot &+ 1, in: slots)
+        }
+        return slot
+    }
+
+    private func insert(
+        _ hashes: RowHashes,
+        from start: Int,
+        skipping nulls: Buffer?,
+        _ comparison: KeyComparison,
+        _ chains: inout JoinChains
+    ) {
+        let (values, slots, flags) = (hashes.values, self.slots.cells(UInt64.self), nulls?.cells(UInt8.self))
+        let scratch = Buffer(byteCount: 8 * Self.groupRows)
+        let loaded = scratch.cells(UInt64.self)
+        for first in stride(from: 0, to: values.count, by: Self.groupRows).reversed() {
+            let group = first..<min(first + Self.groupRows, values.count)
+            for index in group { loaded[index &- first] = slots[Self.home(of: values[index], in: slots)] }
+            for index in group.reversed() where flags?[index] != 1 {
+                let (row, hash) = (start &+ index, values[index])
+                var slot = Self.seek(hash, from: Self.home(of: hash, in: slots), in: slots)
+                if slots[slot] != 0 { slot = Self.slot(of: row, hash, slots, comparison) }
+                chains.link(row, to: Self.row(of: slots[slot]))
+                slots[slot] = hash &<< 32 | UInt64(truncatingIfNeeded: row &+ 1)
+            }
+        }
+        withExtendedLifetime(scratch) {}
+    }
+
+    func find(_ keys: [Column], into pairs: inout RowPairs) {
+        let hashes = RowHashes(of: keys, count: keys[0].count, seed: Self.seed)
+        let (values, slots) = (hashes.values, self.slots.cells(UInt64.self))
+        let (probe, build) = (pairs.probe.rows, pairs.build.rows)
+        // The first loop has no branch, so that its cache misses overlap.
+        var occupied = 0
+        for row in 0..<values.count {
+            probe[occupied] = UInt32(truncatingIfNeeded: row)
+            occupied &+= slots[Self.home(of: values[row], in: slots)] == 0 ? 0 : 1
+        }
+        var tagged = 0
+        for index in 0..<occupied {
+            let hash = values[Int(probe[index])]
+            let entry = slots[Self.seek(hash, from: Self.home(of: hash, in: slots), in: slots)]
+            probe[tagged] = probe[index]
+            build[tagged] = Self.row(of: entry)
+            tagged &+= entry == 0 ? 0 : 1
+        }
+        pairs.count = tagged
+        pairs.removeProbeRows(flagged: self.unmatchable(keys))
+        self.verify(keys, hashes, &pairs)
+    }
+
+    /// Compares the keys of pairs whose tags are equal, and searches again for those that differ.
+    private func verify(_ keys: [Column], _ hashes: RowHashes, _ pairs: inout RowPairs) {
+        let (probe, build, slots) = (pairs.probe.rows, pairs.build.rows, self.slots.cells(UInt64.self))
+        if !self.matchesNull.contains(true), keys.allSatisfy({ $0.storage == .int64 }) {
+            var difference: Int64 = 0
+            for (key, own) in zip(keys, self.keys) {
+                let (left, right) = (key.int64s, own.int64s)
+                for index in 0..<pairs.count { difference |= left[Int(probe[index])] ^ right[Int(build[index])] }
+            }
+            if difference == 0 { return }
+        }
+        let comparison = KeyComparison(keys, self.keys, matchesNull: self.matchesNull)
+        var count = 0
+        for index in 0..<pairs.count {
+            let row = Int(probe[index])
+            var first = build[index]
+            if !comparison.isEqual(row, Int(first)) {
+                first = Self.row(of: slots[Self.slot(of: row, hashes.values[row], slots, comparison)])
+            }
+            probe[count] = probe[index]
+            build[count] = first
+            count &+= first == Selection.noRow ? 0 : 1
+        }
+        pairs.count = count
+    }
+}
+
+extension RowPairs {
+    /// Removes the pairs whose probe row has a flag of 1.
+    mutating func removeProbeRows(flagged buffer: Buffer?) {
+        guard let flags = buffer?.cells(UInt8.self) else { return }
+        let (probe, build) = (self.probe.rows, self.build.rows)
+        var count = 0
+        for index in 0..<self.count {
+            let row = probe[index]
+            probe[count] = row
+            build[count] = build[index]
+            count &+= Int(flags[Int(row)] ^ 1)
+        }
+        self.count = count
+    }
+}

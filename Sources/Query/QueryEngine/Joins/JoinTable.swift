@@ -1,0 +1,86 @@
+internal import Columns
+internal import QueryPlan
+
+/// The build rows of a join, with an index from each distinct key to the chain of its rows.
+///
+/// A chain has only equal keys, so following it needs no comparison. The table is immutable, and threads may share it.
+final class JoinTable: Sendable {
+    /// The most memory that the index and the match flags need for each row.
+    static let indexBytesPerRow = 26
+
+    /// The maximum number of rows, for which slot numbers still fit in 32 bits.
+    static let rowLimit = 1 << 30
+
+    let rows: ColumnBatch
+
+    /// The next row with the same key for each row, or nil if the keys are unique.
+    let next: Buffer?
+    private let keys: [JoinStep.Key]
+    private let index: JoinIndex
+    private let reservation: Reservation?
+
+    /// Returns the memory that a table of the rows needs.
+    static func byteCount(of rows: HeldRows) -> Int {
+        rows.rowCount > self.rowLimit ? .max / 2 : rows.byteCount + rows.rowCount * self.indexBytesPerRow
+    }
+
+    init(_ rows: ColumnBatch, keys: [JoinStep.Key], reservation: Reservation? = nil) {
+        // If no build key is NULL, a NULL probe key has no match in either case.
+        self.keys = keys.map {
+            JoinStep.Key(
+                probe: $0.probe,
+                build: $0.build,
+                matchesNull: $0.matchesNull && rows.columns[$0.build].nulls != nil
+            )
+        }
+        var chains = JoinChains(rowCount: rows.count)
+        let columns = keys.map { rows.columns[$0.build] }
+        self.index = JoinIndex(columns, matchesNull: self.keys.map(\.matchesNull), chains: &chains)
+        self.rows = rows
+        self.next = chains.next
+        self.reservation = reservation
+    }
+
+    convenience init(
+        loading rows: HeldRows,
+        keys: [JoinStep.Key],
+        reservation: Reservation?,
+        _ context: OperatorContext
+    ) throws(QueryError) {
+        var builder = BatchBuilder(rows.storages, capacity: rows.rowCount)
+        let cursor = rows.makeCursor()
+        while let batch = try cursor.next() {
+            try context.checkCancellation()
+            builder.append(batch)
+        }
+        self.init(builder.batch, keys: keys, reservation: reservation)
+    }
+
+    /// Returns the probe rows whose key is in the table, each with the first row of its chain.
+    func find(_ batch: ColumnBatch) -> RowPairs {
+        self.index.find(self.keys.map { batch.columns[$0.probe] }, count: batch.count)
+    }
+}
+
+/// The links between build rows with equal keys, which are allocated when the first duplicate is found.
+struct JoinChains {
+    let rowCount: Int
+    private(set) var next: Buffer?
+    private var links: Cells<UInt32>?
+
+    init(rowCount: Int) { self.rowCount = rowCount }
+
+    /// Puts a row in front of the chain that starts at `first`, which may be `Selection.noRow`.
+    @inline(__always) mutating func link(_ row: Int, to first: UInt32) {
+        if self.links == nil {
+            guard first != Selection.noRow else { return }
+            self.allocate()
+        }
+        self.links?[row] = first
+    }
+
+    @inline(never) private mutating func allocate() {
+        self.next = Buffer(noRows: self.rowCount)
+        self.links = self.next?.cells()
+    }
+}

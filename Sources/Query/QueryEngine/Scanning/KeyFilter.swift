@@ -1,0 +1,87 @@
+package import Columns
+
+/// A superset of the `int64` keys of a join's build side, with which a scan drops rows before it decodes them.
+///
+/// It is an exact bitmap if the range of the keys is small enough, and a blocked Bloom filter otherwise.
+package final class KeyFilter: Sendable {
+    /// The size up to which a bitmap is used even if a Bloom filter would be smaller.
+    private static let smallBitmapBytes: UInt64 = 1 << 20
+
+    let range: KeyRange
+    private let isExact: Bool
+    private let words: Buffer
+    private let reservation: Reservation
+
+    /// Creates a filter for one column of the rows, or returns nil if the pool has no memory for it.
+    package init?(_ rows: HeldRows, key: Int, _ context: OperatorContext) throws(QueryError) {
+        guard rows.storages[key] == .int64, rows.rowCount <= JoinTable.rowLimit else { return nil }
+        let bloomWords = rows.rowCount / 4 + 1
+        var range = KeyRange()
+        try rows.forEach { batch throws(QueryError) in
+            try context.checkCancellation()
+            range.include(batch.columns[key])
+            return true
+        }
+        // The bitmap has one more bit, which stays clear and stands for all keys outside of the range.
+        let bitmapWords = range.isEmpty ? 1 : range.span / 64 + 2
+        let smallWords = min(Self.smallBitmapBytes / 8, 1_024 * UInt64(rows.rowCount + 1))
+        self.isExact = bitmapWords <= max(smallWords, 4 * UInt64(bloomWords))
+        let byteCount = 8 * (self.isExact ? Int(bitmapWords) : bloomWords)
+        guard let reservation = Reservation(byteCount, from: context.memory) else { return nil }
+        self.reservation = reservation
+        self.range = range
+        self.words = Buffer(byteCount: byteCount, isZeroed: true)
+        try rows.forEach { batch throws(QueryError) in
+            try context.checkCancellation()
+            self.insert(batch.columns[key])
+            return true
+        }
+    }
+
+    /// Returns the word and the four bits in it that stand for a key in the Bloom filter.
+    @inline(__always) private static func bits(of key: Int64, wordCount: Int) -> (word: Int, mask: UInt64) {
+        let hash = RowHashes.mix(0x1319_8A2E_0370_7344, UInt64(bitPattern: key))
+        let word = ((hash &>> 32) &* UInt64(truncatingIfNeeded: wordCount)) &>> 32
+        let one: UInt64 = 1
+        let low = one &<< (hash &>> 8) | one &<< (hash &>> 14)
+        let high = one &<< (hash &>> 20) | one &<< (hash &>> 26)
+        return (Int(truncatingIfNeeded: word), low | high)
+    }
+
+    private func insert(_ column: Column) {
+        let (keys, nulls, words, range) = (column.int64s, column.nullFlags, self.words.cells(UInt64.self), self.range)
+        for row in 0..<column.count where nulls?[row] != 1 {
+            if self.isExact {
+                let offset = range.offset(of: keys[row])
+                words[Int(truncatingIfNeeded: offset &>> 6)] |= 1 &<< offset
+            } else {
+                let (word, mask) = Self.bits(of: keys[row], wordCount: words.count)
+                words[word] |= mask
+            }
+        }
+    }
+
+    /// Returns a superset of the rows whose value is one of the keys.
+    func select(_ column: Column) -> Selection {
+        var selection = Selection(capacity: column.count)
+        guard !self.range.isEmpty else { return selection }
+        let (keys, words, rows, range) = (column.int64s, self.words.cells(UInt64.self), selection.rows, self.range)
+        var count = 0
+        if self.isExact {
+            let outside = range.span + 1
+            for row in 0..<column.count {
+                let offset = min(range.offset(of: keys[row]), outside)
+                rows[count] = UInt32(truncatingIfNeeded: row)
+                count &+= Int(truncatingIfNeeded: (words[Int(truncatingIfNeeded: offset &>> 6)] &>> offset) & 1)
+            }
+        } else {
+            for row in 0..<column.count {
+                let (word, mask) = Self.bits(of: keys[row], wordCount: words.count)
+                rows[count] = UInt32(truncatingIfNeeded: row)
+                count &+= words[word] & mask == mask ? 1 : 0
+            }
+        }
+        selection.count = count
+        return selection
+    }
+}

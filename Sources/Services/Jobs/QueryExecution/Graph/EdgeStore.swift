@@ -1,0 +1,65 @@
+internal import Columns
+internal import QueryEngine
+internal import QueryPlan
+internal import Synchronization
+
+/// The rows that stages have produced, each partition of which is kept until its last reader has taken it.
+final class EdgeStore: Sendable {
+    private struct Partition {
+        var pieces: [(order: Int, rows: HeldRows)] = []
+        var readerCount: Int
+    }
+
+    /// The partitions of each producing stage that has readers.
+    private let stages: Mutex<[Int: [Partition]]>
+
+    /// Creates a store for edges that are listed once for each time that their partitions will be taken.
+    init(readers: [Edge]) {
+        var stages: [Int: [Partition]] = [:]
+        for edge in readers {
+            for stage in edge.stages {
+                let readerCount = (stages[stage]?.first?.readerCount ?? 0) + 1
+                stages[stage] = Array(repeating: Partition(readerCount: readerCount), count: edge.partitionCount)
+            }
+        }
+        self.stages = Mutex(stages)
+    }
+
+    /// Adds rows to each partition of a stage's output, after all rows with the same or a lower `order`.
+    func add(_ partitions: [HeldRows], stage: Int, order: Int) {
+        self.stages.withLock { stages in
+            for (index, rows) in partitions.enumerated() where rows.rowCount > 0 {
+                stages[stage]?[index].pieces.append((order, rows))
+            }
+        }
+    }
+
+    /// Returns one partition of an edge, and gives up the store's reference to it if no other reader remains.
+    func take(_ edge: Edge, partition: Int) -> HeldRows {
+        var parts: [HeldRows] = []
+        for stage in edge.stages {
+            let pieces = self.stages.withLock { stages in
+                guard let found = stages[stage]?[partition], found.readerCount > 0 else {
+                    preconditionFailure("a partition is taken once for each of its readers")
+                }
+                stages[stage]?[partition].readerCount -= 1
+                if found.readerCount == 1 { stages[stage]?[partition].pieces = [] }
+                return found.pieces
+            }
+            parts += pieces.sorted { $0.order < $1.order }.map(\.rows)
+        }
+        return HeldRows(edge.types.map(\.storage), joining: parts)
+    }
+
+    /// Returns all partitions of an edge.
+    func take(_ edge: Edge) -> HeldRows {
+        let partitions = (0..<edge.partitionCount).map { self.take(edge, partition: $0) }
+        return HeldRows(edge.types.map(\.storage), joining: partitions)
+    }
+
+    /// Frees the rows of a stage that have not been taken.
+    func release(stage: Int) {
+        // The rows are returned so that their disk space is freed outside of the lock.
+        _ = self.stages.withLock { $0.removeValue(forKey: stage) }
+    }
+}

@@ -1,0 +1,105 @@
+internal import Columns
+internal import ConnectorKit
+internal import Engine
+internal import QueryEngine
+internal import Synchronization
+internal import WorkerService
+
+/// The spill store of a job as the operators of one subtask use it.
+///
+/// A record is stored as one block if it is smaller than a block. Otherwise each full block is followed by another that
+/// starts with its last byte, so the final block of a record is neither full nor empty.
+final class JobSpillStore: BatchSpillStore {
+    private let store: any SpillStore
+    private let counters: WorkerCounters
+    private let stored = Atomic<Int64>(0)
+
+    init(_ store: any SpillStore, counters: WorkerCounters) {
+        self.store = store
+        self.counters = counters
+    }
+
+    /// The size on disk of all runs that have been finished.
+    var spilledBytes: Int64 { self.stored.load(ordering: .relaxed) }
+
+    func makeRun() throws(QueryError) -> any BatchRunWriter {
+        do { return Writer(try self.store.makeRun(), owner: self) } catch { throw QueryError(error) }
+    }
+
+    private final class Writer: BatchRunWriter {
+        private let writer: any SpillRunWriter
+        private let owner: JobSpillStore
+
+        init(_ writer: any SpillRunWriter, owner: JobSpillStore) {
+            self.writer = writer
+            self.owner = owner
+        }
+
+        func append(_ record: Columns.Bytes) throws(QueryError) {
+            for start in stride(from: 0, to: record.count, by: SpillLimits.blockBytes - 1) {
+                let count = min(record.count - start, SpillLimits.blockBytes)
+                do {
+                    try unsafe self.writer.append(UnsafeRawBufferPointer(start: record.base + start, count: count))
+                } catch {
+                    throw QueryError(error)
+                }
+            }
+        }
+
+        func finish() throws(QueryError) -> any BatchRun {
+            let run: any SpillRun
+            do { run = try self.writer.finish() } catch { throw QueryError(error) }
+            self.owner.stored.add(run.storedBytes, ordering: .relaxed)
+            self.owner.counters.addSpilled(bytes: run.storedBytes, runs: 1)
+            return Run(run)
+        }
+    }
+
+    private final class Run: BatchRun {
+        private let run: any SpillRun
+
+        init(_ run: any SpillRun) { self.run = run }
+
+        func makeReader() throws(QueryError) -> any BatchRunReader {
+            do { return Reader(try self.run.makeReader()) } catch { throw QueryError(error) }
+        }
+    }
+
+    private final class Reader: BatchRunReader {
+        private let reader: any SpillRunReader
+        private let block = SourceBlock(capacity: 64)
+
+        /// The current record, if it has several blocks.
+        private var joined: SourceBlock?
+
+        init(_ reader: any SpillRunReader) { self.reader = reader }
+
+        func next() throws(QueryError) -> Columns.Bytes? {
+            self.joined = nil
+            guard try self.readBlock() else { return nil }
+            guard self.block.count == SpillLimits.blockBytes else {
+                return unsafe Columns.Bytes(self.block.base, count: self.block.count)
+            }
+            let joined = SourceBlock(capacity: 2 * SpillLimits.blockBytes)
+            self.joined = joined
+            repeat {
+                let start = max(joined.count - 1, 0)
+                let end = start + self.block.count
+                if end > joined.capacity { joined.grow(to: 2 * joined.capacity, preserving: start) }
+                unsafe (joined.base + start).copyMemory(from: self.block.base, byteCount: self.block.count)
+                joined.count = end
+            } while self.block.count == SpillLimits.blockBytes ? try self.readBlock() : false
+            return unsafe Columns.Bytes(joined.base, count: joined.count)
+        }
+
+        private func readBlock() throws(QueryError) -> Bool {
+            do { return try self.reader.next(into: self.block) } catch { throw QueryError(error) }
+        }
+    }
+}
+
+extension QueryError {
+    fileprivate init(_ error: SpillError) {
+        self.init(error.reason == .noSpace ? "disk-full" : "spill-failed", error.message, cause: .permanent)
+    }
+}
