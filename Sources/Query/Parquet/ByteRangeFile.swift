@@ -1,0 +1,44 @@
+package import Columns
+
+/// An open file that can be read at any offset.
+///
+/// One thread uses a file at a time. The file is closed when its last reference is released.
+package protocol ByteRangeFile: AnyObject {
+    /// The name of the file in messages, which contains no secret.
+    var name: String { get }
+
+    /// The size in bytes when the file was opened.
+    var size: Int64 { get }
+
+    /// Fills all of `buffer` with the bytes at `offset`, or throws an error if the file ends before that.
+    func read(at offset: Int64, into buffer: UnsafeMutableRawBufferPointer) throws(QueryError)
+}
+
+/// A function that opens the file at a path.
+package typealias ByteRangeOpener = @Sendable (String) throws(QueryError) -> any ByteRangeFile
+
+/// A file of a table, as it was when the table was listed.
+package struct ParquetFileVersion: Hashable, Sendable {
+    package let path: String
+
+    /// The size in bytes, or nil if it is not to be verified.
+    package let size: Int64?
+
+    /// The CRC-32 of the footer, or nil if it is not to be verified.
+    package let footerChecksum: UInt32?
+
+    package init(path: String, size: Int64? = nil, footerChecksum: UInt32? = nil) {
+        self.path = path
+        self.size = size
+        self.footerChecksum = footerChecksum
+    }
+}
+
+extension ByteRangeFile {
+    /// Reads `count` bytes into the start of a buffer.
+    func read(at offset: Int, count: Int, into buffer: Buffer) throws(QueryError) {
+        precondition(count <= buffer.byteCount, "the buffer holds the range")
+        guard count > 0 else { return }
+        unsafe try self.read(at: Int64(offset), into: UnsafeMutableRawBufferPointer(start: buffer.base, count: count))
+    }
+}

@@ -1,0 +1,178 @@
+internal import Columns
+
+/// A decoder for booleans, which are either bit-packed or run-length encoded.
+final class BooleanDecoder: ValueDecoder {
+    private let values: EncodedValues
+    private var bits: HybridDecoder
+
+    init(_ values: EncodedValues, _ bits: HybridDecoder) {
+        self.values = values
+        self.bits = bits
+    }
+
+    func skip(_ count: Int) throws(QueryError) { try self.bits.skip(count) }
+
+    func read(_ count: Int, _ picks: Picks?, into column: inout Column, at offset: Int) throws(QueryError) {
+        let (from, to) = (self.values.workspace.indexes.cells(UInt32.self), column.flags.dropping(offset))
+        try self.bits.read(count, picks, into: from)
+        for index in 0..<(picks?.count ?? count) { to[index] = UInt8(truncatingIfNeeded: from[index] & 1) }
+    }
+}
+
+/// A decoder for consecutive values of fixed width.
+final class PlainFixedDecoder: ValueDecoder {
+    private let values: EncodedValues
+    private var position = 0
+
+    init(_ values: EncodedValues) { self.values = values }
+
+    func skip(_ count: Int) throws(QueryError) {
+        let size = count * self.values.leaf.width
+        guard size <= self.values.bytes.count - self.position else { throw EncodedValues.truncated }
+        self.position += size
+    }
+
+    func read(_ count: Int, _ picks: Picks?, into column: inout Column, at offset: Int) throws(QueryError) {
+        let start = self.position
+        try self.skip(count)
+        let source = self.values.bytes[start..<self.position]
+        try self.values.finishFixed(source, picks, owner: self.values.page, into: &column, at: offset)
+    }
+}
+
+/// A decoder for byte strings that each follow their length.
+final class PlainStringDecoder: ValueDecoder {
+    private let values: EncodedValues
+    private var position = 0
+
+    init(_ values: EncodedValues) { self.values = values }
+
+    /// Returns the position `count` values after `start`, which is beyond the end if the bytes are too short.
+    @inline(__always) private static func advance(_ bytes: Bytes, from start: Int, by count: Int) -> Int {
+        var (position, left) = (start, count)
+        while left > 0, position <= bytes.count {
+            position &+= 4 &+ Int(bytes.load(UInt32.self, at: position))
+            left &-= 1
+        }
+        return position
+    }
+
+    func skip(_ count: Int) throws(QueryError) {
+        self.position = Self.advance(self.values.bytes, from: self.position, by: count)
+        guard self.position <= self.values.bytes.count else { throw EncodedValues.truncated }
+    }
+
+    func read(_ count: Int, _ picks: Picks?, into column: inout Column, at offset: Int) throws(QueryError) {
+        let (bytes, start, views) = (self.values.bytes, self.position, self.values.views(for: column, at: offset))
+        let wanted = picks?.count ?? count
+        var (position, consumed) = (start, picks == nil ? count : 0)
+        for index in 0..<wanted {
+            if let picks {
+                position = Self.advance(bytes, from: position, by: picks[index] &- consumed)
+                consumed = picks[index] &+ 1
+                guard position <= bytes.count else { throw EncodedValues.truncated }
+            }
+            let length = Int(bytes.load(UInt32.self, at: position))
+            guard position &+ 4 &+ length <= bytes.count else { throw EncodedValues.truncated }
+            views[index] = TextView(padded: bytes.slice(at: position &+ 4, count: length))
+            position &+= 4 &+ length
+        }
+        self.position = position
+        try self.skip(count - consumed)
+        // Lengths below 128 are ASCII too, so the whole span can usually be checked at once.
+        try self.values.finishViews(
+            wanted,
+            span: bytes[start..<position],
+            owner: self.values.page,
+            into: &column,
+            at: offset
+        )
+    }
+}
+
+/// A decoder for values of fixed width whose bytes are stored in one stream for each position.
+final class ByteStreamSplitDecoder: ValueDecoder {
+    private let values: EncodedValues
+    private let total: Int
+    private var position = 0
+    private var joined: Buffer?
+
+    init(_ values: EncodedValues) throws(QueryError) {
+        self.values = values
+        self.total = values.bytes.count / values.leaf.width
+        guard values.bytes.count % values.leaf.width == 0 else { throw .damaged("the byte streams differ in length") }
+    }
+
+    func skip(_ count: Int) throws(QueryError) {
+        guard count <= self.total - self.position else { throw EncodedValues.truncated }
+        self.position += count
+    }
+
+    func read(_ count: Int, _ picks: Picks?, into column: inout Column, at offset: Int) throws(QueryError) {
+        let (start, width) = (self.position, self.values.leaf.width)
+        try self.skip(count)
+        let joined = Buffer.reusing(&self.joined, byteCount: count * width)
+        let to = joined.cells(UInt8.self)
+        for stream in 0..<width {
+            let from = self.values.bytes.slice(at: stream * self.total + start, count: count)
+            for index in 0..<count { to[index &* width &+ stream] = from[index] }
+        }
+        try self.values.finishFixed(joined.prefix(count * width), picks, owner: joined, into: &column, at: offset)
+    }
+}
+
+/// A decoder for indexes into a dictionary whose values have been converted already.
+final class DictionaryDecoder: ValueDecoder {
+    private let values: EncodedValues
+    private let dictionary: Column
+    private var indexes: HybridDecoder
+
+    init(_ values: EncodedValues, dictionary: Column) throws(QueryError) {
+        guard values.bytes.count > 0 else { throw EncodedValues.truncated }
+        guard values.bytes[0] <= 32 else { throw .damaged("dictionary indexes have more than 32 bits") }
+        self.values = values
+        self.dictionary = dictionary
+        self.indexes = HybridDecoder(values.bytes.dropping(1), width: Int(values.bytes[0]))
+    }
+
+    /// Decodes the `count` values of a dictionary page.
+    static func dictionary(_ values: EncodedValues, count: Int) throws(QueryError) -> Column {
+        let (leaf, storage) = (values.leaf, values.leaf.type.storage)
+        let smallestBits = leaf.physicalType == .boolean ? 1 : leaf.width == 0 ? 32 : leaf.width * 8
+        guard count <= values.bytes.count * 8 / smallestBits else { throw EncodedValues.truncated }
+        if leaf.isNumber, leaf.width == 8, storage.width == 8 {
+            let column = Column(storage, count: count, values: values.page)
+            try leaf.convert(numbers: values.bytes.slice(at: 0, count: count * 8), into: column, at: 0)
+            return column
+        }
+        var column = Column(storage, count: count)
+        let decoder = try values.decoder(for: .plain)
+        for start in stride(from: 0, to: count, by: ColumnBatch.rowLimit) {
+            try decoder.read(min(count - start, ColumnBatch.rowLimit), nil, into: &column, at: start)
+        }
+        if storage == .bytes, column.outOfLineByteCount == 0 { column.owners = [] }
+        return column
+    }
+
+    func skip(_ count: Int) throws(QueryError) { try self.indexes.skip(count) }
+
+    func read(_ count: Int, _ picks: Picks?, into column: inout Column, at offset: Int) throws(QueryError) {
+        let (indexes, wanted) = (self.values.workspace.indexes.cells(UInt32.self), picks?.count ?? count)
+        try self.indexes.read(count, picks, into: indexes)
+        guard indexes.allAreBelow(self.dictionary.count, count: wanted) else {
+            throw .damaged("an index is beyond the \(self.dictionary.count) values of the dictionary")
+        }
+        let (from, to) = (self.dictionary.values, column.values)
+        switch column.storage.width {
+        case 1: Self.gather(from.cells(UInt8.self), indexes, wanted, to.cells().dropping(offset))
+        case 8: Self.gather(from.cells(UInt64.self), indexes, wanted, to.cells().dropping(offset))
+        default: Self.gather(from.cells(SIMD2<UInt64>.self), indexes, wanted, to.cells().dropping(offset))
+        }
+        if column.owners.last !== self.dictionary.owners.last { column.owners += self.dictionary.owners }
+    }
+
+    private static func gather<Value>(_ from: Cells<Value>, _ indexes: Cells<UInt32>, _ count: Int, _ to: Cells<Value>)
+    {
+        for index in 0..<count { to[index] = from[Int(indexes[index])] }
+    }
+}

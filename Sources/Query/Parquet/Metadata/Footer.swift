@@ -1,0 +1,121 @@
+internal import Columns
+private import Compression
+
+/// The bytes of a file's footer, before they are parsed.
+struct FooterBytes {
+    /// The maximum size of a footer, beyond which the file is refused.
+    static let byteLimit = 256 << 20
+    static let magic = Array("PAR1".utf8)
+
+    let buffer: Buffer
+    let checksum: UInt32
+    let fileSize: Int
+
+    init(_ file: any ByteRangeFile) throws(QueryError) {
+        self.fileSize = Int(file.size)
+        let tail = Buffer(byteCount: 8, isZeroed: true)
+        if self.fileSize >= 12 { try file.read(at: self.fileSize - 8, count: 8, into: tail) }
+        let (length, magic) = withExtendedLifetime(tail) {
+            (Int(tail.bytes.load(UInt32.self, at: 0)), tail.bytes.dropping(4).array)
+        }
+        guard magic != Array("PARE".utf8) else { throw .encrypted }
+        guard magic == Self.magic else {
+            throw QueryError(
+                "parquet-damaged",
+                self.fileSize == 0 ? "the file is empty" : "the file does not end with the Parquet signature `PAR1`",
+                help: "check that it is a Parquet file and that it has been written completely"
+            )
+        }
+        guard length <= self.fileSize - 12 else { throw .damaged("the footer is longer than the file") }
+        guard length <= Self.byteLimit else {
+            throw .unsupported(
+                "the footer is larger than \(Self.byteLimit >> 20) MiB",
+                help: "write the data with larger row groups or in several files"
+            )
+        }
+        self.buffer = Buffer(byteCount: length)
+        try file.read(at: self.fileSize - 8 - length, count: length, into: self.buffer)
+        self.checksum = unsafe CRC32.checksum(self.buffer.bytes.pointer)
+    }
+}
+
+/// The parsed metadata of a file, which is immutable and shared by its readers.
+///
+/// Source: `parquet.thrift` in the Apache Parquet format repository.
+final class Footer: Sendable {
+    let source: FooterBytes
+    let schema: Schema
+    let rowGroups: [RowGroup]
+
+    /// The identifier of each leaf's `ColumnOrder`, or an empty list if the writer recorded none.
+    let columnOrders: [Int]
+    let createdBy: String
+
+    /// Parses a footer, and throws an error that names the file.
+    init(_ source: FooterBytes, fileName: String) throws(QueryError) {
+        var reader = ThriftReader(source.buffer.bytes)
+        var (elements, groups, orders): ([SchemaElement], [RowGroup], [Int]) = ([], [], [])
+        var (field, createdBy, rowCount): (Int?, String, Int) = (nil, "", 0)
+        while reader.next(&field) {
+            switch field {
+            case 2: reader.list { elements.append(SchemaElement(&$0)) }
+            case 3: rowCount = reader.integer()
+            case 4: reader.list { groups.append(RowGroup(&$0)) }
+            case 6: createdBy = reader.string()
+            case 7: reader.list { orders.append($0.union()) }
+            default: reader.skip()
+            }
+        }
+        var firstRow = 0
+        for index in groups.indices where reader.failure == nil {
+            groups[index].firstRow = firstRow
+            firstRow += groups[index].rowCount
+        }
+        // Some old writers leave the total at 0.
+        if rowCount > firstRow { reader.fail("its row groups have fewer rows than the file") }
+        do throws(QueryError) {
+            if let failure = reader.failure { throw .damaged("the footer is invalid because \(failure)") }
+            self.schema = try Schema(elements)
+        } catch {
+            throw error.located(file: fileName)
+        }
+        self.source = source
+        self.rowGroups = groups
+        self.columnOrders = orders.count == self.schema.leaves.count ? orders : []
+        self.createdBy = createdBy
+        for index in groups.indices { try self.check(rowGroup: index, fileName: fileName) }
+    }
+
+    /// The offset at which the pages end.
+    var dataEnd: Int { self.source.fileSize - 8 - self.source.buffer.byteCount }
+
+    /// An estimate of the memory that the footer occupies, in bytes.
+    var byteCount: Int {
+        let perLeaf = self.rowGroups.count * MemoryLayout<ColumnChunk>.stride + 256
+        return self.source.buffer.byteCount + self.schema.leaves.count * perLeaf + 512
+    }
+
+    /// Checks a row group against the schema, so that its row count can be used without reading a page.
+    private func check(rowGroup index: Int, fileName: String) throws(QueryError) {
+        let (group, leaves) = (self.rowGroups[index], self.schema.leaves)
+        guard group.chunks.count == leaves.count, !leaves.isEmpty || group.rowCount == 0 else {
+            throw QueryError.damaged(
+                "the row group has \(group.chunks.count) columns, but the schema has \(leaves.count)"
+            )
+            .located(file: fileName, rowGroup: index)
+        }
+        for (position, chunk) in group.chunks.enumerated() where !chunk.isEncrypted {
+            let (entries, rows) = (chunk.entryCount, group.rowCount)
+            let reason: String
+            if chunk.physicalType != leaves[position].physicalType {
+                reason = "the type of the column chunk differs from the schema"
+            } else if leaves[position].repetitionLevel == 0 ? entries != rows : entries < rows {
+                reason = "the column chunk has \(entries) values for \(rows) rows"
+            } else {
+                continue
+            }
+            let name = self.schema.columns.first { $0.leaves.contains(position) }?.name
+            throw QueryError.damaged(reason).located(file: fileName, column: name, rowGroup: index)
+        }
+    }
+}

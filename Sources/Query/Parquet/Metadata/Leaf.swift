@@ -1,0 +1,90 @@
+internal import Columns
+
+/// A leaf of the schema, which is stored as one column chunk in each row group.
+struct Leaf {
+    /// The maximum precision of a decimal, which keeps its value within the range of a double.
+    private static let decimalDigitLimit = 300
+
+    let physicalType: PhysicalType
+
+    /// The size of a stored value in bytes, or 0 for booleans and for values of variable length.
+    let width: Int
+
+    /// The annotation, or `.none` if it does not apply to the physical type.
+    let annotation: Annotation
+
+    /// The type that values are decoded to.
+    let type: SQLType
+
+    /// Whether the column is declared to hold only NULL.
+    let isAlwaysNull: Bool
+    let definitionLevel: Int
+    let repetitionLevel: Int
+
+    /// Whether a stored value is a number of 4 or 8 bytes.
+    let isNumber: Bool
+
+    init(_ element: SchemaElement, _ physical: PhysicalType, definition: Int, repetition: Int) throws(QueryError) {
+        self.physicalType = physical
+        self.definitionLevel = definition
+        self.repetitionLevel = repetition
+        self.isAlwaysNull = element.annotation == .null
+        self.width =
+            switch physical {
+            case .boolean, .byteArray: 0
+            case .int32, .float: 4
+            case .int64, .double: 8
+            case .int96: 12
+            case .fixedLengthByteArray: element.fixedLength
+            }
+        self.isNumber = physical == .int32 || physical == .int64 || physical == .float || physical == .double
+        if physical == .fixedLengthByteArray, self.width < 1 || self.width > TextView.lengthLimit {
+            throw .damaged("the column `\(element.name)` has a fixed length of \(self.width) bytes")
+        }
+        if case .decimal(let precision, let scale) = element.annotation,
+            precision < 1 || precision > Self.decimalDigitLimit || scale < 0 || scale > precision
+        {
+            throw .unsupported(
+                "the column `\(element.name)` has the type DECIMAL(\(precision),\(scale))",
+                help:
+                    "write it with a precision from 1 to \(Self.decimalDigitLimit) and a scale from 0 to the precision"
+            )
+        }
+        let annotated = Self.type(of: element.annotation, physical, width: self.width)
+        self.annotation = annotated == nil ? .none : element.annotation
+        self.type = annotated ?? Self.type(of: physical)
+    }
+
+    /// Whether the decoded values are the stored bytes themselves.
+    var keepsBytes: Bool { self.type.storage == .bytes && self.annotation != .uuid }
+
+    private static func type(of physical: PhysicalType) -> SQLType {
+        switch physical {
+        case .boolean: .boolean
+        case .int32: .integer
+        case .int64: .bigint
+        case .int96: .timestamp
+        case .float, .double: .double
+        case .byteArray, .fixedLengthByteArray: .bytea
+        }
+    }
+
+    private static func type(of annotation: Annotation, _ physical: PhysicalType, width: Int) -> SQLType? {
+        let isBinary = physical == .byteArray || physical == .fixedLengthByteArray
+        switch (annotation, physical) {
+        case (.text, _) where isBinary: return .text
+        case (.json, _) where isBinary: return .json
+        case (.uuid, .fixedLengthByteArray) where width == 16: return .text
+        case (.float16, .fixedLengthByteArray) where width == 2: return .double
+        case (.interval, .fixedLengthByteArray) where width == 12: return .interval
+        case (.date, .int32): return .date
+        case (.unsigned, .int32): return .bigint
+        case (.unsigned, .int64): return .decimal(precision: 20, scale: 0)
+        case (.time(let unit), _) where physical == (unit == .milliseconds ? .int32 : .int64): return .time
+        case (.timestamp(_, let isUTC), .int64): return isUTC ? .timestamptz : .timestamp
+        case (.decimal(let precision, let scale), _) where isBinary || physical == .int32 || physical == .int64:
+            return precision > SQLType.precisionLimit ? .double : .decimal(precision: precision, scale: scale)
+        default: return nil
+        }
+    }
+}

@@ -1,0 +1,171 @@
+internal import Columns
+
+/// The shape of a value that is assembled from one or more leaves.
+struct SchemaNode: Sendable {
+    enum Kind {
+        case leaf
+        case structure
+        /// A list, whose only child is its element.
+        case list
+        /// A map, whose children are its key and its value.
+        case map
+    }
+
+    let kind: Kind
+    let name: String
+
+    /// The definition level from which the value is not NULL.
+    ///
+    /// A list or a map has elements from the next level on.
+    let definitionLevel: Int
+
+    /// The repetition level that continues a list or a map.
+    var repetitionLevel = 0
+    let leaves: Range<Int>
+    var children: [SchemaNode] = []
+}
+
+/// The columns of one file.
+struct Schema: Sendable {
+    /// The maximum nesting of groups, beyond which the file is refused.
+    static let depthLimit = 100
+
+    /// The top-level columns, whose names are distinct.
+    private(set) var columns: [SchemaNode] = []
+    private(set) var names: [String] = []
+    private(set) var leaves: [Leaf] = []
+
+    /// A schema element with its children, before lists and maps are recognised.
+    private struct Tree {
+        let element: SchemaElement
+        let definition: Int
+        let repetition: Int
+        let leaves: Range<Int>
+        let children: [Tree]
+    }
+
+    init(_ elements: [SchemaElement]) throws(QueryError) {
+        var position = 0
+        let root = try self.tree(elements, at: &position, definition: 0, repetition: 0, depth: 0)
+        guard position == elements.count else { throw .damaged("the schema has elements outside its root") }
+        self.columns = root.children.map(Self.node)
+        let written = Set(self.columns.map(\.name))
+        var lastSuffix: [String: Int] = [:]
+        for column in self.columns {
+            var (name, suffix) = (column.name, lastSuffix[column.name])
+            while let last = suffix, written.contains(name) {
+                (name, suffix) = ("\(column.name)_\(last + 1)", last + 1)
+            }
+            lastSuffix[column.name] = suffix ?? 0
+            self.names.append(name)
+        }
+    }
+
+    func type(ofColumn index: Int) -> SQLType {
+        guard let leaf = self.flatLeaf(ofColumn: index) else { return .json }
+        return self.leaves[leaf].isAlwaysNull ? .null : self.leaves[leaf].type
+    }
+
+    /// Returns the index of a column's leaf, or nil if the column is nested.
+    func flatLeaf(ofColumn index: Int) -> Int? {
+        self.columns[index].kind == .leaf ? self.columns[index].leaves.lowerBound : nil
+    }
+
+    /// Returns the column for each field name, or nil if the file has none.
+    ///
+    /// A name without an exact match takes the first unmatched column that differs from it only in case.
+    func match(_ fieldNames: [String]) -> [Int?] {
+        guard fieldNames != self.names else { return self.names.indices.map { $0 } }
+        var exact = Dictionary(self.names.enumerated().map { ($1, $0) }) { first, _ in first }
+        let matches = fieldNames.map { exact.removeValue(forKey: $0) }
+        var folded = Dictionary(exact.map { ($0.key.lowercased(), $0.value) }, uniquingKeysWith: min)
+        return zip(fieldNames, matches).map { $1 ?? folded.removeValue(forKey: $0.lowercased()) }
+    }
+
+    private mutating func tree(
+        _ elements: [SchemaElement],
+        at position: inout Int,
+        definition: Int,
+        repetition: Int,
+        depth: Int
+    ) throws(QueryError) -> Tree {
+        guard position < elements.count else { throw .damaged("the schema is incomplete") }
+        guard depth <= Self.depthLimit else {
+            throw .unsupported("the schema has more than \(Self.depthLimit) levels", help: "flatten the data")
+        }
+        let (element, first) = (elements[position], self.leaves.count)
+        position += 1
+        let definition = definition + (depth > 0 && element.repetition != .required ? 1 : 0)
+        let repetition = repetition + (depth > 0 && element.repetition == .repeated ? 1 : 0)
+        if depth > 0, let physical = element.physicalType {
+            self.leaves.append(try Leaf(element, physical, definition: definition, repetition: repetition))
+        }
+        var children: [Tree] = []
+        for _ in 0..<element.childCount {
+            let child = try self.tree(
+                elements,
+                at: &position,
+                definition: definition,
+                repetition: repetition,
+                depth: depth + 1
+            )
+            // A group without leaves stores nothing.
+            if !child.leaves.isEmpty { children.append(child) }
+        }
+        let leaves = first..<self.leaves.count
+        return Tree(
+            element: element,
+            definition: definition,
+            repetition: repetition,
+            leaves: leaves,
+            children: children
+        )
+    }
+
+    /// Returns the node of a field, which is a list if the field is repeated.
+    private static func node(_ tree: Tree) -> SchemaNode {
+        guard tree.element.repetition == .repeated else { return self.value(tree) }
+        return self.collection(.list, named: tree.element.name, repeated: tree, [self.value(tree)])
+    }
+
+    /// Returns the node of one occurrence of a field, following the compatibility rules of `LogicalTypes.md`.
+    private static func value(_ tree: Tree) -> SchemaNode {
+        let (name, annotation) = (tree.element.name, tree.element.annotation)
+        if tree.children.count == 1, let inner = tree.children.first, inner.element.repetition == .repeated {
+            if annotation == .map, inner.children.count == 1 || inner.children.count == 2 {
+                let kind: SchemaNode.Kind = inner.children.count == 2 ? .map : .list
+                return self.collection(kind, named: name, repeated: inner, inner.children.map(self.node))
+            }
+            if annotation == .list {
+                let isElement =
+                    inner.children.count != 1 || inner.children[0].element.repetition == .repeated
+                    || inner.element.name == "array" || inner.element.name == name + "_tuple"
+                let element = isElement ? self.value(inner) : self.node(inner.children[0])
+                return self.collection(.list, named: name, repeated: inner, [element])
+            }
+        }
+        return SchemaNode(
+            kind: tree.children.isEmpty ? .leaf : .structure,
+            name: name,
+            definitionLevel: tree.definition,
+            leaves: tree.leaves,
+            children: tree.children.map(self.node)
+        )
+    }
+
+    private static func collection(
+        _ kind: SchemaNode.Kind,
+        named name: String,
+        repeated: Tree,
+        _ children: [SchemaNode]
+    ) -> SchemaNode {
+        SchemaNode(
+            kind: kind,
+            name: name,
+            definitionLevel: repeated.definition - 1,
+            repetitionLevel: repeated.repetition,
+            leaves: repeated.leaves,
+            children: children
+        )
+    }
+}

@@ -1,0 +1,33 @@
+internal import Columns
+
+extension QueryError {
+    /// Returns the error for a file that violates the format.
+    static func damaged(_ reason: String) -> QueryError {
+        QueryError("parquet-damaged", reason, help: "the file is damaged, so restore it or write it again")
+    }
+
+    /// Returns the error for a valid file that uses an unsupported feature or exceeds a limit.
+    static func unsupported(_ reason: String, help: String) -> QueryError {
+        QueryError("parquet-unsupported", reason, help: help)
+    }
+
+    /// Returns the error for a stored value that is not valid for its type.
+    static func invalidValue(_ reason: String) -> QueryError {
+        QueryError("parquet-value", reason, help: "correct the value or the type where the file is written")
+    }
+
+    static var encrypted: QueryError {
+        .unsupported("Parquet encryption is not supported", help: "decrypt the file with the program that wrote it")
+    }
+
+    /// Returns this error with the place where it occurred, unless it comes from the file and so names it already.
+    func located(file: String, column: String? = nil, rowGroup: Int? = nil) -> QueryError {
+        guard self.code.utf8.starts(with: "parquet-".utf8) else { return self }
+        var place = "`\(file)`"
+        if let column { place += ", column `\(column)`" }
+        if let rowGroup { place += ", row group \(rowGroup)" }
+        var error = self
+        error.message = "cannot read \(place): \(self.message)"
+        return error
+    }
+}

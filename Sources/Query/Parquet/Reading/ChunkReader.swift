@@ -1,0 +1,271 @@
+internal import Columns
+
+/// The buffers of one column, which are reused from one row group to the next.
+final class PageBuffers {
+    var page: Buffer?
+    var dictionary: Buffer?
+}
+
+/// A reader that moves forwards through one column chunk, and decodes only the pages and values that are requested.
+///
+/// An entry is a value, a NULL or an empty list. In a column that is not repeated, each row has one entry.
+final class ChunkReader {
+    let leaf: Leaf
+    let entryCount: Int
+    private let workspace: Workspace
+    private let buffers: PageBuffers
+    private var pages: PageStream
+
+    /// The next entry to decode, and the first entry after the current page.
+    private var position = 0
+    private var pageEnd = 0
+    private var dictionaryHeader: PageHeader?
+    private var dictionary: Column?
+
+    private var repetitions = HybridDecoder(.none, width: 0)
+    private var definitions = HybridDecoder(.none, width: 0)
+    private var repackedLevels: [Buffer] = []
+    private var encoded: (values: EncodedValues, encoding: Int)?
+
+    /// The decoder of the current page, which is created on first use because a page of NULLs may have no values.
+    private var decoder: (any ValueDecoder)?
+
+    init(
+        _ leaf: Leaf,
+        pages: PageStream,
+        entryCount: Int,
+        workspace: Workspace,
+        buffers: PageBuffers = PageBuffers()
+    ) {
+        self.leaf = leaf
+        self.pages = pages
+        self.entryCount = entryCount
+        self.workspace = workspace
+        self.buffers = buffers
+    }
+
+    /// Returns all or the selected rows of a range, which must not start before the end of an earlier one.
+    func read(rows: Range<Int>, _ selection: Selection?) throws(QueryError) -> Column {
+        var column = Column(self.leaf.type.storage, count: selection?.count ?? rows.count)
+        var done = 0
+        while done < column.count {
+            let first = selection.map { Int($0.rows[done]) } ?? done
+            try self.seek(to: rows.lowerBound + first)
+            var end = min(self.pageEnd, rows.upperBound) - rows.lowerBound
+            var (picks, wanted): (Picks?, Int) = (nil, end - first)
+            if let chosen = selection?.rows {
+                var last = column.count - 1
+                while chosen[last] >= end { last -= 1 }
+                (end, wanted) = (Int(chosen[last]) + 1, last + 1 - done)
+                if wanted < end - first { picks = Picks(rows: chosen.dropping(done), count: wanted, base: first) }
+            }
+            if try self.takeIfAllDefined(end - first) {
+                try self.values().read(end - first, picks, into: &column, at: done)
+            } else {
+                try self.readWithNulls(
+                    end - first,
+                    picks,
+                    levels: self.workspace.levels.cells(),
+                    into: &column,
+                    at: done
+                )
+            }
+            self.position += end - first
+            done += wanted
+        }
+        return column
+    }
+
+    /// Reads up to `limit` entries of a nested column with their levels, and returns no rows at the end of the chunk.
+    func readEntries(limit: Int, repetitions: Cells<UInt32>, definitions: Cells<UInt32>) throws(QueryError) -> Column {
+        guard self.position < self.entryCount else { return Column(self.leaf.type.storage, count: 0) }
+        try self.seek(to: self.position)
+        var column = Column(self.leaf.type.storage, count: min(limit, self.pageEnd - self.position))
+        let count = column.count
+        if self.leaf.repetitionLevel > 0 {
+            try self.repetitions.read(count, into: repetitions)
+            guard repetitions.allAreBelow(self.leaf.repetitionLevel + 1, count: count) else { throw Self.invalidLevel }
+        }
+        if self.leaf.definitionLevel > 0 {
+            try self.readWithNulls(count, nil, levels: definitions, into: &column, at: 0)
+        } else {
+            try self.values().read(count, nil, into: &column, at: 0)
+        }
+        self.position += count
+        return column
+    }
+
+    private static var invalidLevel: QueryError { .damaged("a level is greater than the schema allows") }
+
+    private func takeIfAllDefined(_ count: Int) throws(QueryError) -> Bool {
+        guard self.leaf.definitionLevel > 0 else { return true }
+        return try self.definitions.take(count, ifAll: self.leaf.definitionLevel)
+    }
+
+    /// Reads definition levels, and returns how many of the entries have a value.
+    private func readDefinitions(_ count: Int, into levels: Cells<UInt32>) throws(QueryError) -> Int {
+        try self.definitions.read(count, into: levels)
+        guard levels.allAreBelow(self.leaf.definitionLevel + 1, count: count) else { throw Self.invalidLevel }
+        let defined = UInt32(self.leaf.definitionLevel)
+        var total: UInt32 = 0
+        for index in 0..<count { total &+= levels[index] == defined ? 1 : 0 }
+        return Int(total)
+    }
+
+    private func readWithNulls(
+        _ count: Int,
+        _ picks: Picks?,
+        levels: Cells<UInt32>,
+        into column: inout Column,
+        at offset: Int
+    ) throws(QueryError) {
+        let valueCount = try self.readDefinitions(count, into: levels)
+        guard valueCount < count else { return try self.values().read(count, picks, into: &column, at: offset) }
+        let nulls = column.nulls ?? Buffer(byteCount: column.count, isZeroed: true)
+        let (flags, defined) = (nulls.cells(UInt8.self).dropping(offset), UInt32(self.leaf.definitionLevel))
+        var valuePicks: Picks?
+        if let picks {
+            let rows = self.workspace.picks.cells(UInt32.self)
+            var (entry, rank, found): (Int, UInt32, Int) = (0, 0, 0)
+            for index in 0..<picks.count {
+                while entry < picks[index] {
+                    rank &+= levels[entry] == defined ? 1 : 0
+                    entry &+= 1
+                }
+                flags[index] = levels[entry] == defined ? 0 : 1
+                rows[found] = rank
+                found &+= 1 &- Int(flags[index])
+            }
+            valuePicks = Picks(rows: rows, count: found, base: 0)
+        } else {
+            for index in 0..<count { flags[index] = levels[index] == defined ? 0 : 1 }
+        }
+        if valueCount > 0 { try self.values().read(valueCount, valuePicks, into: &column, at: offset) }
+        column.nulls = nulls
+        let (wanted, found, values) = (picks?.count ?? count, valuePicks?.count ?? valueCount, column.values)
+        switch column.storage.width {
+        case 1: Self.spread(values.cells(UInt8.self).dropping(offset), found, flags, wanted) { $0 & ($1 &- 1) }
+        case 8: Self.spread(values.cells(UInt64.self).dropping(offset), found, flags, wanted) { $0 & (UInt64($1) &- 1) }
+        default:
+            Self.spread(values.cells(SIMD2<UInt64>.self).dropping(offset), found, flags, wanted) {
+                $0 & (UInt64($1) &- 1)
+            }
+        }
+    }
+
+    /// Moves consecutive values to the rows that are not NULL, and uses `masked` to make the other rows zero.
+    @inline(__always) private static func spread<Value>(
+        _ values: Cells<Value>,
+        _ valueCount: Int,
+        _ flags: Cells<UInt8>,
+        _ count: Int,
+        masked: (Value, UInt8) -> Value
+    ) {
+        var (from, to) = (valueCount, count)
+        while to > from {
+            to &-= 1
+            from &-= 1 &- Int(flags[to])
+            values[to] = masked(values[from], flags[to])
+        }
+    }
+
+    /// Moves to an entry, and skips the pages before it without reading their bodies.
+    private func seek(to entry: Int) throws(QueryError) {
+        precondition(entry >= self.position, "a column is read once for each batch")
+        while entry >= self.pageEnd {
+            let header = try self.pages.next()
+            if header.kind == .dictionary {
+                guard self.dictionaryHeader == nil else { throw .damaged("the column chunk has two dictionaries") }
+                self.dictionaryHeader = header
+            }
+            guard header.kind == .data || header.kind == .dataV2 else { continue }
+            (self.position, self.pageEnd) = (self.pageEnd, self.pageEnd + header.entryCount)
+            guard self.pageEnd <= self.entryCount else {
+                throw .damaged("the column chunk has more values than the footer states")
+            }
+            if entry < self.pageEnd { try self.load(header) }
+        }
+        var valueCount = 0
+        while self.position < entry {
+            let step =
+                self.leaf.definitionLevel == 0
+                ? entry - self.position : min(entry - self.position, ColumnBatch.rowLimit)
+            let isAllDefined = try self.takeIfAllDefined(step)
+            valueCount += isAllDefined ? step : try self.readDefinitions(step, into: self.workspace.levels.cells())
+            self.position += step
+        }
+        if valueCount > 0 { try self.values().skip(valueCount) }
+    }
+
+    private func load(_ header: PageHeader) throws(QueryError) {
+        (self.encoded, self.decoder, self.repackedLevels) = (nil, nil, [])
+        var (page, bytes) = try self.pages.body(of: header, reusing: &self.buffers.page, workspace: self.workspace)
+        self.repetitions = try self.levels(header, isRepetition: true, from: &bytes)
+        self.definitions = try self.levels(header, isRepetition: false, from: &bytes)
+        let values = EncodedValues(leaf: self.leaf, bytes: bytes, page: page, workspace: self.workspace)
+        self.encoded = (values, header.encoding)
+    }
+
+    /// Removes one kind of levels from the start of a page, and returns their decoder.
+    private func levels(
+        _ header: PageHeader,
+        isRepetition: Bool,
+        from bytes: inout Bytes
+    ) throws(QueryError) -> HybridDecoder {
+        let width = HybridDecoder.width(ofMaximum: isRepetition ? self.leaf.repetitionLevel : self.leaf.definitionLevel)
+        let encoding = Encoding(rawValue: isRepetition ? header.repetitionEncoding : header.definitionEncoding)
+        var (start, size) = (0, isRepetition ? header.repetitionBytes : header.definitionBytes)
+        if header.kind == .data, width > 0 {
+            switch encoding {
+            case .rle: (start, size) = (4, Int(bytes.load(UInt32.self, at: 0)))
+            case .bitPacked: size = (header.entryCount * width + 7) / 8
+            default: throw .damaged("the levels of a page have an unknown encoding")
+            }
+        }
+        guard start + size <= bytes.count else { throw .damaged("the levels are longer than their page") }
+        let levels = bytes.slice(at: start, count: size)
+        bytes = bytes.dropping(start + size)
+        guard encoding == .bitPacked, width > 0 else { return HybridDecoder(levels, width: width) }
+        // The deprecated encoding starts at the most significant bit, both in each byte and in each level.
+        let repacked = Buffer(byteCount: size, isZeroed: true)
+        let to = repacked.cells(UInt8.self)
+        for bit in 0..<header.entryCount * width where levels[bit / 8] & (0x80 >> UInt8(bit % 8)) != 0 {
+            let target = bit + width - 1 - 2 * (bit % width)
+            to[target / 8] |= 1 << UInt8(target % 8)
+        }
+        self.repackedLevels.append(repacked)
+        return HybridDecoder(packed: repacked.bytes, width: width)
+    }
+
+    private func values() throws(QueryError) -> any ValueDecoder {
+        if let decoder = self.decoder { return decoder }
+        guard let (values, code) = self.encoded else {
+            preconditionFailure("a page is loaded before its values are read")
+        }
+        guard let encoding = Encoding(rawValue: code) else {
+            throw .unsupported("the encoding \(code) is not supported", help: "write the column with another encoding")
+        }
+        let decoder =
+            encoding.usesDictionary
+            ? try DictionaryDecoder(values, dictionary: self.loadDictionary()) : try values.decoder(for: encoding)
+        self.decoder = decoder
+        return decoder
+    }
+
+    private func loadDictionary() throws(QueryError) -> Column {
+        if let dictionary = self.dictionary { return dictionary }
+        guard let header = self.dictionaryHeader else { throw .damaged("a page refers to a missing dictionary") }
+        guard header.encoding == Encoding.plain.rawValue || header.encoding == Encoding.plainDictionary.rawValue else {
+            throw .damaged("the dictionary has the encoding \(header.encoding)")
+        }
+        let (page, bytes) = try self.pages.body(
+            of: header,
+            reusing: &self.buffers.dictionary,
+            workspace: self.workspace
+        )
+        let values = EncodedValues(leaf: self.leaf, bytes: bytes, page: page, workspace: self.workspace)
+        let dictionary = try DictionaryDecoder.dictionary(values, count: header.entryCount)
+        self.dictionary = dictionary
+        return dictionary
+    }
+}

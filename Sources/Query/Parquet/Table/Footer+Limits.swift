@@ -1,0 +1,76 @@
+internal import Columns
+
+extension Footer {
+    /// Returns the smallest and the largest value of a chunk as the given type, if its statistics can be trusted.
+    ///
+    /// The limits of text may be truncated, and those of doubles ignore NaN.
+    func limits(ofLeaf index: Int, rowGroup: Int, as type: SQLType) -> (minimum: Scalar, maximum: Scalar)? {
+        let (leaf, statistics) = (self.schema.leaves[index], self.rowGroups[rowGroup].chunks[index].statistics)
+        guard self.isOrdered(leaf: index, isDeprecated: statistics.isDeprecated),
+            let minimum = statistics.minimum.flatMap({ self.scalar(at: $0, leaf, as: type) }),
+            let maximum = statistics.maximum.flatMap({ self.scalar(at: $0, leaf, as: type) }),
+            minimum.isLess(than: maximum) || minimum == maximum
+        else { return nil }
+        return (minimum, maximum)
+    }
+
+    /// Returns whether the writer compared the values of a leaf in the order of their SQL type.
+    private func isOrdered(leaf index: Int, isDeprecated: Bool) -> Bool {
+        let leaf = self.schema.leaves[index]
+        let order = isDeprecated || self.columnOrders.isEmpty ? nil : self.columnOrders[index]
+        guard leaf.physicalType != .int96, leaf.type != .interval, leaf.type != .json else { return false }
+        // Order 1 is that of the type, and order 2 is the total order of IEEE 754.
+        guard order == nil || order == 1 || (order == 2 && leaf.type == .double) else { return false }
+        if leaf.isNumber || leaf.physicalType == .boolean { return leaf.annotation != .unsigned || order != nil }
+        guard case .decimal = leaf.annotation else { return order != nil }
+        // Before version 4, Arrow's C++ library compared the bytes of decimals incorrectly (PARQUET-1655).
+        let faulty = ["parquet-cpp version"] + (0...3).map { "parquet-cpp-arrow version \($0)." }
+        return order != nil && !faulty.contains { self.createdBy.utf8.starts(with: $0.utf8) }
+    }
+
+    private func scalar(at range: Range<Int>, _ leaf: Leaf, as type: SQLType) -> Scalar? {
+        let bytes = self.source.buffer.bytes[range]
+        if leaf.keepsBytes { return .bytes(bytes.array) }
+        if leaf.physicalType == .boolean { return bytes.count == 1 ? .boolean(bytes[0] != 0) : nil }
+        guard leaf.width == 0 ? bytes.count > 0 : bytes.count == leaf.width else { return nil }
+        var column = Column(leaf.type.storage, count: 1)
+        do throws(QueryError) {
+            if leaf.isNumber {
+                try leaf.convert(numbers: bytes, into: column, at: 0)
+            } else {
+                let view = Column(.bytes, count: 1)
+                defer { withExtendedLifetime(view) {} }
+                view.texts[0] = TextView(padded: bytes)
+                try leaf.convert(views: view.texts, count: 1, isASCII: false, into: &column, at: 0)
+            }
+            return try Widening.convert(column, from: leaf.type, to: type)[0]
+        } catch {
+            return nil
+        }
+    }
+}
+
+extension Scalar {
+    /// Returns whether this value is certainly less than another, which is false for NaN and for different storages.
+    func isLess(than other: Scalar) -> Bool {
+        switch (self, other) {
+        case (.boolean(let left), .boolean(let right)): !left && right
+        case (.int64(let left), .int64(let right)): left < right
+        case (.int128(let left), .int128(let right)): left < right
+        case (.double(let left), .double(let right)): left < right
+        case (.bytes(let left), .bytes(let right)): left.lexicographicallyPrecedes(right)
+        default: false
+        }
+    }
+
+    /// The stored number as a double, or nil if the value is not a finite number.
+    var approximation: Double? {
+        switch self {
+        case .boolean(let value): value ? 1 : 0
+        case .int64(let value): Double(value)
+        case .int128(let value): Double(value)
+        case .double(let value): value.isFinite ? value : nil
+        case .null, .bytes: nil
+        }
+    }
+}

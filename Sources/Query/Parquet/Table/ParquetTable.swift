@@ -1,0 +1,165 @@
+package import Columns
+private import Synchronization
+
+/// A table that consists of Parquet files, whose columns are matched by name.
+///
+/// The table keeps no file open. A split is a run of row groups, and its limits are their numbers.
+package final class ParquetTable: Table {
+    /// The memory for parsed footers, beyond which a footer is parsed again when it is needed.
+    private static let footerCacheBytes = 16 << 20
+
+    /// The size up to which consecutive row groups are combined in one split.
+    private static let splitRowCount = 65_536
+    private static let splitBytes: Int64 = 4 << 20
+
+    package let summary: String
+    package let fields: [Field]
+    package let statistics: TableStatistics
+
+    /// The files in the order of their rows, from which another process can create the same table.
+    package let files: [ParquetFileVersion]
+    private let versions: [String: ParquetFileVersion]
+    private let opener: ByteRangeOpener
+    private let cache: Mutex<FooterCache>
+
+    /// The footers of the first files that fit, and the most recent one.
+    ///
+    /// Scans visit the files in order, so evicting the oldest footer would evict each one before its next use.
+    private struct FooterCache {
+        private var kept: [String: Footer] = [:]
+        private var byteCount = 0
+        private var recent: (path: String, footer: Footer)?
+
+        subscript(path: String) -> Footer? {
+            self.kept[path] ?? (self.recent?.path == path ? self.recent?.footer : nil)
+        }
+
+        mutating func insert(_ footer: Footer, for path: String) {
+            self.recent = (path, footer)
+            guard self.kept[path] == nil, self.byteCount + footer.byteCount <= ParquetTable.footerCacheBytes else {
+                return
+            }
+            self.kept[path] = footer
+            self.byteCount += footer.byteCount
+        }
+    }
+
+    /// Creates a table by reading the footers of all files.
+    ///
+    /// Throws if a file is not valid Parquet or if the types of a column conflict.
+    package convenience init(files paths: [String], summary: String, open: @escaping ByteRangeOpener) throws(QueryError)
+    {
+        var (table, cache) = (TableSummary(), FooterCache())
+        var files = paths.map { ParquetFileVersion(path: $0) }
+        // The second pass is needed only if a file has names that differ only in case.
+        for pass in 0..<2 where pass == 0 || table.isStale {
+            table = TableSummary(names: table.fields.map(\.name))
+            for (index, path) in paths.enumerated() {
+                let file = try open(path)
+                let footer = try Self.footer(of: file, files[index], cached: cache[path])
+                try table.add(footer, of: file)
+                cache.insert(footer, for: path)
+                files[index] = ParquetFileVersion(path: path, size: file.size, footerChecksum: footer.source.checksum)
+            }
+        }
+        guard !table.fields.isEmpty else {
+            throw QueryError("no-columns", "cannot read \(summary): it has no columns", help: "check the path")
+        }
+        self.init(files, summary, table.fields, table.statistics, open, cache)
+    }
+
+    /// Creates a table whose fields are known, without reading any file.
+    ///
+    /// A worker process passes the `files`, `fields` and `statistics` of the table that planned the query.
+    package convenience init(
+        files: [ParquetFileVersion],
+        summary: String,
+        fields: [Field],
+        statistics: TableStatistics,
+        open: @escaping ByteRangeOpener
+    ) {
+        self.init(files, summary, fields, statistics, open, FooterCache())
+    }
+
+    private init(
+        _ files: [ParquetFileVersion],
+        _ summary: String,
+        _ fields: [Field],
+        _ statistics: TableStatistics,
+        _ open: @escaping ByteRangeOpener,
+        _ cache: FooterCache
+    ) {
+        self.files = files
+        self.versions = Dictionary(files.map { ($0.path, $0) }) { first, _ in first }
+        self.summary = summary
+        self.fields = fields
+        self.statistics = statistics
+        self.opener = open
+        self.cache = Mutex(cache)
+    }
+
+    package func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit] {
+        var splits: [TableSplit] = []
+        for path in self.files.map(\.path) {
+            let footer =
+                if let footer = self.cache.withLock({ $0[path] }) { footer } else { try self.open(path).footer }
+            let scan = try FileScan(footer, named: path, fields: self.fields, request)
+            var rowCount = 0
+            for index in footer.rowGroups.indices where scan.mayMatch(rowGroup: index) {
+                var (start, weight) = (Int64(index), scan.weight(ofRowGroup: index))
+                if rowCount > 0, rowCount < Self.splitRowCount, let last = splits.last, last.end == start,
+                    last.weightBytes < Self.splitBytes
+                {
+                    (start, weight) = (last.start, weight + last.weightBytes)
+                    splits.removeLast()
+                } else {
+                    rowCount = 0
+                }
+                rowCount += footer.rowGroups[index].rowCount
+                splits.append(TableSplit(resource: path, start: start, end: Int64(index + 1), weightBytes: weight))
+            }
+        }
+        return splits
+    }
+
+    package func makeReader(for request: ScanRequest) throws(QueryError) -> any TableReader {
+        ParquetReader(self, request)
+    }
+
+    /// Opens a file and verifies that it has not changed since it was listed.
+    func open(_ path: String) throws(QueryError) -> (file: any ByteRangeFile, footer: Footer) {
+        let file = try self.opener(path)
+        let version = self.versions[path] ?? ParquetFileVersion(path: path)
+        let footer = try Self.footer(of: file, version, cached: self.cache.withLock { $0[path] })
+        self.cache.withLock { $0.insert(footer, for: path) }
+        return (file, footer)
+    }
+
+    private static func footer(
+        of file: any ByteRangeFile,
+        _ version: ParquetFileVersion,
+        cached: Footer?
+    ) throws(QueryError) -> Footer {
+        guard version.size ?? file.size == file.size else { throw self.changed(file.name) }
+        let bytes: FooterBytes
+        do {
+            bytes = try FooterBytes(file)
+        } catch {
+            throw error.located(file: file.name)
+        }
+        guard version.footerChecksum ?? cached?.source.checksum ?? bytes.checksum == bytes.checksum else {
+            throw self.changed(file.name)
+        }
+        if let cached, cached.source.fileSize == bytes.fileSize { return cached }
+        return try Footer(bytes, fileName: file.name)
+    }
+
+    static func changed(_ name: String) -> QueryError {
+        QueryError(
+            "file-changed",
+            "cannot read `\(name)`: the file has changed since the query was planned",
+            help: "run the query again after the file has been written completely",
+            cause: .permanent
+        )
+    }
+}

@@ -1,0 +1,115 @@
+internal import Columns
+
+/// The fields and statistics of a table, which are accumulated from the footers of its files.
+struct TableSummary {
+    /// What the files have shown about one field.
+    private struct Entry {
+        let name: String
+        var type = SQLType.null
+
+        /// The file that gave the field its current type.
+        var typeFile = ""
+        var typeInFile = SQLType.null
+        var isNullable = false
+
+        /// The range of the values, which is divided by the unit of their type so that it survives widening.
+        var range: ClosedRange<Double>?
+        var isRangeKnown = true
+        var sample: ChunkSample?
+    }
+
+    private var entries: [Entry]
+    private var rowCount = 0.0
+    private var hasFiles = false
+
+    /// Whether a column was matched to a field of another case, which a field that is added later may take over.
+    private var hasInexactMatch = false
+
+    /// Whether the matches of earlier files may have changed, so that the files must be added to a new summary.
+    private(set) var isStale = false
+
+    init(names: [String] = []) { self.entries = names.map { Entry(name: $0) } }
+
+    var fields: [Field] { self.entries.map { Field($0.name, $0.type, isNullable: $0.isNullable) } }
+
+    var statistics: TableStatistics {
+        let columns = self.entries.map { entry in
+            let unit = Self.unit(of: entry.type)
+            var range = entry.isRangeKnown ? entry.range : nil
+            var distinct = entry.sample?.distinctCount(rowCount: self.rowCount, range: range)
+            if let known = range, entry.type != .double {
+                let (low, high) = ((known.lowerBound * unit).rounded(), (known.upperBound * unit).rounded())
+                range = low...high
+                distinct = distinct.map { min($0, high - low + 1) }
+            }
+            return ColumnStatistics(range: range, distinctCount: distinct, averageBytes: entry.sample?.averageBytes)
+        }
+        return TableStatistics(rowCount: self.rowCount, columns: columns)
+    }
+
+    private static func unit(of type: SQLType) -> Double {
+        type == .timestamp || type == .timestamptz
+            ? Double(Interval.dayMicroseconds) : Double(Leaf.powersOfTen[type.scale])
+    }
+
+    mutating func add(_ footer: Footer, of file: any ByteRangeFile) throws(QueryError) {
+        let schema = footer.schema
+        var matches = schema.match(self.entries.map(\.name))
+        let matched = Set(matches.compactMap { $0 })
+        for column in schema.columns.indices where !matched.contains(column) {
+            self.entries.append(Entry(name: schema.names[column], isNullable: self.hasFiles))
+            matches.append(column)
+            self.isStale = self.isStale || self.hasInexactMatch
+        }
+        for (index, column) in matches.enumerated() {
+            guard let column else {
+                self.entries[index].isNullable = true
+                continue
+            }
+            if schema.names[column] != self.entries[index].name { self.hasInexactMatch = true }
+            try Self.widen(&self.entries[index], to: schema.type(ofColumn: column), in: file.name)
+            Self.measure(&self.entries[index], column: column, footer, file)
+        }
+        self.rowCount += footer.rowGroups.reduce(0) { $0 + Double($1.rowCount) }
+        self.hasFiles = true
+    }
+
+    private static func widen(_ entry: inout Entry, to type: SQLType, in file: String) throws(QueryError) {
+        guard let common = Widening.common(entry.type, type) else {
+            throw QueryError(
+                "type-conflict",
+                "the column `\(entry.name)` is \(entry.typeInFile) in `\(entry.typeFile)`, but \(type) in `\(file)`",
+                help: "read the files separately, cast the column, and combine the results with UNION ALL"
+            )
+        }
+        if common != entry.type { (entry.type, entry.typeFile, entry.typeInFile) = (common, file, type) }
+    }
+
+    private static func measure(_ entry: inout Entry, column: Int, _ footer: Footer, _ file: any ByteRangeFile) {
+        let (node, type) = (footer.schema.columns[column], footer.schema.type(ofColumn: column))
+        guard let leaf = footer.schema.flatLeaf(ofColumn: column), type != .null else {
+            entry.isNullable = entry.isNullable || node.definitionLevel > 0 || type == .null
+            return
+        }
+        var largest: (index: Int, rowCount: Int, range: ClosedRange<Double>?) = (0, 0, nil)
+        for (index, group) in footer.rowGroups.enumerated() where group.rowCount > 0 {
+            let nullCount = group.chunks[leaf].statistics.nullCount
+            if node.definitionLevel > 0, nullCount != 0 { entry.isNullable = true }
+            guard nullCount != group.rowCount else { continue }
+            var range: ClosedRange<Double>?
+            if type.storage != .bytes, let limits = footer.limits(ofLeaf: leaf, rowGroup: index, as: type),
+                let low = limits.minimum.approximation, let high = limits.maximum.approximation
+            {
+                let (low, high) = (low / self.unit(of: type), high / self.unit(of: type))
+                range = low...high
+                entry.range = min(low, entry.range?.lowerBound ?? low)...max(high, entry.range?.upperBound ?? high)
+            }
+            if range == nil { entry.isRangeKnown = false }
+            if group.rowCount > largest.rowCount { largest = (index, group.rowCount, range) }
+        }
+        // A sample costs a read, so it is replaced only by a much larger one.
+        if largest.rowCount > 2 * (entry.sample?.rowCount ?? 0) {
+            entry.sample = ChunkSample(footer, leaf: leaf, rowGroup: largest.index, range: largest.range, file)
+        }
+    }
+}

@@ -1,0 +1,53 @@
+internal import Columns
+
+/// The conversions that give a column one type in all files of a table.
+///
+/// Each of them preserves the order of values, so it applies to statistics too.
+enum Widening {
+    /// Returns the narrowest type that both types convert to, or nil if they conflict.
+    static func common(_ first: SQLType, _ second: SQLType) -> SQLType? {
+        if first == second || second == .null { return first }
+        if first == .null { return second }
+        for chain: [SQLType] in [[.integer, .bigint], [.date, .timestamp, .timestamptz], [.json, .text]] {
+            if let left = chain.firstIndex(of: first), let right = chain.firstIndex(of: second) {
+                return chain[max(left, right)]
+            }
+        }
+        guard first.isNumeric, second.isNumeric else { return nil }
+        guard let left = self.integerDigits(first), let right = self.integerDigits(second) else { return .double }
+        let scale = max(first.scale, second.scale)
+        let precision = max(left, right) + scale
+        return precision <= SQLType.precisionLimit ? .decimal(precision: precision, scale: scale) : nil
+    }
+
+    private static func integerDigits(_ type: SQLType) -> Int? {
+        switch type {
+        case .integer: 10
+        case .bigint: 19
+        case .decimal(let precision, let scale): precision - scale
+        default: nil
+        }
+    }
+
+    /// Converts a column to a type that is the ``common(_:_:)`` type of both.
+    static func convert(_ column: Column, from: SQLType, to: SQLType) throws(QueryError) -> Column {
+        guard from != to, from.storage != to.storage || from.scale != to.scale || from == .date else { return column }
+        var result = Column(to.storage, count: column.count)
+        result.nulls = column.nulls
+        let factor = from == .date ? Int128(Interval.dayMicroseconds) : Leaf.powersOfTen[abs(to.scale - from.scale)]
+        let isNarrow = column.storage == .int64
+        for row in 0..<column.count {
+            let value = isNarrow ? Int128(column.int64s[row]) : column.int128s[row]
+            switch result.storage {
+            case .double: result.doubles[row] = Double(value) / Double(factor)
+            case .int128: result.int128s[row] = value &* factor
+            default:
+                guard let narrow = Int64(exactly: value &* factor) else {
+                    throw .invalidValue("a value is out of range for the type \(to)")
+                }
+                result.int64s[row] = narrow
+            }
+        }
+        return result
+    }
+}
