@@ -38,11 +38,16 @@ enum NamedPipe {
 
     /// Opens the pipe for a batch job, and waits for a writer.
     static func makeReader(_ opening: SplitOpening) throws(ConnectorError) -> any SourceReader {
-        let descriptor = try Self.open(opening.split.resource)
+        try opening.makeReader(pipe: Self.openAndWait(opening.split.resource))
+    }
+
+    /// Opens the pipe, and waits for a writer.
+    static func openAndWait(_ path: String) throws(ConnectorError) -> Int32 {
+        let descriptor = try Self.open(path)
         // Until a writer has opened a FIFO, reading it would report its end.
         var request = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
         while unsafe poll(&request, 1, -1) < 0, errno == EINTR {}
-        return try opening.makeReader(pipe: descriptor)
+        return descriptor
     }
 }
 

@@ -20,6 +20,11 @@ struct OpenFile: ~Copyable {
         try self.init(path, O_WRONLY | O_CREAT | O_EXCL, 0o666)
     }
 
+    /// Creates a file that must not exist yet, for reading and writing by this user only.
+    init(creatingPrivate path: String) throws(SystemFailure) {
+        try self.init(path, O_RDWR | O_CREAT | O_EXCL, 0o600)
+    }
+
     /// Opens a file for locking.
     ///
     /// It is opened for writing, because other machines would not see the lock otherwise.

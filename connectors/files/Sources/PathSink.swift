@@ -10,6 +10,9 @@ struct PathSinkOptions: Hashable, Sendable {
     /// Whether part files are compressed with zstd.
     var compresses = false
 
+    /// The extension of the part files, such as `.parquet`.
+    var partSuffix = ""
+
     /// Whether each file is synced to disk before the output is complete, so that it survives a power failure.
     ///
     /// This is not needed to survive a killed process.
@@ -157,7 +160,7 @@ public final class PathSink: Sink {
         let commit = OutputCommit(
             directory: self.directory,
             parts: parts,
-            suffix: self.options.compresses ? ".zst" : "",
+            suffix: self.options.partSuffix + (self.options.compresses ? ".zst" : ""),
             options: self.options
         )
         let served = try commit.run()

@@ -1,0 +1,100 @@
+package import ConnectorKit
+internal import CoreTypes
+private import Glibc
+internal import PathCalls
+private import Synchronization
+
+/// A copy of a pipe in a temporary file, which has no name and therefore disappears with the process.
+final class Spool: Sendable {
+    /// The copies by the names of their pipes, which are kept because a pipe cannot be read again.
+    private static let made = Mutex<[String: Spool]>([:])
+
+    private static let blockBytes = 256 << 10
+
+    let file: OpenFile
+    let byteCount: Int64
+
+    /// Returns the copy of a pipe, for which `open` returns a descriptor if this is its first use.
+    static func of(_ name: String, open: () throws(ConnectorError) -> Int32) throws(ConnectorError) -> Spool {
+        if let known = self.made.withLock({ $0[name] }) { return known }
+        let descriptor = try open()
+        let directory = unsafe getenv("TMPDIR").map { unsafe String(cString: $0) } ?? "/tmp"
+        do {
+            let spool = try Spool(copying: OpenFile(pipe: descriptor, name: name, headLength: 1), in: directory)
+            self.made.withLock { $0[name] = spool }
+            return spool
+        } catch {
+            throw error.error("copy \(name) to a temporary file in '\(directory)' (TMPDIR)")
+        }
+    }
+
+    private init(copying pipe: consuming OpenFile, in directory: String) throws(SystemFailure) {
+        let path = FileFinder.join(directory.isEmpty ? "/tmp" : directory, OutputDirectory.newStageName())
+        let file = try OpenFile(duplicating: OpenFile(creatingPrivate: path), path: pipe.path)
+        _ = PathCalls.unlink(path)
+        let block = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.blockBytes, alignment: 64)
+        defer { unsafe block.deallocate() }
+        var total: Int64 = 0
+        while case let count = try unsafe pipe.read(at: total, into: block), count > 0 {
+            try unsafe file.write(UnsafeRawBufferPointer(rebasing: block[0..<count]))
+            total += Int64(count)
+        }
+        self.file = file
+        self.byteCount = total
+    }
+
+    func read(at offset: Int64, into buffer: UnsafeMutableRawBufferPointer) throws(ConnectorError) {
+        try unsafe self.file.fill(buffer, at: offset)
+    }
+}
+
+/// A source that reads the copy of a pipe as one split.
+struct SpooledSource: Source {
+    let spool: Spool
+    let encoding: TextEncoding?
+
+    var summary: String { self.spool.file.path }
+
+    func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
+        [Split(id: SplitID(rawValue: 0), resource: self.summary, start: 0, end: nil, weightBytes: self.spool.byteCount)]
+    }
+
+    func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
+        let (status, content): (FileStatus, FileContent)
+        do {
+            status = try self.spool.file.status()
+            content = try SplitOpening.content(of: self.spool.file, encoding: self.encoding)
+        } catch {
+            throw error.error("read \(self.summary)")
+        }
+        let opening = SplitOpening(split: split, framing: framing, encoding: self.encoding)
+        return try opening.makeReader(self.duplicate(), status, content)
+    }
+
+    private func duplicate() throws(ConnectorError) -> OpenFile {
+        do {
+            return try OpenFile(duplicating: self.spool.file, path: self.summary)
+        } catch {
+            throw error.error("read \(self.summary)")
+        }
+    }
+}
+
+extension StandardInputSource {
+    func spooled() throws(ConnectorError) -> any Source {
+        let spool = try Spool.of(StandardInput.name) { () throws(ConnectorError) in
+            try StandardInput.checkIsPiped()
+            try StandardInput.take(for: "a query")
+            return try StandardInput.open()
+        }
+        return SpooledSource(spool: spool, encoding: self.encoding)
+    }
+}
+
+extension FilesSource {
+    package func spooled() throws(ConnectorError) -> any Source {
+        guard self.patterns.count == 1, let path = self.patterns.first, NamedPipe.exists(at: path) else { return self }
+        let spool = try Spool.of(path) { () throws(ConnectorError) in try NamedPipe.openAndWait(path) }
+        return SpooledSource(spool: spool, encoding: self.encoding)
+    }
+}
