@@ -1,0 +1,296 @@
+internal import Columns
+internal import ConnectorKit
+@testable internal import Engine
+internal import JobPlan
+
+/// A reader of the cells of CSV files, which matches their columns by name.
+///
+/// A batch comes either from ``CSVBlockIndex`` or, after an irregular record, from ``CSVRecordParser``.
+final class CSVCellReader: CellReader {
+    private let input: TableInput
+    private let settings: CSVSettings
+    private let keys: [String]
+    private let request: CellRequest
+    private let starts: CSVSplitStarts
+    private let window: TextWindow
+
+    private var file: CSVFile?
+    private var index: CSVBlockIndex?
+
+    /// The number of fields that a record of the current file must have.
+    private var fieldCount = 0
+
+    /// For each requested column, its index in the records of the current file, or nil if the file lacks it.
+    private var places: [Int?] = []
+    private var split: Split?
+    private var needsParser = false
+
+    /// The columns and record positions of a batch that was read by the parser.
+    private var parsed: (columns: [Column], offsets: [Int64])?
+    private var unescaped = Arena(limitBytes: 4 * CellRequest.recordBytesLimit)
+
+    private(set) var consumedBytes: Int64 = 0
+    private(set) var rejectedCount: Int64 = 0
+
+    /// The weight of the splits before the current one, and the window's count of bytes when it was opened.
+    private var progress: (done: Int64, base: Int64) = (0, 0)
+
+    init(_ input: TableInput, settings: CSVSettings, keys: [String], request: CellRequest, starts: CSVSplitStarts) {
+        self.input = input
+        self.settings = settings
+        self.keys = keys
+        self.request = request
+        self.starts = starts
+        self.window = TextWindow(blockBytes: request.blockBytes)
+    }
+
+    var offset: Int64 { self.window.offset }
+    var separator: UInt8 { self.file?.layout.syntax.separator ?? 0 }
+
+    func open(_ split: Split) throws(QueryError) {
+        self.split = nil
+        self.progress = (self.consumedBytes, self.window.consumedBytes)
+        let isFirst = split.start == 0 || !self.input.isFiles
+        if isFirst || self.file?.resource != split.resource {
+            try self.window.open(isFirst ? split : split.moved(to: 0), of: self.input.source, framing: .stream)
+            try self.begin(CSVFile(self.window, resource: split.resource, settings: self.settings))
+        }
+        guard let file = self.file else { return }
+        if isFirst {
+            self.window.index = file.firstRecord
+        } else {
+            let start = try self.starts.first(atOrAfter: split.start, in: file, mayGuess: self.request.isSampling)
+            self.window.close()
+            if start < split.end ?? .max {
+                try self.window.open(split.moved(to: start), of: self.input.source, framing: .stream)
+            }
+        }
+        self.split = split
+        self.needsParser = self.index == nil
+    }
+
+    private func begin(_ file: CSVFile) throws(QueryError) {
+        self.file = nil
+        let (places, fieldCount) = try self.match(file)
+        self.places = self.request.columns.map { places[$0] }
+        self.fieldCount = fieldCount
+        self.file = file
+        let isRegular = file.layout.syntax.escape == 0 && !file.layout.hasSpacedSeparators && fieldCount > 0
+        self.index =
+            isRegular ? CSVBlockIndex(file.layout.syntax, fieldCount: fieldCount, header: file.headerBytes) : nil
+        if let other = file.layout.otherSeparator {
+            self.warn(about: "separator") {
+                let (used, rival) = (Self.shown(file.layout.syntax.separator), Self.shown(other))
+                return "'\(file.resource)' is read with the separator \(used), but \(rival) also fits; set delim"
+            }
+        }
+        if let start = file.layout.swallowingRecord { self.warnAboutSwallowedLines(at: Int64(start)) }
+    }
+
+    private static func shown(_ separator: UInt8) -> String {
+        separator == UInt8(ascii: "\t") ? "'\\t'" : "'\(Unicode.Scalar(separator))'"
+    }
+
+    /// Returns the place of each column of the table in a file, and the number of fields in its records.
+    private func match(_ file: CSVFile) throws(QueryError) -> ([Int?], Int) {
+        let (names, start) = (file.names, "cannot read '\(file.resource)': ")
+        guard file.hasHeader, !names.isEmpty else { return (Array(self.keys.indices), self.keys.count) }
+        let places = names.places(of: self.keys)
+        let listed = "the header has " + names.listed
+        if self.settings.declaredNames != nil {
+            guard let missing = places.firstIndex(of: nil) else { return (places, names.count) }
+            let isRenamed = places.enumerated().allSatisfy { $0.element == nil || $0.element == $0.offset }
+            if isRenamed, (file.usedFieldCount...names.count).contains(self.keys.count) {
+                return (Array(self.keys.indices), self.keys.count)
+            }
+            let nearest = NearestName.of(self.keys[missing], among: names).map { "did you mean '\($0)'? " } ?? ""
+            throw QueryError(
+                "unknown-column",
+                start + "it has no column '\(self.keys[missing])'",
+                help: nearest + listed
+            )
+        }
+        guard places.contains(where: { $0 != nil }) else {
+            let message = start + "it has none of the columns of the other files"
+            throw QueryError("unknown-column", message, help: listed + "; use a pattern that excludes the file")
+        }
+        for column in self.request.columns where places[column] == nil {
+            self.warn(about: "missing \(column)") {
+                "'\(file.resource)' has no column '\(self.keys[column])', so its rows have NULL there"
+            }
+        }
+        let used = Set(places)
+        if self.request.reportsUnknownFields, let extra = names.indices.first(where: { !used.contains($0) }) {
+            let message = start + "it has the column '\(names[extra])', which the sampled files lack"
+            throw QueryError("unknown-field", message, help: "set union_by_name => true to examine all files")
+        }
+        return (places, names.count)
+    }
+
+    func advance() throws(QueryError) -> Int {
+        self.parsed = nil
+        guard let split = self.split, let file = self.file else { return 0 }
+        let (window, end) = (self.window, self.input.isFiles ? split.end ?? .max : .max)
+        while window.offset < end, window.index < window.count || !window.isAtEnd {
+            let limit = Int(min(Int64(window.count), end - window.position))
+            var count = 0
+            if self.needsParser {
+                count = try self.parseRecords(of: file, before: limit)
+                self.needsParser = self.index == nil
+            } else if window.index < limit {
+                self.index?.build(window.bytes, starts: window.index..<limit)
+                count = self.index?.rowCount ?? 0
+                window.index = self.index?.start(ofRow: count) ?? window.index
+                self.needsParser = self.index?.isBlocked == true || count == 0 && window.isAtEnd
+                if count == 0, self.needsParser { continue }
+            }
+            self.consumedBytes = self.progress.done + min(split.weightBytes, window.consumedBytes - self.progress.base)
+            if count > 0 { return count }
+            if window.offset < end { try self.refill() }
+        }
+        if end < .max, window.offset >= end, !self.request.isSampling {
+            self.starts.note(window.offset, in: file.resource)
+        }
+        self.consumedBytes = self.progress.done + split.weightBytes
+        self.split = nil
+        return 0
+    }
+
+    private func refill() throws(QueryError) {
+        guard self.window.count - self.window.index > CellRequest.recordBytesLimit else {
+            return try self.window.refill()
+        }
+        let help = "check for an unclosed quote, or set quote => '' if quotes are ordinary characters"
+        throw self.error("the record is longer than 16 MiB", help: help, at: self.window.offset)
+    }
+
+    func cells(_ position: Int, rows: Columns.Selection?) -> Column {
+        if let column = self.parsed?.columns[position] { return rows.map(column.gathered) ?? column }
+        guard let place = self.places[position], let index = self.index else {
+            return Column(.bytes, repeating: .null, count: rows?.count ?? self.index?.rowCount ?? 0)
+        }
+        return index.cells(place, rows: rows, of: self.window, nulls: self.settings.nulls)
+    }
+
+    func offset(ofRow row: Int) -> Int64 {
+        self.parsed?.offsets[row] ?? self.window.position + Int64(self.index?.start(ofRow: row) ?? 0)
+    }
+
+    private func error(_ problem: String, help: String, at offset: Int64) -> QueryError {
+        let place = self.input.location(of: offset, in: self.file?.resource ?? "")
+        return QueryError("invalid-record", "cannot read \(place): \(problem)", help: help)
+    }
+
+    private func warn(about subject: String, _ text: () -> String) {
+        if !self.request.isSampling { self.input.warnings.report(text(), about: subject) }
+    }
+
+    private func warnAboutSwallowedLines(at offset: Int64) {
+        self.warn(about: "quotes") {
+            "the record at \(self.input.location(of: offset, in: self.file?.resource ?? "")) has a quoted field whose "
+                + "lines look like separate records; set quote => '' if quotes are ordinary characters, or "
+                + "quote => '\"' if they enclose fields"
+        }
+    }
+}
+
+// MARK: - Irregular records
+
+extension CSVCellReader {
+    /// Reads a batch of the complete records that start before the index `limit`.
+    private func parseRecords(of file: CSVFile, before limit: Int) throws(QueryError) -> Int {
+        let (window, text) = (self.window, self.window.bytes)
+        var parser = CSVRecordParser(file.layout.syntax, empty: text)
+        let capacity = max(1, min(ColumnBatch.rowLimit, (1 << 18) / max(1, self.places.count)))
+        var columns = self.places.map { _ in CellColumn(capacity: capacity) }
+        var offsets: [Int64] = []
+        while offsets.count < capacity, window.index < limit {
+            guard let end = parser.parse(text, from: window.index, isAtEnd: window.isAtEnd) else { break }
+            if let (problem, help) = self.problem(with: parser, file) {
+                // The records before it are returned first, so that a query with a limit may not reach the error.
+                guard self.request.skipsErrors || offsets.isEmpty else { break }
+                guard self.request.skipsErrors else { throw self.error(problem, help: help, at: window.offset) }
+                self.rejectedCount += 1
+            } else if self.isRecord(parser, file) {
+                for position in columns.indices {
+                    self.set(&columns[position], row: offsets.count, to: self.places[position], of: parser, file)
+                }
+                offsets.append(window.offset)
+            }
+            window.index = end
+        }
+        guard !offsets.isEmpty else { return 0 }
+        self.parsed = (columns.map { $0.finish(count: offsets.count, owners: [window.buffer]) }, offsets)
+        return offsets.count
+    }
+
+    /// Returns whether a line contains only white space, or the control character with which old editors end a file.
+    private func isBlank(_ parser: borrowing CSVRecordParser) -> Bool {
+        let record = parser.record
+        guard self.fieldCount > 1 else { return record.count == 1 && record[0] == 0x1A }
+        return parser.fields.count == 1 && (0..<record.count).allSatisfy { record[$0] <= UInt8(ascii: " ") }
+    }
+
+    private func problem(with parser: borrowing CSVRecordParser, _ file: CSVFile) -> (String, help: String)? {
+        let (count, expected) = (parser.fields.count, self.fieldCount)
+        let skip = "set on_error => 'skip' to skip such records"
+        if let fault = parser.scanner.fault {
+            let help = "set quote => '' if quotes are ordinary characters, or \(skip)"
+            guard fault.kind == .textAfterQuote else { return ("a quoted field is not closed", "close it, " + help) }
+            return ("text follows a closing quote", "double the quotes inside fields, set escape => '\\', " + help)
+        }
+        guard count != expected, !parser.scanner.isComment, !self.isBlank(parser), parser.record.count >= count else {
+            return nil
+        }
+        if count < expected ? self.settings.dialect.allowsShortRows : parser.usedFieldCount <= expected { return nil }
+        var help =
+            count < expected ? "set null_padding => true if fields may be missing" : "quote fields with separators"
+        if let line = file.layout.likelyHeaderLine { help = "set skip => \(line - 1) if the header is on line \(line)" }
+        let problem = "the record has \(count) field\(count == 1 ? "" : "s"), but the table has \(expected)"
+        return (problem, "\(help), or \(skip)")
+    }
+
+    /// Returns whether a well-formed line is a row of the table.
+    private func isRecord(_ parser: borrowing CSVRecordParser, _ file: CSVFile) -> Bool {
+        guard !parser.scanner.isComment, !self.isBlank(parser) else { return false }
+        let (record, syntax, offset) = (parser.record.engineBytes, file.layout.syntax, self.window.offset)
+        guard record.count >= parser.fields.count else {
+            guard self.settings.skipsEmptyRows == nil else { return self.settings.skipsEmptyRows == false }
+            self.warn(about: "empty") {
+                "\(self.input.location(of: offset, in: file.resource)) has no values and is read as a row of NULLs; "
+                    + "set skip_empty_rows => true to skip such lines, or false to keep them"
+            }
+            return true
+        }
+        if syntax.distrustsQuotes, syntax.swallowsLines(record, fieldCount: parser.fields.count) {
+            self.warnAboutSwallowedLines(at: offset)
+        }
+        guard file.repetition.mayMatch(record), file.repetition.match(record, syntax) == .repeated else { return true }
+        self.warn(about: "header") {
+            "the header is repeated at \(self.input.location(of: offset, in: file.resource)); such lines are skipped"
+        }
+        return false
+    }
+
+    private func set(
+        _ column: inout CellColumn,
+        row: Int,
+        to place: Int?,
+        of parser: borrowing CSVRecordParser,
+        _ file: CSVFile
+    ) {
+        guard let place, place < parser.fields.count else { return column.setNull(row) }
+        let field = parser.fields[place]
+        var text = parser.record[Int(field.start)..<Int(field.end)]
+        if field.isEscaped, let value = try? parser.found.value(of: field, in: &self.unescaped) {
+            let view = unsafe column.arena.store(Columns.Bytes(value.text.start, count: value.text.count))
+            column.set(row, view)
+            return self.unescaped.reset()
+        }
+        guard !field.isQuoted else { return column.set(row, TextView(padded: text)) }
+        while file.layout.hasSpacedSeparators, place > 0, text.count > 0, text[0] == UInt8(ascii: " ") {
+            text = text[1..<text.count]
+        }
+        if self.settings.nulls.contains(text) { column.setNull(row) } else { column.set(row, TextView(padded: text)) }
+    }
+}

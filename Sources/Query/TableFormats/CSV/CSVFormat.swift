@@ -1,0 +1,159 @@
+internal import Columns
+internal import ConnectorKit
+@testable internal import Engine
+internal import JobPlan
+internal import WireFormat
+
+/// Delimited text with an optional header.
+struct CSVFormat: TableFormat {
+    let names = ["csv", "tsv"]
+    let extensions = ["csv", "tsv"]
+    let content = SinkContent.csv
+
+    private static let separator = FormatOption(
+        "delim",
+        "sep",
+        "delimiter",
+        "separator",
+        kind: .character(mayBeEmpty: false)
+    )
+
+    let readOptions =
+        FormatOption.text + [
+            Self.separator,
+            FormatOption("comment", kind: .character(mayBeEmpty: true)),
+            FormatOption("decimal_separator", kind: .word([".", ","])),
+            FormatOption("escape", kind: .character(mayBeEmpty: true)),
+            FormatOption("header", kind: .flag),
+            FormatOption("null_padding", kind: .flag),
+            FormatOption("nullstr", "null", kind: .texts),
+            FormatOption("quote", kind: .word(["\"", ""])),
+            FormatOption("skip", kind: .integer(0...1_000)),
+            FormatOption("skip_empty_rows", kind: .flag),
+        ]
+
+    let writeOptions = [
+        Self.separator,
+        FormatOption("compression", kind: .word(["none", "gzip", "zstd"])),
+        FormatOption("escape_formulas", kind: .flag),
+        FormatOption("header", kind: .flag),
+        FormatOption("nullstr", "null", kind: .text),
+    ]
+
+    func recognises(_ head: [UInt8]) -> Bool { true }
+
+    private static func separator(of options: FormatOptions) throws(QueryError) -> UInt8? {
+        let separator = options.character("delim") ?? (options.formatName == "tsv" ? UInt8(ascii: "\t") : nil)
+        guard separator == CSVDialect.quote else { return separator }
+        throw QueryError("option-value", "the separator must not be the quote character")
+    }
+
+    private static func settings(_ options: FormatOptions) throws(QueryError) -> CSVSettings {
+        var settings = CSVSettings(hasHeader: options.flag("header"), skipsEmptyRows: options.flag("skip_empty_rows"))
+        settings.dialect.separator = try self.separator(of: options)
+        settings.dialect.escape = options.text("escape").map { $0.utf8.first ?? CSVDialect.quote }
+        settings.dialect.quotes = options.text("quote").map { !$0.isEmpty }
+        settings.dialect.comment = options.character("comment")
+        settings.dialect.skippedLines = options.integer("skip")
+        settings.dialect.allowsShortRows = options.flag("null_padding") ?? false
+        settings.nulls = NullTexts(options.texts("nullstr") ?? [""])
+        return settings
+    }
+
+    func open(
+        _ input: TableInput,
+        options: FormatOptions,
+        columns declared: DeclaredColumns,
+        description: inout MessageWriter
+    ) throws(QueryError) -> any Table {
+        var settings = try Self.settings(options)
+        settings.declaredNames = declared.fields?.map(\.name)
+        let cellOptions = try options.cellOptions(isLoose: true)
+        var schema = TextSchema(declaring: declared.fields ?? [], isDeclared: declared.fields != nil)
+        if input.isFiles {
+            let names = try Self.names(in: input, &settings, isAll: options.sampleRowCount == nil)
+            if !schema.isDeclared { schema.columns = [TextColumn](keys: names) }
+            var sampler = try CSVSampler(schema, types: declared.types(of: schema.columns.map(\.field.name)))
+            if options.flag("all_varchar") == true { sampler.disableInference() }
+            schema = try sampler.sample(
+                input,
+                settings: settings,
+                options: cellOptions,
+                rowCount: options.sampleRowCount
+            )
+        }
+        schema.write(to: &description)
+        description.write(settings.hasHeader) { flag, writer in writer.write(flag) }
+        return Self.table(input, schema: schema, settings: settings, options: cellOptions)
+    }
+
+    func reopen(
+        _ input: TableInput,
+        options: FormatOptions,
+        from description: inout MessageReader
+    ) throws(QueryError) -> any Table {
+        var settings = try Self.settings(options)
+        let schema = try description.described(TextSchema.init(from:))
+        settings.declaredNames = schema.isDeclared ? schema.columns.map(\.key) : nil
+        settings.hasHeader = try description.described { reader throws(MessageError) in
+            try reader.readOptional { reader throws(MessageError) in try reader.readFlag() }
+        }
+        return Self.table(input, schema: schema, settings: settings, options: try options.cellOptions(isLoose: true))
+    }
+
+    private static func table(
+        _ input: TableInput,
+        schema: TextSchema,
+        settings: CSVSettings,
+        options: CellOptions
+    ) -> TextTable {
+        let (starts, keys) = (CSVSplitStarts(input), schema.columns.map(\.key))
+        return TextTable(input, schema: schema, options: options) { request in
+            CSVCellReader(input, settings: settings, keys: keys, request: request, starts: starts)
+        }
+    }
+
+    /// Returns the names of the columns in the sampled files, of which the first decides whether they have a header.
+    private static func names(
+        in input: TableInput,
+        _ settings: inout CSVSettings,
+        isAll: Bool
+    ) throws(QueryError) -> [String] {
+        let window = TextWindow(blockBytes: CSVLayout.headBytes)
+        var names: [String] = []
+        for sampled in try input.sampledFiles(isAll: isAll) {
+            try window.open(sampled.part(0, of: 1), of: input.source, framing: .stream)
+            let file = try CSVFile(window, resource: sampled.resource, settings: settings)
+            guard !file.names.isEmpty else { continue }
+            if file.isHeaderDoubtful {
+                let text =
+                    "the first line of '\(file.resource)' is read as data, because it contains numbers or dates; set "
+                    + "header => true if it names the columns, or header => false if it does not"
+                input.warnings.report(text, about: "no header")
+            }
+            settings.hasHeader = file.hasHeader
+            let used = Set(file.names.places(of: names))
+            names += file.names.indices.filter { !used.contains($0) }.map { file.names[$0] }
+        }
+        guard names.isEmpty, settings.declaredNames == nil else { return names }
+        throw TextSchema.noColumns(in: input)
+    }
+
+    func encoders(
+        for fields: [Field],
+        options: FormatOptions,
+        warnings: TableWarnings
+    ) throws(QueryError) -> @Sendable () throws(QueryError) -> any TableEncoder {
+        let settings = CSVEncoder.Settings(
+            hasHeader: options.flag("header") ?? true,
+            separator: try Self.separator(of: options) ?? CSVDialect.standardSeparator,
+            nullText: options.text("nullstr") ?? "",
+            escapesFormulas: options.flag("escape_formulas")
+        )
+        guard !settings.nullText.utf8.contains(where: [settings.separator, CSVDialect.quote, 0x0A, 0x0D].contains)
+        else {
+            throw QueryError("option-value", "nullstr must not contain the separator, a quote or a line break")
+        }
+        return { CSVEncoder(fields, settings: settings, warnings: warnings) }
+    }
+}

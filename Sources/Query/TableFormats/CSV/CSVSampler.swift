@@ -1,0 +1,126 @@
+internal import Columns
+internal import ConnectorKit
+@testable internal import Engine
+internal import JobPlan
+
+/// The inference of the types, number formats and statistics of CSV columns.
+///
+/// Numbers and booleans are classified as in Lisp jobs. Dates and timestamps are added to those types.
+struct CSVSampler {
+    private var schema: TextSchema
+    private var evidence = TableEvidence()
+    private var separators: Set<UInt8> = []
+    private var times: [TypeCandidates]
+
+    /// For each column, whether it has an integer that does not fit in 64 bits, and whether it has an infinity.
+    private var extremes: [(isWide: Bool, isInfinite: Bool)]
+
+    /// Creates a sampler that infers the columns without a type, unless the schema is declared.
+    init(_ schema: TextSchema, types: [SQLType?]) {
+        self.schema = schema
+        self.times = types.map { _ in .times }
+        self.extremes = types.map { _ in (false, false) }
+        for (index, type) in types.enumerated() {
+            if let type { self.schema.columns[index].field.type = type }
+            self.schema.columns[index].isInferred = type == nil && !schema.isDeclared
+        }
+    }
+
+    mutating func disableInference() {
+        for index in self.schema.columns.indices { self.schema.columns[index].isInferred = false }
+    }
+
+    mutating func sample(
+        _ input: TableInput,
+        settings: CSVSettings,
+        options: CellOptions,
+        rowCount: Int?
+    ) throws(QueryError) -> TextSchema {
+        let keys = self.schema.columns.map(\.key)
+        let request = CellRequest(columns: Array(keys.indices), skipsErrors: true, isSampling: true)
+        let sample = try TextSample(
+            of: input,
+            rowCount: self.schema.columns.contains(where: \.isInferred) ? rowCount : TextSample.statisticsRowCount,
+            reader: CSVCellReader(
+                input,
+                settings: settings,
+                keys: keys,
+                request: request,
+                starts: CSVSplitStarts(input)
+            ),
+            columnCount: { keys.count },
+            visit: { piece throws(QueryError) in try self.add(piece, options: options) }
+        )
+        let inferred = TableSchema(self.evidence, decimal: options.decimalSeparator)
+        for index in keys.indices { self.decide(index, inferred) }
+        self.schema.statistics = try sample.statistics(of: input, columns: self.schema.columns, options: options)
+        return self.schema
+    }
+
+    private mutating func add(_ piece: TextSample.Piece, options: CellOptions) throws(QueryError) {
+        self.separators.insert(piece.separator)
+        for (index, column) in self.schema.columns.enumerated() where column.isInferred || column.field.type.isNumeric {
+            let cells = piece.batch.columns[index]
+            let texts = cells.texts
+            var evidence = ColumnEvidence()
+            for row in 0..<cells.count {
+                let text = texts.bytes(at: row).withoutBlanks
+                if text.isSpecialDouble, !text.engineBytes.isMissingValue {
+                    self.extremes[index].isInfinite = true
+                    continue
+                }
+                // The shortest integer that overflows has 19 digits.
+                if text.count > 18, text.isDigit(at: 1), CellClass(text.engineBytes)?.isNumeric == true {
+                    let digits = text.string.filter { $0.isNumber || $0 == "-" }
+                    if Int64(digits) == nil { self.extremes[index].isWide = true }
+                }
+                evidence.add(text.engineBytes, at: 0, of: piece.resource)
+            }
+            self.evidence.add(evidence, named: column.key, separator: piece.separator)
+            if column.isInferred { try self.times[index].add(cells, options: options) }
+        }
+    }
+
+    private mutating func decide(_ index: Int, _ inferred: TableSchema) {
+        var column = self.schema.columns[index]
+        for separator in self.separators {
+            column.styles[separator] = inferred.style(of: column.key, separator: separator)
+        }
+        if column.isInferred {
+            let (isWide, isInfinite) = self.extremes[index]
+            let type: SQLType =
+                switch inferred.type(of: column.key) {
+                case .integer:
+                    isWide ? (isInfinite ? .text : TypeCandidates.wideInteger) : isInfinite ? .double : .bigint
+                case .float: .double
+                case .boolean: isInfinite ? .text : .boolean
+                case .string: .text
+                }
+            column.field.type = self.times[index].best ?? type
+        }
+        column.doubt = inferred.columns[column.key].flatMap { Self.doubt(about: column, $0) }
+        self.schema.columns[index] = column
+    }
+
+    private static func doubt(about column: TextColumn, _ inferred: TableSchema.Column) -> String? {
+        let name = column.field.name
+        if column.field.type.isNumeric, let cell = inferred.assumedFraction {
+            return "in the column '\(name)', '\(cell.text)' is read as a decimal fraction, but the point might be a "
+                + "thousands separator; set decimal_separator"
+        }
+        guard column.isInferred, column.field.type == .text, let doubt = inferred.doubt else { return nil }
+        let start = "the column '\(name)' is read as text, because "
+        switch doubt {
+        case .unknownSeparator(let cell):
+            return start + "'\(cell.text)' is a number only if the decimal separator is known; set decimal_separator"
+        case .bothSeparators(let point, let comma):
+            return start + "it contains both '\(point.text)' and '\(comma.text)'; use one number format in the column"
+        case .outliers(let first, let loss, _, _, let type):
+            // Codes with leading zeros are text by intention.
+            guard loss != .prefix else { return nil }
+            let reason = loss == .digits ? "has too many digits for DOUBLE" : "is not a number"
+            return start + "'\(first.text)' \(reason); declare the type, as in types => {'\(name)': "
+                + "'\(type == .integer ? "BIGINT" : "DOUBLE")'}, and set nullstr or on_error for other values"
+        }
+    }
+}

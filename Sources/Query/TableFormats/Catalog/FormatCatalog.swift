@@ -1,0 +1,263 @@
+package import Columns
+package import ConnectorKit
+package import SQLBinder
+internal import WireFormat
+
+/// The entry point for reading and writing tables in files and through other connectors.
+package struct FormatCatalog: TableResolver, Sendable {
+    /// All formats, in the order in which they are tried on a file with an unknown extension.
+    static let formats: [any TableFormat] = [
+        ParquetFormat(),
+        JSONFormat(),
+        CSVFormat(),
+    ]
+
+    /// The options for reading files of any format.
+    static let fileOptions = [
+        FormatOption("filename", kind: .text), FormatOption("hive_partitioning", "folders", kind: .flag),
+        FormatOption("recursive", kind: .flag), FormatOption("union_by_name", kind: .flag),
+    ]
+
+    let connectors: any ConnectorResolver
+    let warn: @Sendable (String) -> Void
+    private let readsPipes: Bool
+
+    /// The size into which text files are divided.
+    package var splitBytes = TableInput.splitBytesDefault
+
+    /// Creates a catalogue.
+    ///
+    /// - Parameters:
+    ///   - connectors: The connectors through which all input and output passes.
+    ///   - readsPipes: Whether standard input and named pipes may be read, which requires that the query runs in this
+    ///     process only.
+    ///   - warn: The receiver of warnings about the data, which is called from any thread.
+    package init(
+        connectors: any ConnectorResolver,
+        readsPipes: Bool = false,
+        warn: @escaping @Sendable (String) -> Void = { _ in }
+    ) {
+        self.connectors = connectors
+        self.readsPipes = readsPipes
+        self.warn = warn
+    }
+
+    package func table(_ reference: TableReference) throws(QueryError) -> any Table { try self.open(reference).table }
+
+    /// Opens a table by listing and sampling its files.
+    ///
+    /// - Returns: The table, and a description from which ``reopen(_:from:)`` creates an equal one in another process.
+    /// - Throws: An error if an option is invalid, or if the input is missing or unreadable.
+    package func open(_ reference: TableReference) throws(QueryError) -> (table: any Table, description: [UInt8]) {
+        let formatName = try self.formatName(of: reference)
+        let (format, input, options) = try self.input(of: reference, formatName: formatName)
+        let folders = try PathColumns.folders(of: input, isEnabled: options.flag("hive_partitioning"))
+        let paths = PathColumns(folders: folders, fileName: options.fileNameColumn)
+        let columns = DeclaredColumns(fields: reference.fields, types: reference.fieldTypes)
+        var writer = MessageWriter()
+        writer.write(formatName)
+        writer.write(folders) { field, writer in field.write(to: &writer) }
+        let stored = try format.open(input, options: options, columns: paths.stored(of: columns), description: &writer)
+        return (try paths.table(stored, columns: columns, source: input.source), writer.bytes)
+    }
+
+    /// Opens a table with the fields, statistics and dialect that another process has found for the same reference.
+    package func reopen(_ reference: TableReference, from description: [UInt8]) throws(QueryError) -> any Table {
+        var reader = MessageReader(description)
+        let (formatName, folders) = try reader.described { reader throws(MessageError) in
+            (try reader.readText(), try reader.readArray(Field.init(from:)))
+        }
+        let (format, input, options) = try self.input(of: reference, formatName: formatName)
+        let stored = try format.reopen(input, options: options, from: &reader)
+        let columns = DeclaredColumns(fields: reference.fields, types: reference.fieldTypes)
+        return try PathColumns(folders: folders, fileName: options.fileNameColumn)
+            .table(stored, columns: columns, source: input.source)
+    }
+
+    /// Returns the call of the connector that provides the files of a table, or nil if it does not read files.
+    package static func filesCall(of reference: TableReference) -> ConnectorSettings? {
+        guard reference.isOfFiles, !reference.isStandardInput else { return nil }
+        var options: [String: SettingValue] = ["folders": .boolean(true)]
+        let flag = reference.options["recursive"]?.text?.lowercased()
+        options["recursive"] = flag.map { .boolean(["true", "on", "1"].contains($0)) }
+        options["encoding"] = reference.options["encoding"]?.text.map { .string($0) }
+        return ConnectorSettings(
+            name: "distributed-files",
+            arguments: reference.paths.map { .string($0) },
+            options: options
+        )
+    }
+
+    static func format(named name: String) throws(QueryError) -> any TableFormat {
+        if let format = self.formats.first(where: { $0.names.contains(name) }) { return format }
+        let nearest = NearestName.of(name, among: self.formats.flatMap(\.names)).map { "did you mean '\($0)'? " } ?? ""
+        let help = nearest + "the formats are " + self.formats.map { $0.names[0] }.sorted().listed
+        throw QueryError("unknown-format", "there is no format '\(name)'", help: help)
+    }
+
+    /// Returns the name of the format that the extension of a path indicates.
+    static func formatName(ofPath path: String) -> String? {
+        guard let suffix = FileName(path).formatExtension else { return nil }
+        return self.formats.first { $0.extensions.contains(suffix) }.map {
+            $0.names.contains(suffix) ? suffix : $0.names[0]
+        }
+    }
+
+    /// Returns the format of the option, of the extensions of the paths or files, or else of the first file's content.
+    private func formatName(of reference: TableReference) throws(QueryError) -> String {
+        if let name = reference.format { return name }
+        guard reference.isOfFiles else { return "json" }
+        var paths = reference.paths
+        if paths.contains(where: { Self.formatName(ofPath: $0) == nil }) {
+            let source = try self.source(of: reference)
+            do throws(ConnectorError) {
+                let files = try source.enumerateSplits(framing: .stream, targetBytes: .max)
+                paths = files.map(\.resource).filter { Self.formatName(ofPath: $0) != nil }
+                if paths.isEmpty { return try Self.detectFormat(of: files, in: source) }
+            } catch {
+                throw QueryError(error)
+            }
+        }
+        let formats = try paths.map { path throws(QueryError) in
+            try Self.format(named: Self.formatName(ofPath: path) ?? "")
+        }
+        guard let other = formats.firstIndex(where: { $0.names != formats[0].names }) else {
+            return formats[0].names[0]
+        }
+        let message = "cannot read '\(paths[0])' and '\(paths[other])' as one table: they have different formats"
+        throw QueryError("mixed-formats", message, help: "use a pattern such as '*.\(formats[0].extensions[0])'")
+    }
+
+    private static func detectFormat(of files: [Split], in source: any Source) throws(ConnectorError) -> String {
+        guard let first = files.first(where: { $0.weightBytes > 0 }) ?? files.first else { return "csv" }
+        let block = SourceBlock(capacity: 4 << 10)
+        let head = { unsafe Bytes(block.base, count: block.count).array }
+        if let file = try (source as? any FileSource)?.openFile(first.resource) {
+            block.count = Int(min(file.byteCount, Int64(block.capacity)))
+            unsafe try file.read(at: 0, into: UnsafeMutableRawBufferPointer(start: block.base, count: block.count))
+            let binary = self.formats.first { $0.content == .bytes && $0.recognises(head()) }
+            if let binary { return binary.names[0] }
+        }
+        let reader = try source.makeReader(for: first, framing: .stream)
+        defer { reader.close() }
+        _ = try reader.poll(into: block)
+        return self.formats.first { $0.recognises(head()) }?.names[0] ?? "csv"
+    }
+
+    private func input(
+        of reference: TableReference,
+        formatName: String
+    ) throws(QueryError) -> (any TableFormat, TableInput, FormatOptions) {
+        let format = try Self.format(named: formatName)
+        let known = format.readOptions + (reference.isOfFiles ? Self.fileOptions : [])
+        var options = try FormatOptions(
+            reference.isOfFiles ? reference.options : reference.options(in: known),
+            known: known,
+            ignoring: reference.fields == nil ? [] : format.writeOptions + Self.destinationOptions,
+            for: "reading \(format.names[0])"
+        )
+        options.formatName = formatName
+        let source =
+            reference.isOfFiles ? try self.source(of: reference) : try self.source(of: reference, format, known)
+        // Only files allow the first record of a CSV split to be found.
+        let isDivided = format.content == .json || format.content == .csv && reference.isOfFiles
+        let input = TableInput(
+            source,
+            framing: isDivided ? .lines(lengthLimit: CellRequest.recordBytesLimit) : .stream,
+            options: options,
+            splitBytes: self.splitBytes,
+            warnings: TableWarnings(self.warn)
+        )
+        return (format, input, options)
+    }
+
+    private func source(of reference: TableReference) throws(QueryError) -> any Source {
+        guard !reference.paths.isEmpty || reference.isStandardInput else {
+            throw QueryError("missing-option", "the table has no path", help: "set the option path")
+        }
+        guard self.readsPipes || !reference.isStandardInput else {
+            let message = "cannot read standard input: the query does not run in this process only"
+            throw QueryError("unsupported", message, help: "write the input to a file first")
+        }
+        let encoding = reference.options["encoding"]?.text.map { ["encoding": SettingValue.string($0)] } ?? [:]
+        let call = Self.filesCall(of: reference) ?? ConnectorSettings(name: "stdin", arguments: [], options: encoding)
+        do throws(ConnectorError) {
+            let source = try self.connectors.makeSource(call)
+            return self.readsPipes ? try (source as? any SpoolingSource)?.spooled() ?? source : source
+        } catch {
+            throw QueryError(error)
+        }
+    }
+
+    /// Returns the source of a connector other than the one for files.
+    private func source(
+        of reference: TableReference,
+        _ format: any TableFormat,
+        _ known: [FormatOption]
+    ) throws(QueryError) -> any Source {
+        let source: any Source
+        do { source = try self.connectors.makeSource(reference.call(format, without: known)) } catch {
+            throw QueryError(error)
+        }
+        let start = "cannot read '\(source.summary)' as a table: "
+        guard (source as? any StreamSource)?.isBounded != false else {
+            let help = "SQL supports only batch queries; use define-streaming-job"
+            throw QueryError("unsupported", start + "it does not end", help: help)
+        }
+        guard reference.fields != nil else {
+            throw QueryError(
+                "missing-option",
+                start + "its columns are not declared",
+                help: "list them in CREATE TABLE"
+            )
+        }
+        return source
+    }
+}
+
+extension FormatOptions {
+    fileprivate var fileNameColumn: String? {
+        let text = self.text("filename") ?? "false"
+        return ["true", "1"].contains(text.lowercased())
+            ? "filename" : ["false", "0", ""].contains(text.lowercased()) ? nil : text
+    }
+}
+
+extension TableReference {
+    private static let fileConnectors = ["files", "filesystem", "distributed-files", "distributed-path", "stdin"]
+
+    /// Whether the reference is to files or standard input, and not to another connector.
+    var isOfFiles: Bool { self.connector.map(Self.fileConnectors.contains) ?? true }
+
+    fileprivate var isStandardInput: Bool {
+        self.connector == "stdin" || self.paths == ["-"] || self.paths == ["/dev/stdin"]
+    }
+
+    /// Returns the options that are among the known ones.
+    func options(in known: [FormatOption]) -> [String: TableOption] {
+        self.options.filter { name, _ in known.contains { $0.names.contains(name) } }
+    }
+
+    /// Returns the call of another connector, with the options that do not belong to the format.
+    func call(_ format: any TableFormat, without known: [FormatOption]) -> ConnectorSettings {
+        var options = ["format": SettingValue.string(format.content.rawValue)]
+        let own = self.options(in: known)
+        for (name, option) in self.options where own[name] == nil {
+            options[name.replacing("_", with: "-")] = Self.setting(option.value)
+        }
+        return ConnectorSettings(
+            name: self.connector ?? "",
+            arguments: self.paths.map { .string($0) },
+            options: options
+        )
+    }
+
+    private static func setting(_ value: TableOption.Value) -> SettingValue {
+        switch value {
+        case .text(let text): Bool(text).map { .boolean($0) } ?? Int64(text).map { .integer($0) } ?? .string(text)
+        case .list(let values): .list(values.map(self.setting))
+        case .structure(let names, let values):
+            .map(Dictionary(zip(names, values.map(self.setting))) { _, last in last })
+        }
+    }
+}

@@ -1,0 +1,112 @@
+package import Columns
+package import ConnectorKit
+package import SQLBinder
+
+/// The output of `COPY … TO` or `INSERT`: a sink, and the encoder of each of its parts.
+package struct TableDestination: Sendable {
+    package let sink: any Sink
+
+    /// Whether the sink takes exactly one part, which one subtask must write in order.
+    package let isSingleOutput: Bool
+
+    /// The content type for the sink's writers.
+    package let content: SinkContent
+
+    /// Creates the encoder of one part.
+    package let makeEncoder: @Sendable () throws(QueryError) -> any TableEncoder
+}
+
+extension FormatCatalog {
+    /// The options for writing files of any format.
+    static let destinationOptions = [FormatOption("durable", kind: .flag), FormatOption("overwrite", kind: .flag)]
+
+    /// Returns an encoder with the default options of a format, such as `csv` or `json`.
+    package func makeEncoder(format name: String, fields: [Field]) throws(QueryError) -> any TableEncoder {
+        var options = try FormatOptions([:], known: [], for: "writing \(name)")
+        options.formatName = name
+        return try Self.format(named: name).encoders(
+            for: fields,
+            options: options,
+            warnings: TableWarnings(self.warn)
+        )()
+    }
+
+    /// Returns the destination of rows with the given fields, without touching it.
+    ///
+    /// A path with the extension of a format is one file, `-` is standard output, and any other path is a directory.
+    package func destination(_ reference: TableReference, fields: [Field]) throws(QueryError) -> TableDestination {
+        var reference = reference
+        if reference.paths == ["-"] || reference.paths == ["/dev/stdout"] {
+            (reference.connector, reference.paths, reference.format) = ("stdout", [], reference.format ?? "csv")
+        }
+        let named = reference.isOfFiles ? reference.paths.first.flatMap(Self.formatName(ofPath:)) : nil
+        let formatName = reference.format == "csv" && named == "tsv" ? "tsv" : reference.format ?? named
+        let format = try Self.format(named: formatName ?? (reference.isOfFiles ? "csv" : "json"))
+        let known = format.writeOptions + (reference.isOfFiles ? Self.destinationOptions : [])
+        var options = try FormatOptions(
+            reference.isOfFiles ? reference.options : reference.options(in: known),
+            known: known,
+            ignoring: reference.fields == nil ? [] : format.readOptions + Self.fileOptions,
+            for: "writing \(format.names[0])"
+        )
+        options.formatName = formatName ?? ""
+        let encoders = try format.encoders(for: fields, options: options, warnings: TableWarnings(self.warn))
+        let compression = try Self.compression(of: named == nil ? "" : reference.paths[0], format, options)
+        let makeEncoder: @Sendable () throws(QueryError) -> any TableEncoder = { () throws(QueryError) in
+            guard let compression else { return try encoders() }
+            return try CompressingEncoder(encoders(), compression: compression)
+        }
+        let sink: any Sink
+        if reference.isOfFiles {
+            let suffix = "." + (formatName == "tsv" ? "tsv" : format.extensions[0]) + (compression?.suffix ?? "")
+            sink = try self.fileSink(reference, options: options, partSuffix: named == nil ? suffix : nil)
+        } else {
+            do { sink = try self.connectors.makeSink(reference.call(format, without: known)) } catch {
+                throw QueryError(error)
+            }
+        }
+        return TableDestination(
+            sink: sink,
+            isSingleOutput: named != nil || reference.connector == "stdout",
+            content: compression == nil ? format.content : .bytes,
+            makeEncoder: makeEncoder
+        )
+    }
+
+    private static func compression(
+        of path: String,
+        _ format: any TableFormat,
+        _ options: FormatOptions
+    ) throws(QueryError) -> FileCompression? {
+        let named = FileName(path).compression
+        guard let name = (format.content == .bytes ? nil : options.text("compression")) ?? named, name != "none" else {
+            return nil
+        }
+        if format.content != .bytes, let compression = FileCompression(rawValue: name) { return compression }
+        let help = format.content == .bytes ? "remove the extension, and set the option compression" : "use .gz or .zst"
+        throw QueryError("unsupported", "cannot write '\(path)': \(name) is not supported for this output", help: help)
+    }
+
+    /// Returns the sink for a directory whose parts have the given suffix, or for one file if it is nil.
+    private func fileSink(
+        _ reference: TableReference,
+        options: FormatOptions,
+        partSuffix: String?
+    ) throws(QueryError) -> any Sink {
+        guard reference.paths.count == 1, let path = reference.paths.first, !path.contains("*") else {
+            let message = "cannot write to a pattern or to \(reference.paths.isEmpty ? "no path" : "several paths")"
+            throw QueryError("option-value", message, help: "specify one file or directory")
+        }
+        let settings: [String: SettingValue] = [
+            "overwrite": .boolean(options.flag("overwrite") ?? (partSuffix == nil)),
+            "durable": .boolean(options.flag("durable") ?? false),
+        ]
+        let call = ConnectorSettings(name: "distributed-path", arguments: [.string(path)], options: settings)
+        let sink: any Sink
+        do { sink = try self.connectors.makeSink(call) } catch { throw QueryError(error) }
+        guard let files = sink as? any FileSink else {
+            throw QueryError("unsupported", "cannot write '\(path)': the connector does not support file formats")
+        }
+        return partSuffix.map(files.namingParts(suffix:)) ?? files.singleFile
+    }
+}

@@ -1,0 +1,94 @@
+internal import Columns
+internal import ConnectorKit
+internal import WireFormat
+
+/// A file format that queries can read and write.
+///
+/// A format is a folder of this target and an entry in ``FormatCatalog/formats``.
+protocol TableFormat: Sendable {
+    /// The values of the option `format`, of which the first is the canonical name.
+    var names: [String] { get }
+
+    /// The file extensions without a point, of which the first is used for the parts of a directory.
+    var extensions: [String] { get }
+
+    /// The options in addition to those of all formats.
+    var readOptions: [FormatOption] { get }
+    var writeOptions: [FormatOption] { get }
+
+    /// The kind of the encoded bytes, which is `.bytes` for a binary format.
+    ///
+    /// Files of a binary format are not decompressed or compressed as a whole.
+    var content: SinkContent { get }
+
+    /// Returns whether a file with an unknown extension has this format, given its first bytes.
+    func recognises(_ head: [UInt8]) -> Bool
+
+    /// Opens a table, and writes what ``reopen(_:options:from:)`` needs to `description`.
+    func open(
+        _ input: TableInput,
+        options: FormatOptions,
+        columns: DeclaredColumns,
+        description: inout MessageWriter
+    ) throws(QueryError) -> any Table
+
+    /// Opens a table that another process has opened, without examining its files.
+    func reopen(
+        _ input: TableInput,
+        options: FormatOptions,
+        from description: inout MessageReader
+    ) throws(QueryError) -> any Table
+
+    /// Checks the options, and returns a function that creates the encoder of one file.
+    func encoders(
+        for fields: [Field],
+        options: FormatOptions,
+        warnings: TableWarnings
+    ) throws(QueryError) -> @Sendable () throws(QueryError) -> any TableEncoder
+}
+
+/// The columns and types that a statement gives to a table.
+struct DeclaredColumns {
+    /// All columns that are stored in the files, or nil if they are inferred.
+    var fields: [Field]?
+
+    /// The types of some of the inferred columns.
+    var types: [Field] = []
+
+    /// Returns the declared type of each of the columns that the files have.
+    func types(of names: [String]) throws(QueryError) -> [SQLType?] {
+        var types = [SQLType?](repeating: nil, count: names.count)
+        for (field, place) in zip(self.types, names.places(of: self.types.map(\.name))) {
+            guard let place else { throw names.unknownColumn(field.name, in: "the option types") }
+            types[place] = field.type
+        }
+        return types
+    }
+}
+
+extension [String] {
+    /// Returns the index of each name, preferring an exact match to one that ignores case, and using no index twice.
+    func places(of names: [String]) -> [Int?] {
+        let exact = Dictionary(zip(self, self.indices)) { first, _ in first }
+        let places = names.map { exact[$0] }
+        guard places.contains(nil) else { return places }
+        let used = Set(places)
+        let unused = self.indices.filter { !used.contains($0) }.map { (self[$0].lowercased(), $0) }
+        var folded = Dictionary(unused) { first, _ in first }
+        return zip(names, places).map { $1 ?? folded.removeValue(forKey: $0.lowercased()) }
+    }
+
+    /// The first names, quoted for a message.
+    var listed: String {
+        let limit = 20
+        let shown = self.prefix(limit).map { "'\($0.prefix(60))'" }.joined(separator: ", ")
+        return self.count > limit ? "\(shown) and \(self.count - limit) more" : shown
+    }
+
+    /// Returns the error for a declared column that is not among these names.
+    func unknownColumn(_ name: String, in origin: String) -> QueryError {
+        let nearest = NearestName.of(name, among: self).map { "did you mean '\($0)'? " } ?? ""
+        let message = "\(origin) names the column '\(name)', which the input does not have"
+        return QueryError("unknown-column", message, help: "\(nearest)the columns are \(self.listed)")
+    }
+}

@@ -1,0 +1,91 @@
+internal import Columns
+internal import ConnectorKit
+internal import CoreTypes
+
+/// The columns that are derived from the paths of a table's files.
+struct PathColumns {
+    /// The keys of directories with names such as `day=2024-03-05`, with the types of their values.
+    var folders: [Field] = []
+
+    /// The name of the column that holds the path, if the user asked for it.
+    var fileName: String?
+
+    /// Splits the declared columns into those that the files must provide and those that the paths may provide.
+    func stored(of columns: DeclaredColumns) -> DeclaredColumns {
+        let names = Set(self.folders.map { $0.name.lowercased() } + [self.fileName?.lowercased()])
+        let isStored = { (field: Field) in !names.contains(field.name.lowercased()) }
+        return DeclaredColumns(fields: columns.fields?.filter(isStored), types: columns.types.filter(isStored))
+    }
+
+    /// Returns a table with the declared columns, or else with the stored columns followed by those of the paths.
+    func table(_ stored: any Table, columns: DeclaredColumns, source: any Source) throws(QueryError) -> any Table {
+        var fields = stored.fields
+        var origins = fields.indices.map { ProjectedTable.Origin.stored($0) }
+        let taken = Set(fields.map { $0.name.lowercased() })
+        for folder in self.folders where !taken.contains(folder.name.lowercased()) {
+            fields.append(folder)
+            origins.append(.folder(folder.name))
+        }
+        if let name = self.fileName {
+            guard !fields.contains(where: { $0.name.lowercased() == name.lowercased() }) else {
+                let help = "choose another name, as in filename => 'source_file'"
+                throw QueryError("option-value", "the table already has a column '\(name)'", help: help)
+            }
+            fields.append(Field(name, .text, isNullable: false))
+            origins.append(.fileName)
+        }
+        let names = fields.map(\.name)
+        for (index, type) in try columns.types(of: names).enumerated() {
+            fields[index].type = type ?? fields[index].type
+        }
+        if let declared = columns.fields {
+            var places: [Int] = []
+            for (field, place) in zip(declared, names.places(of: declared.map(\.name))) {
+                guard let place else { throw names.unknownColumn(field.name, in: "the table") }
+                places.append(place)
+            }
+            let addsFileName = self.fileName != nil && !places.contains(names.count - 1)
+            fields = declared + (addsFileName ? [fields[names.count - 1]] : [])
+            origins = places.map { origins[$0] } + (addsFileName ? [.fileName] : [])
+        }
+        return fields == stored.fields
+            ? stored : ProjectedTable(stored, fields: fields, origins: origins, source: source)
+    }
+
+    /// Returns the keys of the directories.
+    ///
+    /// If `isEnabled` is nil, they are used only if all files have the same keys.
+    static func folders(of input: TableInput, isEnabled: Bool?) throws(QueryError) -> [Field] {
+        guard isEnabled != false, input.isFiles else { return [] }
+        var keys: [String] = []
+        var values: [String: Set<String>] = [:]
+        for (index, file) in try input.files().enumerated() {
+            let folders = input.source.folders(of: file.resource)
+            if isEnabled == nil, index > 0, Set(folders.map(\.key)) != Set(keys) { return [] }
+            for (key, value) in folders {
+                if values[key] == nil { keys.append(key) }
+                values[key, default: []].formUnion(value.map { [$0] } ?? [])
+            }
+        }
+        var fields: [Field] = []
+        for key in keys where !fields.contains(where: { $0.name.lowercased() == key.lowercased() }) {
+            let texts = Column(.bytes, (values[key] ?? []).sorted().map { .text($0) })
+            var (integers, times) = (TypeCandidates.integers, TypeCandidates.times)
+            try integers.add(texts, options: CellOptions())
+            try times.add(texts, options: CellOptions())
+            fields.append(Field(key, integers.best ?? times.best ?? .text))
+        }
+        return fields
+    }
+}
+
+extension Source {
+    /// Returns the keys and values in the directory names of a file's path.
+    func folders(of resource: String) -> [(key: String, value: String?)] {
+        let split = Split(id: SplitID(rawValue: 0), resource: resource, start: 0, end: nil, weightBytes: 1)
+        guard let place = self.place(of: split) else { return [] }
+        // DuckDB writes `NULL` for a missing value.
+        return place.fields.map { ($0.name, $0.value == "NULL" || $0.value.isEmpty ? nil : $0.value) }
+            + place.emptyFields.map { ($0, nil) }
+    }
+}

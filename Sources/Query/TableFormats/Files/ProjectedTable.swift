@@ -1,0 +1,175 @@
+internal import Columns
+internal import ConnectorKit
+
+/// A table whose columns are taken from the columns of files or from their paths.
+final class ProjectedTable: Table {
+    enum Origin: Sendable {
+        /// A column of the files, which is converted if its type differs.
+        case stored(Int)
+        /// The value in a directory name of the form `key=value`.
+        case folder(String)
+        case fileName
+    }
+
+    let fields: [Field]
+    fileprivate let origins: [Origin]
+    fileprivate let stored: any Table
+    private let source: any Source
+
+    init(_ stored: any Table, fields: [Field], origins: [Origin], source: any Source) {
+        self.fields = fields
+        self.origins = origins
+        self.stored = stored
+        self.source = source
+    }
+
+    var summary: String { self.stored.summary }
+
+    var statistics: TableStatistics {
+        var statistics = self.stored.statistics
+        let known = statistics.columns
+        guard !known.isEmpty else { return statistics }
+        statistics.columns = self.fields.indices.map { self.unconverted($0).map { known[$0] } ?? ColumnStatistics() }
+        return statistics
+    }
+
+    /// Returns the stored column that provides a field, if it has the same type.
+    private func unconverted(_ field: Int) -> Int? {
+        guard case .stored(let index) = self.origins[field] else { return nil }
+        return self.stored.fields[index].type == self.fields[field].type ? index : nil
+    }
+
+    private func storedRequest(for request: ScanRequest) -> ScanRequest {
+        ScanRequest(
+            columns: request.columns.compactMap {
+                if case .stored(let index) = self.origins[$0] { index } else { nil }
+            },
+            bounds: request.bounds.compactMap { bound in
+                self.unconverted(bound.field).map { ColumnBound(field: $0, lower: bound.lower, upper: bound.upper) }
+            }
+        )
+    }
+
+    func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit] {
+        var splits: [TableSplit] = []
+        for split in try self.stored.splits(for: self.storedRequest(for: request)) {
+            var isRelevant = true
+            for bound in request.bounds where isRelevant {
+                isRelevant = try self.pathValue(of: bound.field, in: split.resource).map(bound.admits) ?? true
+            }
+            if isRelevant { splits.append(split) }
+        }
+        return splits
+    }
+
+    func makeReader(for request: ScanRequest) throws(QueryError) -> any TableReader {
+        let reader = try self.stored.makeReader(for: self.storedRequest(for: request))
+        return try ProjectedReader(self, columns: request.columns, reader: reader)
+    }
+
+    /// Returns the value of a field in all rows of a file, or nil if the field is stored in the file.
+    fileprivate func pathValue(of index: Int, in resource: String) throws(QueryError) -> Scalar? {
+        let field = self.fields[index]
+        let text: String?
+        switch self.origins[index] {
+        case .stored: return nil
+        case .fileName: text = resource
+        case .folder(let key): text = self.source.folders(of: resource).first { $0.key == key }?.value
+        }
+        do throws(QueryError) {
+            guard let text else { return try self.checked(Column(.bytes, [.null]), of: field)[0] }
+            return try TextConversion.parse(Column(.bytes, [.text(text)]), as: field.type, isLenient: false)[0]
+        } catch {
+            let message = "cannot take the column '\(field.name)' from the path '\(resource)': \(error.message)"
+            throw QueryError("invalid-value", message, help: "declare another type for the column")
+        }
+    }
+
+    fileprivate func checked(_ column: Column, of field: Field) throws(QueryError) -> Column {
+        guard !field.isNullable, column.nulls != nil, (0..<column.count).contains(where: column.isNull) else {
+            return column
+        }
+        throw QueryError("invalid-value", "it is declared NOT NULL, but has no value", help: "remove NOT NULL")
+    }
+}
+
+private final class ProjectedReader: TableReader {
+    private let table: ProjectedTable
+    private let columns: [Int]
+    private let reader: any TableReader
+
+    /// For each requested column, its position in the request to the stored table and its conversion.
+    private var stored: [(position: Int, cast: SQLType?)] = []
+    private var constants: [Scalar?] = []
+    private var resource = ""
+    private var count = 0
+
+    init(_ table: ProjectedTable, columns: [Int], reader: any TableReader) throws(QueryError) {
+        self.table = table
+        self.columns = columns
+        self.reader = reader
+        var position = 0
+        for column in columns {
+            self.stored.append((position, nil))
+            guard case .stored(let index) = table.origins[column] else { continue }
+            position += 1
+            let (from, to) = (table.stored.fields[index].type, table.fields[column].type)
+            guard from != to else { continue }
+            self.stored[self.stored.count - 1].cast = from
+        }
+    }
+
+    var consumedBytes: Int64 { self.reader.consumedBytes }
+    var rejectedCount: Int64 { self.reader.rejectedCount }
+
+    func open(_ split: TableSplit) throws(QueryError) {
+        self.resource = split.resource
+        self.constants = try self.columns.map { column throws(QueryError) in
+            try self.table.pathValue(of: column, in: split.resource)
+        }
+        try self.reader.open(split)
+    }
+
+    func advance() throws(QueryError) -> Int {
+        self.count = try self.reader.advance()
+        return self.count
+    }
+
+    func column(_ position: Int, rows: Selection?) throws(QueryError) -> Column {
+        let field = self.table.fields[self.columns[position]]
+        if let constant = self.constants[position] {
+            return Column(field.type.storage, repeating: constant, count: rows?.count ?? self.count)
+        }
+        let column = try self.reader.column(self.stored[position].position, rows: rows)
+        do throws(QueryError) {
+            let cast = self.stored[position].cast
+            guard column.count > 0 else { return Column(field.type.storage, count: 0) }
+            guard let cast else { return try self.table.checked(column, of: field) }
+            let converted = try TextConversion.parse(
+                TextConversion.format(column, cast),
+                as: field.type,
+                isLenient: false
+            )
+            return try self.table.checked(converted, of: field)
+        } catch {
+            let message = "cannot read the column '\(field.name)' of '\(self.resource)': \(error.message)"
+            throw QueryError(error.code, message, help: error.help)
+        }
+    }
+
+    func location(ofRow row: Int) -> String? { self.reader.location(ofRow: row) }
+}
+
+extension ColumnBound {
+    /// Returns false if the value is certainly outside the bound.
+    fileprivate func admits(_ value: Scalar) -> Bool {
+        func isOrdered(_ low: Scalar?, _ high: Scalar?) -> Bool {
+            switch (low, high) {
+            case (.int64(let low), .int64(let high)): low <= high
+            case (.bytes(let low), .bytes(let high)): !high.lexicographicallyPrecedes(low)
+            default: true
+            }
+        }
+        return value != .null && isOrdered(self.lower, value) && isOrdered(value, self.upper)
+    }
+}

@@ -1,0 +1,177 @@
+internal import Columns
+internal import ConnectorKit
+internal import CoreTypes
+internal import Synchronization
+
+/// The files or other resources of a table, as a connector provides them.
+///
+/// Isolation: any thread.
+final class TableInput: Sendable {
+    /// A whole resource.
+    struct File: Sendable {
+        let resource: String
+        var byteCount: Int64
+
+        /// Whether reading can start in the middle of the file.
+        var isDivisible: Bool
+        fileprivate let first: Split
+
+        /// The size after decompression, for which a typical ratio is assumed.
+        var estimatedTextBytes: Double {
+            Double(self.byteCount) * (FileName(self.resource).compression == nil ? 1 : 5)
+        }
+
+        /// Returns one of `count` parts of about equal size.
+        func part(_ index: Int, of count: Int) -> Split {
+            guard self.isDivisible else { return self.first }
+            let edge = { (index: Int) in index == count ? self.byteCount : self.byteCount / Int64(count) * Int64(index)
+            }
+            let (start, end) = (edge(index), edge(index + 1))
+            return Split(id: self.first.id, resource: self.resource, start: start, end: end, weightBytes: end - start)
+        }
+    }
+
+    /// The size into which files are divided, unless a test chooses another.
+    static let splitBytesDefault: Int64 = 8 << 20
+
+    let source: any Source
+
+    /// Whether the resources are files, which can be read several times and from any offset.
+    let isFiles: Bool
+    let skipsErrors: Bool
+    let warnings: TableWarnings
+    private let examinesAllFiles: Bool
+    private let framing: Framing
+    private let splitBytes: Int64
+    private let listing = Mutex<[Split]?>(nil)
+
+    init(_ source: any Source, framing: Framing, options: FormatOptions, splitBytes: Int64, warnings: TableWarnings) {
+        self.source = source
+        self.isFiles = source is any FileSource
+        self.skipsErrors = options.text("on_error").map { $0 == "skip" } ?? options.flag("ignore_errors") ?? false
+        self.examinesAllFiles = options.flag("union_by_name") == true
+        self.framing = framing
+        self.splitBytes = splitBytes
+        self.warnings = warnings
+    }
+
+    var summary: String { self.source.summary }
+
+    /// Returns the splits, which are listed only once so that all scans of the table read the same files.
+    func splits() throws(QueryError) -> [Split] {
+        try self.listing.withLock { listing throws(QueryError) in
+            if let listing { return listing }
+            do throws(ConnectorError) {
+                let splits = try self.source.enumerateSplits(framing: self.framing, targetBytes: self.splitBytes) {
+                    self.warnings.report($0.inSQLTerms, about: $0)
+                }
+                // The content of a small compressed file can extend beyond its listed end.
+                let whole = splits.indices.map { index in
+                    let isLast = index + 1 == splits.count || splits[index + 1].start == 0
+                    return self.isFiles && splits[index].start == 0 && isLast ? splits[index].unlimited : splits[index]
+                }
+                listing = whole
+                return whole
+            } catch {
+                throw QueryError(error)
+            }
+        }
+    }
+
+    func files() throws(QueryError) -> [File] {
+        var files: [File] = []
+        for split in try self.splits() {
+            guard split.start > 0, files.last?.resource == split.resource else {
+                files.append(
+                    File(resource: split.resource, byteCount: split.weightBytes, isDivisible: false, first: split)
+                )
+                continue
+            }
+            files[files.count - 1].byteCount += split.weightBytes
+            files[files.count - 1].isDivisible = self.isFiles
+        }
+        return files
+    }
+
+    /// Returns the files from which the columns are inferred, which are spread evenly over the table.
+    func sampledFiles(isAll: Bool) throws(QueryError) -> [File] {
+        let files = try self.files()
+        let filled = files.filter { $0.byteCount > 0 }
+        let count = TextSample.placeCount
+        guard !isAll, !self.examinesAllFiles, files.count > count else { return files }
+        guard filled.count > count else { return filled }
+        return (0..<count).map { filled[$0 * (filled.count - 1) / (count - 1)] }
+    }
+
+    /// Returns the connector's form of a split that this or another process has listed.
+    func split(for split: TableSplit) -> Split {
+        let id = SplitID(rawValue: 0)
+        let plain = Split(
+            id: id,
+            resource: split.resource,
+            start: split.start,
+            end: split.end,
+            weightBytes: split.weightBytes
+        )
+        guard !self.isFiles else { return plain }
+        return (try? self.splits())?.first { $0.resource == split.resource && $0.start == split.start } ?? plain
+    }
+
+    /// Opens the text of a file from an offset to its end.
+    func makeReader(of resource: String, from start: Int64) throws(ConnectorError) -> any SourceReader {
+        let split = Split(id: SplitID(rawValue: 0), resource: resource, start: start, end: nil, weightBytes: 0)
+        return try self.source.makeReader(for: split, framing: .stream)
+    }
+
+    /// Returns a place such as `'orders.csv', line 7`, for which it reads the file up to the offset.
+    func location(of offset: Int64, in resource: String) -> String {
+        guard self.isFiles, let line = try? self.line(at: offset, in: resource) else { return "'\(resource)'" }
+        return "'\(resource)', line \(line)"
+    }
+
+    private func line(at offset: Int64, in resource: String) throws(ConnectorError) -> Int {
+        let block = SourceBlock(capacity: 256 << 10)
+        let reader = try self.makeReader(of: resource, from: 0)
+        defer { reader.close() }
+        var line = 1
+        while try reader.poll(into: block) == .block, block.position < offset {
+            let text = unsafe Bytes(block.base, count: Int(min(Int64(block.count), offset - block.position)))
+            for index in 0..<text.count { line &+= text[index] == UInt8(ascii: "\n") ? 1 : 0 }
+        }
+        return line
+    }
+}
+
+extension Split {
+    /// Returns the same split with another start.
+    func moved(to start: Int64) -> Split {
+        Split(id: self.id, resource: self.resource, start: start, end: self.end, weightBytes: self.weightBytes)
+    }
+
+    fileprivate var unlimited: Split {
+        Split(id: self.id, resource: self.resource, start: self.start, end: nil, weightBytes: self.weightBytes)
+    }
+}
+
+/// The extensions of a path, in lower case.
+struct FileName {
+    private static let compressions = [
+        "gz": "gzip", "gzip": "gzip", "zst": "zstd", "zstd": "zstd", "bz2": "bzip2", "xz": "xz", "lz4": "lz4",
+    ]
+
+    /// The extension before that of the compression, if any.
+    let formatExtension: String?
+
+    /// The name of the compression that the last extension indicates.
+    let compression: String?
+
+    init(_ path: String) {
+        let name = path.split(separator: "/", omittingEmptySubsequences: false).last ?? ""
+        var extensions = name.split(separator: ".", omittingEmptySubsequences: false).dropFirst().map {
+            $0.lowercased()
+        }
+        self.compression = extensions.last.flatMap { Self.compressions[$0] }
+        if self.compression != nil { extensions.removeLast() }
+        self.formatExtension = extensions.last
+    }
+}

@@ -1,0 +1,50 @@
+internal import Columns
+internal import ConnectorKit
+internal import Synchronization
+
+/// A destination for the warnings about one table, which delivers one warning for each subject.
+///
+/// Isolation: any thread.
+final class TableWarnings: Sendable {
+    /// The maximum number of warnings, after which further ones are dropped.
+    private static let subjectLimit = 32
+
+    private let receiver: @Sendable (String) -> Void
+    private let subjects = Mutex<Set<String>>([])
+
+    init(_ receiver: @escaping @Sendable (String) -> Void) { self.receiver = receiver }
+
+    func report(_ text: @autoclosure () -> String, about subject: String) {
+        let isNew = self.subjects.withLock { $0.count < Self.subjectLimit && $0.insert(subject).inserted }
+        if isNew { self.receiver(text()) }
+    }
+}
+
+extension QueryError {
+    /// Converts the error of a connector, and rewrites its advice for SQL.
+    init(_ error: ConnectorError) {
+        let cause: Cause =
+            switch (error.domain, error.retry) {
+            case (.reader, _): .readerGone
+            case (_, .after): .transient
+            case (.user, _): .query
+            default: .permanent
+            }
+        self.init("connector", error.message.inSQLTerms, cause: cause)
+    }
+}
+
+extension String {
+    private static let sqlPhrases = [
+        ("cannot use (distributed-files …): it", "the table"), ("cannot use (distributed-path …): it", "COPY"),
+        ("cannot use (distributed-files …): option :", "the option "), (" with (distributed-files …)", ""),
+        (":recursive true", "recursive => true"), (":recursive false", "recursive => false"),
+        (":encoding \"windows-1252\"", "encoding => 'windows-1252'"), (":overwrite true", "the option overwrite"),
+        (", set the option overwrite, or pass --overwrite", ", or set the option overwrite"),
+        (":format 'parquet", "format => 'parquet'"), (", or read the whole file with :format 'bytes", ""),
+        ("a job that reads (stdin)", "a query that reads '-'"),
+    ]
+
+    /// The text of a connector's message, with options spelled as in SQL.
+    var inSQLTerms: String { Self.sqlPhrases.reduce(self) { $0.replacing($1.0, with: $1.1) } }
+}

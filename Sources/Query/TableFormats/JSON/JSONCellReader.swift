@@ -1,0 +1,241 @@
+internal import CKernels
+internal import Columns
+internal import ConnectorKit
+@testable internal import Engine
+internal import JobPlan
+
+/// A reader of the top-level fields of JSON lines and of JSON documents.
+final class JSONCellReader: CellReader {
+    /// The way in which a value becomes the text of a cell.
+    enum Form {
+        /// The JSON text is kept, so that a string contradicts an inferred type such as BIGINT.
+        case json
+        /// A string loses its quotes and escapes.
+        case content
+    }
+
+    /// The maximum number of distinct keys in a table.
+    static let keyLimit = 4_096
+
+    private let input: TableInput
+    private let source: any Source
+    private let request: CellRequest
+    private let window: TextWindow
+    private let ignoresCase: Bool
+    private var forms: [Form]
+    private var index = JSONMemberIndex()
+    private var resource = ""
+    private var unescaped = Arena(limitBytes: 4 * CellRequest.recordBytesLimit)
+
+    /// The keys of the table's columns, to which a sampling reader adds those that it finds.
+    private(set) var keys: [String]
+
+    /// The column of each key as it is written, or -1 for a key that is ignored.
+    private var columns: [[UInt8]: Int] = [:]
+
+    /// The key and column of each member of the previous record, which usually predict those of the next.
+    private var expected: [(key: Buffer, column: Int)] = []
+
+    /// For each column, one more than the index of its member in each record, or nil if it is not requested.
+    private var members: [Buffer?]
+    private var rowCount = 0
+    private(set) var rejectedCount: Int64 = 0
+
+    init(_ input: TableInput, columns: [TextColumn], isDeclared: Bool, request: CellRequest) {
+        self.input = input
+        self.source = input.isFiles ? JSONDocumentSource(input.source, use: .fields) : input.source
+        self.request = request
+        self.window = TextWindow(blockBytes: request.blockBytes)
+        self.ignoresCase = isDeclared
+        self.keys = columns.map(\.key)
+        self.forms = columns.map { column in
+            let type = column.field.type
+            return type == .json || column.isInferred && (type.isNumeric || type == .boolean) ? .json : .content
+        }
+        self.members = columns.map { _ in nil }
+        for column in request.columns { self.members[column] = Buffer(byteCount: 4 * ColumnBatch.rowLimit) }
+    }
+
+    var offset: Int64 { self.window.offset }
+    var separator: UInt8 { 0 }
+    var consumedBytes: Int64 { self.window.consumedBytes }
+
+    /// Whether the reader adds a column for each new key.
+    private var discoversKeys: Bool { self.request.isSampling && !self.ignoresCase }
+
+    func open(_ split: Split) throws(QueryError) {
+        self.resource = split.resource
+        try self.window.open(split, of: self.source, framing: .lines(lengthLimit: CellRequest.recordBytesLimit))
+    }
+
+    func advance() throws(QueryError) -> Int {
+        let window = self.window
+        while window.index < window.count || !window.isAtEnd {
+            guard window.index < window.count else {
+                try window.refill()
+                continue
+            }
+            // Concatenated files may have a byte order mark on any line.
+            if window.bytes.word(at: window.index) & 0xFF_FFFF == 0xBF_BBEF { window.index += 3 }
+            self.index.build(window.bytes.engineBytes, from: window.index, recordLimit: ColumnBatch.rowLimit)
+            window.index = self.index.end
+            self.rowCount = self.index.records.count
+            guard self.rowCount == 0 else {
+                try self.assignMembers()
+                return self.rowCount
+            }
+            guard let end = self.index.invalidLineEnd, window.bytes.word(at: window.index) & 0xFF_FFFF != 0xBF_BBEF
+            else { continue }
+            guard self.request.skipsErrors else { throw self.error(in: window.bytes[window.index..<end]) }
+            self.rejectedCount += 1
+            window.index = end
+        }
+        return 0
+    }
+
+    private func error(in line: Columns.Bytes) -> QueryError {
+        var problem = "'\(line.excerpt)' is not a JSON object"
+        do throws(JSONError) {
+            _ = try JSONReader.read(line.engineBytes, in: &self.unescaped)
+        } catch {
+            problem = "\(JSONRecordError(error, in: line.engineBytes, isLine: true))"
+        }
+        let message = "cannot read \(self.input.location(of: self.window.offset, in: self.resource)): \(problem)"
+        return QueryError("invalid-record", message, help: "set on_error => 'skip' to skip such records")
+    }
+
+    /// Finds the member of each requested column in each record.
+    private func assignMembers() throws(QueryError) {
+        for case let buffer? in self.members {
+            unsafe buffer.base.initializeMemory(as: UInt32.self, repeating: 0, count: self.rowCount)
+        }
+        let (text, members, records) = (self.window.bytes, self.index.members, self.index.records)
+        var targets = self.members.map { $0?.cells(UInt32.self) }
+        var guesses = self.expected.map { (key: $0.key.bytes, column: $0.column) }
+        var first = 0
+        for row in 0..<records.count {
+            let end = Int(records[row].memberEnd)
+            for number in first..<end {
+                let (key, place) = (text[Int(members[number].keyStart)..<Int(members[number].keyEnd)], number &- first)
+                var column: Int
+                if place < guesses.count, guesses[place].key.equals(key) {
+                    column = guesses[place].column
+                } else if let other = guesses.firstIndex(where: { $0.key.equals(key) }) {
+                    column = guesses[other].column
+                    if place < other { self.expected.swapAt(place, other) }
+                    if place < other { guesses.swapAt(place, other) }
+                } else {
+                    column = try self.column(of: key, row: row)
+                    if targets.count < self.members.count { targets.append(self.members[column]?.cells()) }
+                    if let last = self.expected.last, guesses.count < self.expected.count {
+                        guesses.append((last.key.bytes, last.column))
+                    }
+                }
+                if column >= 0 { targets[column]?[row] = UInt32(truncatingIfNeeded: number &+ 1) }
+            }
+            first = end
+        }
+    }
+
+    /// The maximum number of keys that are compared one by one before a hash table is consulted.
+    private static let expectedKeyLimit = 256
+
+    private func column(of key: Columns.Bytes, row: Int) throws(QueryError) -> Int {
+        let bytes = key.array
+        if let known = self.columns[bytes] { return known }
+        let name = JSONText.unescaped(key.engineBytes, in: &self.unescaped)?.text.string ?? key.string
+        self.unescaped.reset()
+        var column = self.keys.firstIndex(of: name)
+        if column == nil, self.ignoresCase { column = self.keys.firstIndex { $0.lowercased() == name.lowercased() } }
+        if column == nil, self.discoversKeys {
+            guard self.keys.count < Self.keyLimit else {
+                let message =
+                    "cannot read '\(self.resource)': its records have more than \(Self.keyLimit) different keys"
+                throw QueryError("invalid-record", message, help: "list the fields to read in the option columns")
+            }
+            column = self.keys.count
+            self.keys.append(name)
+            self.forms.append(.json)
+            self.members.append(Buffer(byteCount: 4 * ColumnBatch.rowLimit, isZeroed: true))
+        }
+        if column == nil, self.request.reportsUnknownFields { try self.report(unknown: name, row: row) }
+        if self.columns.count < 4 * Self.keyLimit { self.columns[bytes] = column ?? -1 }
+        if self.expected.count < Self.expectedKeyLimit { self.expected.append((Buffer(copying: bytes), column ?? -1)) }
+        return column ?? -1
+    }
+
+    private func report(unknown name: String, row: Int) throws(QueryError) {
+        let problem = "the field '\(name)' did not occur in the sample, so the table has no column for it"
+        let help = "set sample_size => -1 to sample all records, or list the fields to read in the option columns"
+        let place = { self.input.location(of: self.offset(ofRow: row), in: self.resource) }
+        guard self.request.skipsErrors else {
+            throw QueryError("unknown-field", "cannot read \(place()): \(problem)", help: help)
+        }
+        self.input.warnings.report("\(place()): \(problem); \(help)", about: "unknown field")
+    }
+
+    func cells(_ position: Int, rows: Columns.Selection?) -> Column {
+        let column = self.request.isSampling ? position : self.request.columns[position]
+        let (count, selected) = (rows?.count ?? self.rowCount, rows?.rows)
+        guard let numbers = self.members[column]?.cells(UInt32.self) else {
+            return Column(.bytes, repeating: .null, count: count)
+        }
+        let (text, members, form) = (self.window.bytes, self.index.members, self.forms[column])
+        var cells = CellColumn(capacity: count)
+        for index in 0..<count {
+            let number = Int(numbers[selected.map { Int($0[index]) } ?? index]) &- 1
+            guard number >= 0, text[Int(members[number].valueStart)] != UInt8(ascii: "n") else {
+                cells.setNull(index)
+                continue
+            }
+            let value = text[Int(members[number].valueStart)..<Int(members[number].valueEnd)]
+            let view = self.cell(value, form: form, in: &cells.arena)
+            cells.set(index, view)
+        }
+        return cells.finish(count: count, owners: [self.window.buffer])
+    }
+
+    /// Returns the content of the strings in a column of JSON values.
+    func contents(of values: Column) -> Column {
+        var cells = CellColumn(capacity: values.count)
+        for row in 0..<values.count {
+            guard !values.isNull(row) else {
+                cells.setNull(row)
+                continue
+            }
+            let view = self.cell(values.texts.bytes(at: row), form: .content, in: &cells.arena)
+            cells.set(row, view)
+        }
+        return cells.finish(count: values.count, owners: values.owners)
+    }
+
+    @inline(__always) private func cell(_ value: Columns.Bytes, form: Form, in arena: inout TextArena) -> TextView {
+        // The codes of `[` and `{` differ in one bit.
+        if value[0] | 0x20 == UInt8(ascii: "{") { return Self.compacted(value, in: &arena) }
+        guard form == .content, value[0] == UInt8(ascii: "\"") else { return TextView(padded: value) }
+        let content = value[1..<value.count &- 1]
+        let start = unsafe content.base.assumingMemoryBound(to: UInt8.self)
+        guard unsafe weir_find_byte(start, UInt8(ascii: "\\"), content.count) < content.count,
+            let text = JSONText.unescaped(content.engineBytes, in: &self.unescaped)?.text
+        else { return TextView(padded: content) }
+        defer { self.unescaped.reset() }
+        return unsafe arena.store(Columns.Bytes(text.start, count: text.count))
+    }
+
+    /// Removes the white space between tokens, so that equal values have equal text in every layout of a file.
+    private static func compacted(_ value: Columns.Bytes, in arena: inout TextArena) -> TextView {
+        let output = arena.reserve(value.count)
+        var (count, isInString, isEscaped) = (0, false, false)
+        for index in 0..<value.count {
+            let byte = value[index]
+            guard isInString || byte > UInt8(ascii: " ") else { continue }
+            output[count] = byte
+            count &+= 1
+            if byte == UInt8(ascii: "\""), !isEscaped { isInString.toggle() }
+            isEscaped = !isEscaped && byte == UInt8(ascii: "\\")
+        }
+        return arena.commit(count)
+    }
+
+    func offset(ofRow row: Int) -> Int64 { self.window.position + Int64(self.index.records[row].start) }
+}

@@ -1,0 +1,141 @@
+internal import Columns
+internal import ConnectorKit
+internal import WireFormat
+
+/// JSON objects, one on each line or as the elements of an array.
+struct JSONFormat: TableFormat {
+    let names = ["json", "jsonl", "ndjson"]
+    let extensions = ["json", "jsonl", "ndjson"]
+    let content = SinkContent.json
+    let readOptions = FormatOption.text
+
+    let writeOptions = [
+        FormatOption("array", kind: .flag), FormatOption("compression", kind: .word(["none", "gzip", "zstd"])),
+    ]
+
+    func recognises(_ head: [UInt8]) -> Bool {
+        let tokens = head.lazy.filter { $0 > UInt8(ascii: " ") && $0 < 0x80 }
+        return ["{\"", "{}", "[{", "[]"].contains { tokens.starts(with: $0.utf8) }
+    }
+
+    func open(
+        _ input: TableInput,
+        options: FormatOptions,
+        columns declared: DeclaredColumns,
+        description: inout MessageWriter
+    ) throws(QueryError) -> any Table {
+        let cellOptions = try options.cellOptions(isLoose: false)
+        var schema = TextSchema(declaring: declared.fields ?? [], isDeclared: declared.fields != nil)
+        if input.isFiles { try Self.sample(input, into: &schema, options: options, declared: declared) }
+        schema.write(to: &description)
+        return Self.table(input, schema: schema, options: cellOptions)
+    }
+
+    func reopen(
+        _ input: TableInput,
+        options: FormatOptions,
+        from description: inout MessageReader
+    ) throws(QueryError) -> any Table {
+        let schema = try description.described(TextSchema.init(from:))
+        return Self.table(input, schema: schema, options: try options.cellOptions(isLoose: false))
+    }
+
+    private static func table(_ input: TableInput, schema: TextSchema, options: CellOptions) -> TextTable {
+        TextTable(input, schema: schema, options: options) { request in
+            JSONCellReader(input, columns: schema.columns, isDeclared: schema.isDeclared, request: request)
+        }
+    }
+
+    private static func sample(
+        _ input: TableInput,
+        into schema: inout TextSchema,
+        options: FormatOptions,
+        declared: DeclaredColumns
+    ) throws(QueryError) {
+        let (cellOptions, isDeclared) = (try options.cellOptions(isLoose: false), schema.isDeclared)
+        let request = CellRequest(columns: Array(schema.columns.indices), skipsErrors: true, isSampling: true)
+        let reader = JSONCellReader(input, columns: schema.columns, isDeclared: isDeclared, request: request)
+        var evidence: [JSONEvidence] = []
+        var sample = try TextSample(
+            of: input,
+            rowCount: isDeclared ? TextSample.statisticsRowCount : options.sampleRowCount,
+            reader: reader,
+            columnCount: { reader.keys.count },
+            visit: { piece throws(QueryError) in
+                for (index, values) in piece.batch.columns.enumerated() where !isDeclared {
+                    if index == evidence.count { evidence.append(JSONEvidence()) }
+                    try evidence[index].add(values, reader: reader, options: cellOptions)
+                }
+            }
+        )
+        if !isDeclared {
+            guard !evidence.isEmpty else { throw self.explainMissingColumns(in: input) }
+            schema.columns = [TextColumn](keys: reader.keys)
+            let types = try declared.types(of: schema.columns.map(\.field.name))
+            for (index, type) in types.enumerated() {
+                let inferred = options.flag("all_varchar") == true ? SQLType.text : evidence[index].type
+                schema.columns[index].field.type = type ?? inferred
+                schema.columns[index].isInferred = type == nil
+            }
+            sample.rewrite { index, values in
+                schema.columns[index].field.type == .json ? values : reader.contents(of: values)
+            }
+        }
+        schema.statistics = try sample.statistics(of: input, columns: schema.columns, options: cellOptions)
+    }
+
+    /// Returns the error of the first malformed record, which the sample has skipped, or else that of an empty input.
+    private static func explainMissingColumns(in input: TableInput) -> QueryError {
+        let request = CellRequest(columns: [], skipsErrors: false)
+        let reader = JSONCellReader(input, columns: [], isDeclared: true, request: request)
+        do throws(QueryError) {
+            for file in try input.sampledFiles(isAll: false) {
+                try reader.open(file.part(0, of: 1))
+                _ = try reader.advance()
+            }
+        } catch {
+            return error
+        }
+        return TextSchema.noColumns(in: input)
+    }
+
+    func encoders(
+        for fields: [Field],
+        options: FormatOptions,
+        warnings: TableWarnings
+    ) throws(QueryError) -> @Sendable () throws(QueryError) -> any TableEncoder {
+        let isArray = options.flag("array") ?? false
+        return { JSONRowEncoder(fields, isArray: isArray) }
+    }
+}
+
+/// The kinds of values in the sample of one JSON field.
+private struct JSONEvidence {
+    private var (hasStrings, hasNumbers, hasBooleans, hasContainers) = (false, false, false, false)
+    private var numbers = TypeCandidates.numbers
+    private var times = TypeCandidates.times
+
+    var type: SQLType {
+        switch (self.hasStrings, self.hasNumbers, self.hasBooleans, self.hasContainers) {
+        case (_, false, false, false): self.times.best ?? .text
+        case (false, true, false, false): self.numbers.best ?? .json
+        case (false, false, true, false): .boolean
+        default: .json
+        }
+    }
+
+    mutating func add(_ values: Column, reader: JSONCellReader, options: CellOptions) throws(QueryError) {
+        let texts = values.texts
+        for row in 0..<values.count where texts[row].count > 0 {
+            switch Unicode.Scalar(texts.bytes(at: row)[0]) {
+            case "\"": self.hasStrings = true
+            case "t", "f": self.hasBooleans = true
+            case "{", "[": self.hasContainers = true
+            default: self.hasNumbers = true
+            }
+        }
+        guard !self.hasBooleans, !self.hasContainers, self.hasStrings != self.hasNumbers else { return }
+        guard self.hasStrings else { return try self.numbers.add(values, options: options) }
+        try self.times.add(reader.contents(of: values), options: options)
+    }
+}

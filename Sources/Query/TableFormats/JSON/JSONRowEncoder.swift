@@ -1,0 +1,61 @@
+internal import Columns
+
+/// An encoder that writes each row as a JSON object on its own line, optionally inside an array.
+final class JSONRowEncoder: TableEncoder {
+    private let fields: [Field]
+    private let isArray: Bool
+
+    /// The text before each value, which is a bracket or comma and the key.
+    private let prefixes: [Buffer]
+    private let null = Buffer(copying: Array("null".utf8))
+    private var text = EncodedText()
+    private var hasRows = false
+
+    init(_ fields: [Field], isArray: Bool) {
+        self.fields = fields
+        self.isArray = isArray
+        // A reader would keep only one of several equal keys.
+        let names = [TextColumn](keys: fields.map(\.name)).map { Scalar.text($0.field.name) }
+        let keys = TextConversion.json(Column(.bytes, names), .text)
+        self.prefixes = fields.indices.map { index in
+            let opening = UInt8(ascii: index == 0 ? "{" : ",")
+            return Buffer(copying: [opening] + keys.texts.bytes(at: index).array + [UInt8(ascii: ":")])
+        }
+    }
+
+    func encode(_ batch: ColumnBatch, to output: (Bytes) throws(QueryError) -> Void) throws(QueryError) {
+        let columns = zip(batch.columns, self.fields).map { TextConversion.json($0, $1.type) }
+        let (views, nulls) = (columns.map(\.texts), columns.map(\.nullFlags))
+        let (prefixes, isJSON, null) = (
+            self.prefixes.map(\.bytes), self.fields.map { $0.type == .json }, self.null.bytes
+        )
+        var text = self.text
+        for row in 0..<batch.count {
+            if self.isArray { text.reserveAndAppend(self.hasRows || row > 0 ? ",\n" : "[\n") }
+            for index in views.indices {
+                let value = nulls[index]?[row] == 1 ? null : views[index].bytes(at: row)
+                text.reserve(prefixes[index].count &+ value.count &+ 2)
+                text.append(padded: prefixes[index])
+                guard isJSON[index] else {
+                    text.append(padded: value)
+                    continue
+                }
+                // In valid JSON, a line break can only be white space.
+                for place in 0..<value.count where value[place] != 0x0A && value[place] != 0x0D {
+                    text.append(value[place])
+                }
+            }
+            text.append(UInt8(ascii: "}"))
+            if !self.isArray { text.append(UInt8(ascii: "\n")) }
+        }
+        withExtendedLifetime(columns) {}
+        self.text = text
+        self.hasRows = self.hasRows || batch.count > 0
+        try self.text.drain(to: output)
+    }
+
+    func finish(to output: (Bytes) throws(QueryError) -> Void) throws(QueryError) {
+        if self.isArray { self.text.reserveAndAppend(self.hasRows ? "\n]\n" : "[]\n") }
+        try self.text.drain(to: output)
+    }
+}

@@ -1,0 +1,101 @@
+internal import Columns
+internal import ConnectorKit
+internal import Parquet
+internal import WireFormat
+
+/// Apache Parquet.
+struct ParquetFormat: TableFormat {
+    let names = ["parquet"]
+    let extensions = ["parquet", "parq", "pq"]
+    let content = SinkContent.bytes
+    let readOptions: [FormatOption] = []
+
+    let writeOptions = [
+        FormatOption("compression", "codec", kind: .word(["zstd", "snappy", "gzip", "none", "uncompressed"])),
+        FormatOption("compression_level", kind: .integer(1...22)),
+        FormatOption("row_group_size", kind: .integer(1...100_000_000)),
+    ]
+
+    func recognises(_ head: [UInt8]) -> Bool { head.starts(with: "PAR1".utf8) && head.contains { $0 < 0x09 } }
+
+    func open(
+        _ input: TableInput,
+        options: FormatOptions,
+        columns: DeclaredColumns,
+        description: inout MessageWriter
+    ) throws(QueryError) -> any Table {
+        let paths = try input.files().map(\.resource)
+        let table = try ParquetTable(files: paths, summary: input.summary, open: Self.opener(input.source))
+        description.write(table.files) { file, writer in
+            writer.write(file.path)
+            writer.write(file.size) { size, writer in writer.write(size) }
+            writer.write(file.footerChecksum) { checksum, writer in writer.write(checksum) }
+        }
+        description.write(table.fields) { field, writer in field.write(to: &writer) }
+        table.statistics.write(to: &description)
+        return table
+    }
+
+    func reopen(
+        _ input: TableInput,
+        options: FormatOptions,
+        from description: inout MessageReader
+    ) throws(QueryError) -> any Table {
+        let opener = try Self.opener(input.source)
+        return try description.described { reader throws(MessageError) in
+            let files = try reader.readArray { reader throws(MessageError) in
+                ParquetFileVersion(
+                    path: try reader.readText(),
+                    size: try reader.readOptional { reader throws(MessageError) in try reader.read(Int64.self) },
+                    footerChecksum: try reader.readOptional { reader throws(MessageError) in
+                        try reader.read(UInt32.self)
+                    }
+                )
+            }
+            let (fields, statistics) = (try reader.readArray(Field.init(from:)), try TableStatistics(from: &reader))
+            return ParquetTable(
+                files: files,
+                summary: input.summary,
+                fields: fields,
+                statistics: statistics,
+                open: opener
+            )
+        }
+    }
+
+    static func opener(_ source: any Source) throws(QueryError) -> ByteRangeOpener {
+        guard let files = source as? any FileSource else {
+            throw QueryError("unsupported", "cannot read '\(source.summary)' as Parquet: it does not consist of files")
+        }
+        return { path throws(QueryError) in
+            do throws(ConnectorError) { return ConnectorFile(name: path, file: try files.openFile(path)) } catch {
+                throw QueryError(error)
+            }
+        }
+    }
+
+    func encoders(
+        for fields: [Field],
+        options: FormatOptions,
+        warnings: TableWarnings
+    ) throws(QueryError) -> @Sendable () throws(QueryError) -> any TableEncoder {
+        throw QueryError("unsupported", "cannot write Parquet: this build has no encoder")
+    }
+}
+
+/// A file of a connector, as the Parquet reader requires it.
+private final class ConnectorFile: ByteRangeFile {
+    let name: String
+    private let file: any RandomAccessFile
+
+    init(name: String, file: any RandomAccessFile) {
+        self.name = name
+        self.file = file
+    }
+
+    var size: Int64 { self.file.byteCount }
+
+    func read(at offset: Int64, into buffer: UnsafeMutableRawBufferPointer) throws(QueryError) {
+        do { unsafe try self.file.read(at: offset, into: buffer) } catch { throw QueryError(error) }
+    }
+}
