@@ -45,13 +45,18 @@ package enum PowersOfTen {
 
     private static func powerOfTwo(_ exponent: Int) -> Double { Double(bitPattern: UInt64(1_023 + exponent) << 52) }
 
-    /// Returns the double that is nearest to a decimal.
-    package static func double(unscaled: Int128, scale: Int) -> Double {
-        if let mantissa = UInt64(exactly: unscaled.magnitude),
-            let value = self.double(mantissa, exponent: -scale, self.words.cells())
-        {
-            return unscaled < 0 ? -value : value
+    /// Writes the double that is nearest to each value of a column of 128-bit decimals.
+    package static func convert(_ decimals: Column, scale: Int, to doubles: Cells<Double>) {
+        let (values, powers) = (decimals.int128s, self.words.cells(UInt64.self))
+        for row in 0..<decimals.count {
+            let value = values[row]
+            if let mantissa = UInt64(exactly: value.magnitude),
+                let magnitude = self.double(mantissa, exponent: -scale, powers)
+            {
+                doubles[row] = value < 0 ? -magnitude : magnitude
+            } else {
+                doubles[row] = Double("\(value)e-\(scale)") ?? .nan
+            }
         }
-        return Double("\(unscaled)e-\(scale)") ?? .nan
     }
 }

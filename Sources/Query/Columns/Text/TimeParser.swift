@@ -260,3 +260,8 @@ struct IntervalParser {
         (quantity + quantity.signum() * self.one / 2) / self.one
     }
 }
+
+extension TextCursor {
+    /// Consumes an optional offset from UTC, and returns it in microseconds, or nil if it is malformed.
+    package mutating func takeZoneOffset() -> Int64? { TimeParser.offset(&self) }
+}

@@ -1,0 +1,154 @@
+internal import Columns
+
+/// The rows of a batch on which nodes are evaluated, with the results that are needed again.
+///
+/// A frame for a subset of the rows gathers only the columns that its nodes read.
+final class Frame {
+    let count: Int
+    private let batch: ColumnBatch
+
+    /// The rows of the batch, or nil for all of them.
+    private let rows: Selection?
+    private var results: [Int: Column] = [:]
+
+    /// The cost of selecting a row and gathering its values, in the unit of ``Node/cost``.
+    private static let gatheringCost = 6
+
+    init(_ batch: ColumnBatch, rows: Selection? = nil) {
+        self.batch = batch
+        self.rows = rows
+        self.count = rows?.count ?? batch.count
+    }
+
+    /// Returns the rows of the batch for rows of this frame.
+    func batchRows(_ selection: Selection) -> Selection { self.rows?.selecting(selection) ?? selection }
+
+    /// Returns a frame for distinct ascending rows of this one.
+    func narrowed(to selection: Selection) -> Frame {
+        selection.count == self.count ? self : Frame(self.batch, rows: self.batchRows(selection))
+    }
+
+    /// Whether a node that only some rows need must, or should, be evaluated on those rows alone.
+    func isWorthNarrowing(for node: Node, to count: Int) -> Bool {
+        count < self.count && (node.canFail || count * (node.cost + Self.gatheringCost) < self.count * node.cost)
+    }
+
+    /// Returns the value of a node for each row, in which a wide decimal may be stored in 64 bits.
+    func evaluate(_ node: Node) throws(QueryError) -> Column {
+        if node.isShared, let result = self.results[node.id] { return result }
+        let result: Column
+        switch node.operation {
+        case .literal(let value): return node.repeated(value, count: self.count)
+        case .column(let position):
+            guard let rows = self.rows else { return self.batch.columns[position] }
+            result = self.batch.columns[position].gathered(rows)
+        case .junction(let isOr): result = try self.junction(node.arguments, isOr: isOr)
+        case .conditional: result = try self.conditional(node)
+        case .coalesce: result = try self.coalesce(node)
+        default:
+            var arguments: [Column] = []
+            arguments.reserveCapacity(node.arguments.count)
+            for argument in node.arguments { arguments.append(try self.evaluate(argument)) }
+            result = try self.apply(node, arguments)
+        }
+        if node.isShared { self.results[node.id] = result }
+        return result
+    }
+
+    @inline(never) private func apply(_ node: Node, _ arguments: [Column]) throws(QueryError) -> Column {
+        defer { withExtendedLifetime(arguments) {} }
+        do {
+            switch node.operation {
+            case .not: return arguments[0].negated
+            case .isNull:
+                let flags = arguments[0].nulls ?? Buffer(byteCount: self.count, isZeroed: true)
+                return Column(.byte, count: self.count, values: flags)
+            case .compare(let comparison):
+                return ComparisonKernel.compare(comparison, arguments[0], arguments[1], node.arguments[0].type)
+            case .compareWith(let comparison, let value):
+                return ComparisonKernel.compare(comparison, arguments[0], value)
+            case .isSame: return ComparisonKernel.isSame(arguments[0], arguments[1], node.arguments[0].type)
+            case .inList(let set): return set.contains(arguments[0])
+            case .arithmetic(let kernel): return try kernel.run(arguments[0], arguments[1])
+            case .cast(let kernel): return try kernel.run(arguments[0])
+            case .call(let call): return try call.run(arguments, count: self.count)
+            case .literal, .column, .junction, .conditional, .coalesce: preconditionFailure("the node has no kernel")
+            }
+        } catch {
+            var error = error
+            error.range = node.range
+            if let rows = self.rows, let row = error.row { error.row = Int(rows.rows[row]) }
+            throw error
+        }
+    }
+
+    @inline(never) private func junction(_ arguments: [Node], isOr: Bool) throws(QueryError) -> Column {
+        let count = self.count
+        var result = Column(.byte, count: count, values: Buffer(byteCount: count, isZeroed: true))
+        var nulls: Buffer?
+        let decided = result.flags
+        let flip: UInt8 = isOr ? 0 : 1
+        for argument in arguments {
+            let openCount = count - result.trueCount
+            guard openCount > 0 else { break }
+            var value: Column
+            if self.isWorthNarrowing(for: argument, to: openCount) {
+                let open = result.rows(where: false)
+                value = Column(.byte, count: count, values: Buffer(byteCount: count, isZeroed: true))
+                value.scatter(try self.narrowed(to: open).evaluate(argument), to: open)
+            } else {
+                value = try self.evaluate(argument)
+            }
+            let flags = value.flags
+            if let unknown = value.nullFlags {
+                let buffer = nulls ?? Buffer(byteCount: count, isZeroed: true)
+                let seen = buffer.cells(UInt8.self)
+                nulls = buffer
+                for row in 0..<count { seen[row] |= unknown[row] }
+                for row in 0..<count { decided[row] |= (flags[row] ^ flip) & ~unknown[row] }
+            } else {
+                for row in 0..<count { decided[row] |= flags[row] ^ flip }
+            }
+            withExtendedLifetime(value) {}
+        }
+        if let seen = nulls?.cells(UInt8.self) { for row in 0..<count { seen[row] &= ~decided[row] } }
+        for row in 0..<count { decided[row] ^= flip }
+        result.setNulls(nulls)
+        return result
+    }
+
+    @inline(never) private func conditional(_ node: Node) throws(QueryError) -> Column {
+        var parts: [(rows: Selection, values: Column)] = []
+        var (open, frame): (Selection?, Frame) = (nil, self)
+        for position in stride(from: 0, to: node.arguments.count - 1, by: 2) where frame.count > 0 {
+            let condition = try frame.evaluate(node.arguments[position])
+            let taken = condition.rows(where: true)
+            guard taken.count > 0 else { continue }
+            let values = try frame.narrowed(to: taken).evaluate(node.arguments[position + 1])
+            parts.append((open?.selecting(taken) ?? taken, values))
+            let rest = condition.rows(where: false)
+            (open, frame) = (open?.selecting(rest) ?? rest, frame.narrowed(to: rest))
+        }
+        if frame.count > 0 {
+            let values = try frame.evaluate(node.arguments[node.arguments.count - 1])
+            guard let open else { return values }
+            parts.append((open, values))
+        }
+        return Column(merging: parts, count: self.count, node.type)
+    }
+
+    @inline(never) private func coalesce(_ node: Node) throws(QueryError) -> Column {
+        var parts: [(rows: Selection, values: Column)] = []
+        var (open, frame) = (Selection(range: 0..<self.count), self)
+        for argument in node.arguments {
+            // The rows that are NULL here are overwritten by a later part.
+            let values = try frame.evaluate(argument)
+            parts.append((open, values))
+            guard let nulls = values.nulls else { break }
+            let rest = Column(.byte, count: values.count, values: nulls).rows(where: true)
+            guard rest.count > 0 else { break }
+            (open, frame) = (open.selecting(rest), frame.narrowed(to: rest))
+        }
+        return Column(merging: parts, count: self.count, node.type)
+    }
+}

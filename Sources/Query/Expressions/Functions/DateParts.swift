@@ -1,0 +1,182 @@
+internal import Columns
+
+/// A field of a date, a time or an interval, which is also a unit of time.
+enum DatePart: String, CaseIterable, Sendable {
+    case millennium, century, decade, year, quarter, month, week, day
+    case hour, minute, second, millisecond, microsecond
+    case dayofweek, isodow, dayofyear, isoyear, epoch
+
+    private static let abbreviations: [String: DatePart] = [
+        "millennia": .millennium, "centuries": .century, "y": .year, "yr": .year, "mon": .month, "w": .week, "d": .day,
+        "dayofmonth": .day, "h": .hour, "hr": .hour, "m": .minute, "min": .minute, "s": .second, "sec": .second,
+        "ms": .millisecond, "msec": .millisecond, "us": .microsecond, "usec": .microsecond, "dow": .dayofweek,
+        "doy": .dayofyear,
+    ]
+
+    /// Finds a part by its name, its plural or an abbreviation, in any case.
+    init?(named written: String) {
+        let name = written.lowercased()
+        let singular = name.last == "s" ? String(name.dropLast()) : name
+        guard let part = Self.abbreviations[name] ?? DatePart(rawValue: singular) ?? Self.abbreviations[singular] else {
+            return nil
+        }
+        self = part
+    }
+
+    /// The length in months of a unit that is made of months.
+    var months: Int64? {
+        switch self {
+        case .millennium: 12_000
+        case .century: 1_200
+        case .decade: 120
+        case .year: 12
+        case .quarter: 3
+        case .month: 1
+        default: nil
+        }
+    }
+
+    /// The length of a unit that is not made of months.
+    var microseconds: Int64? {
+        switch self {
+        case .week: 7 * Interval.dayMicroseconds
+        case .day: Interval.dayMicroseconds
+        case .hour: 3_600_000_000
+        case .minute: 60_000_000
+        case .second: 1_000_000
+        case .millisecond: 1_000
+        case .microsecond: 1
+        default: nil
+        }
+    }
+
+    var isUnit: Bool { self.months != nil || self.microseconds != nil }
+    var isOfTime: Bool { self.microseconds ?? .max < Interval.dayMicroseconds }
+
+    /// Returns this part of a date, in which the year before 1 is -1.
+    func value(days: Int64) -> Int64 {
+        let weekday = (days &+ 3).flooredRemainder(7)
+        let thursday = days &- weekday &+ 3
+        let date = CivilDate(days: self == .week || self == .isoyear ? thursday : days)
+        switch self {
+        case .year, .isoyear: return date.year > 0 ? date.year : date.year &- 1
+        case .month: return date.month
+        case .day: return date.day
+        case .quarter: return (date.month &+ 2) / 3
+        case .decade: return date.year.flooredQuotient(10)
+        case .century, .millennium:
+            let length: Int64 = self == .century ? 100 : 1_000
+            return (date.year &- 1).flooredQuotient(length) &+ (date.year > 0 ? 1 : 0)
+        case .week: return (thursday &- CivilDate(year: date.year, month: 1, day: 1).days) / 7 &+ 1
+        case .dayofyear: return days &- CivilDate(year: date.year, month: 1, day: 1).days &+ 1
+        case .isodow: return weekday &+ 1
+        case .dayofweek: return (weekday &+ 1) % 7
+        default: return 0
+        }
+    }
+
+    /// Returns this part of a number of microseconds, in which the seconds are included in the smaller parts.
+    func value(time: Int64) -> Int64 {
+        switch self {
+        case .hour: time / 3_600_000_000
+        case .minute: time / 60_000_000 % 60
+        case .second: time / 1_000_000 % 60
+        case .millisecond: time / 1_000 % 60_000
+        default: time % 60_000_000
+        }
+    }
+
+    func value(timestamp: Int64) -> Int64 {
+        let (days, time) = CivilDate.split(timestamp)
+        return self.isOfTime ? self.value(time: time) : self.value(days: days)
+    }
+
+    func value(interval: Interval) -> Int64 {
+        let months = Int64(interval.months)
+        return switch self {
+        case .month: months % 12
+        case .quarter: months % 12 / 3 + 1
+        case .week: Int64(interval.days) / 7
+        case .day: Int64(interval.days)
+        default: self.months.map { months / $0 } ?? self.value(time: interval.microseconds)
+        }
+    }
+}
+
+/// The functions that return one field of a date, a time or an interval.
+enum DateParts {
+    static let all: [ScalarFunction] =
+        DatePart.allCases.filter { $0 != .epoch }.flatMap(Self.functions) + Self.epochs + Self.seconds
+
+    static let rewrites = [FunctionRewrite("date_part", "field, value", 2...2, Self.extract)]
+
+    private static func functions(_ part: DatePart) -> [ScalarFunction] {
+        let name = part.rawValue
+        var functions = [
+            ScalarFunction(name, [.date], .bigint, [], .int64 { part.value(days: $0.int64(0)) }),
+            ScalarFunction(name, [.timestamp], .bigint, [], .int64 { part.value(timestamp: $0.int64(0)) }),
+        ]
+        if part.isOfTime {
+            functions.append(ScalarFunction(name, [.time], .bigint, [], .int64 { part.value(time: $0.int64(0)) }))
+        }
+        if part.isUnit {
+            functions.append(
+                ScalarFunction(name, [.interval], .bigint, [], .int64 { part.value(interval: $0.interval(0)) })
+            )
+        }
+        return functions
+    }
+
+    private static let epochs: [ScalarFunction] = [
+        ScalarFunction("epoch", [.date], .double, [], .double { Double($0.int64(0)) * 86_400 }),
+        ScalarFunction("epoch", [.timestamp], .double, [], .double { Double($0.int64(0)) / 1e6 }),
+        ScalarFunction("epoch", [.time], .double, [], .double { Double($0.int64(0)) / 1e6 }),
+        // A whole year has 365.25 days here, and not the 360 of the total length.
+        ScalarFunction(
+            "epoch",
+            [.interval],
+            .double,
+            [],
+            .double { row in
+                Double(row.interval(0).totalMicroseconds) / 1e6 + Double(row.interval(0).months / 12) * 5.25 * 86_400
+            }
+        ),
+    ]
+
+    /// The seconds and milliseconds with their fractions, which are microseconds with a decimal point.
+    private static let seconds: [ScalarFunction] = Self.functions(.microsecond).flatMap { function in
+        [
+            ScalarFunction("exact_second", function.parameters, .decimal(precision: 8, scale: 6), [], function.kernel),
+            ScalarFunction(
+                "exact_millisecond",
+                function.parameters,
+                .decimal(precision: 8, scale: 3),
+                [],
+                function.kernel
+            ),
+        ]
+    }
+
+    private static func extract(_ arguments: [Expression], at range: Range<Int>?) throws(QueryError) -> Expression {
+        guard arguments[0].type == .text, case .bytes(let bytes) = arguments[0].foldedIfConstant.literalValue else {
+            throw QueryError(
+                "wrong-arguments",
+                "the field of date_part must be constant text, such as 'year'",
+                at: range
+            )
+        }
+        let name = String(decoding: bytes, as: UTF8.self)
+        guard let part = DatePart(named: name) else {
+            let help = "the fields are \(DatePart.allCases.map(\.rawValue).joined(separator: ", "))"
+            throw QueryError(
+                FunctionCall.invalidOptionCode,
+                "there is no field '\(name)'",
+                help: help,
+                at: arguments[0].range ?? range
+            )
+        }
+        let whole = try ScalarFunctions.resolve(part.rawValue, [arguments[1]], at: range)
+        guard part == .second || part == .millisecond else { return whole }
+        return try ScalarFunctions.resolve("exact_\(part.rawValue)", whole.arguments, at: range)
+    }
+}

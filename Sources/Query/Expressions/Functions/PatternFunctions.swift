@@ -1,0 +1,197 @@
+internal import Columns
+internal import RegularExpressions
+
+/// The functions that match text with `LIKE`, `SIMILAR TO` and regular expressions.
+enum PatternFunctions {
+    static let all: [ScalarFunction] = [
+        ScalarFunction(
+            "like",
+            [.text, .text, .text],
+            .boolean,
+            [.optionalLast, .options([1, 2])],
+            .batch(Self.like)
+        ),
+        ScalarFunction("similar_to", [.text, .text, .text], .boolean, Self.traits(flags: 2), .boolean(Self.isSimilar)),
+        ScalarFunction("~", [.text, .text], .boolean, [.options([1]), .fallible], .boolean(Self.matches)),
+        ScalarFunction(
+            "regexp_matches",
+            [.text, .text, .text],
+            .boolean,
+            Self.traits(flags: 2),
+            .boolean(Self.matches)
+        ),
+        ScalarFunction("regexp_count", [.text, .text], .integer, [.options([1]), .fallible], .int64(Self.count)),
+        ScalarFunction("regexp_extract", [.text, .text, .bigint], .text, Self.traits(flags: 3), .slice(Self.extract)),
+        ScalarFunction("substring", [.text, .text], .text, [.options([1]), .fallible], .slice(Self.substring)),
+        ScalarFunction(
+            "regexp_replace",
+            [.text, .text, .text, .text],
+            .text,
+            Self.traits(flags: 3),
+            .text(Self.replace)
+        ),
+    ]
+
+    private static func traits(flags: Int) -> [ScalarFunction.Trait] {
+        [.optionalLast, .options([1, flags]), .fallible]
+    }
+
+    private static func like(_ call: FunctionCall) -> Column {
+        let first = call.row(0)
+        guard call.hasConstantOptions, (1..<first.count).allSatisfy({ !first.isNull($0) }),
+            let pattern = first.prepared(self.likePattern)
+        else { return call.run(.boolean { $0.prepared(self.likePattern)?.matches($0.text(0)) }) }
+        return pattern.matches(call.arguments[0])
+    }
+
+    private static func escape(_ row: Row) -> Bytes? {
+        let escape = row.count == 3 ? row.text(2) : Bytes("\\")
+        return escape.characterCount <= 1 ? escape : row.reject("the escape must be one character or empty")
+    }
+
+    private static func likePattern(_ row: Row) -> LikePattern? {
+        guard let escape = self.escape(row) else { return nil }
+        return LikePattern(row.text(1), escape: escape) ?? row.reject("the pattern ends with the escape character")
+    }
+
+    private static func isSimilar(_ row: Row) -> Bool? {
+        row.prepared { row in
+            self.escape(row).flatMap { Regex(self.translate(row.text(1), escape: $0), flags: Bytes(""), row) }
+        }?.find(row, from: 0)
+    }
+
+    /// Returns the regular expression for a pattern of `SIMILAR TO`.
+    private static func translate(_ pattern: Bytes, escape: Bytes) -> [UInt8] {
+        var result = Array("\\A(?:".utf8)
+        var (offset, isInClass) = (0, false)
+        while offset < pattern.count {
+            if escape.count > 0, pattern.suffix(from: offset).starts(with: escape),
+                offset + escape.count < pattern.count
+            {
+                result += [UInt8(ascii: "\\"), pattern[offset + escape.count]]
+                offset += escape.count + 1
+                continue
+            }
+            let byte = pattern[offset]
+            offset += 1
+            switch (Unicode.Scalar(byte), isInClass) {
+            case ("%", false): result += ".*".utf8
+            case ("_", false): result += ".".utf8
+            case (".", false), ("^", false), ("$", false), ("\\", _): result += [UInt8(ascii: "\\"), byte]
+            default: result.append(byte)
+            }
+            isInClass = byte == UInt8(ascii: "[") || (isInClass && byte != UInt8(ascii: "]"))
+        }
+        return result + ")\\z".utf8
+    }
+
+    private static func regex(_ row: Row, flags: Int = .max) -> Regex? {
+        row.prepared { Regex($0.text(1).array, flags: flags < $0.count ? $0.text(flags) : Bytes(""), $0) }
+    }
+
+    private static func matches(_ row: Row) -> Bool? { self.regex(row, flags: 2)?.find(row, from: 0) }
+
+    private static func count(_ row: Row) -> Int64? {
+        var count: Int64 = 0
+        return self.regex(row)?.forEachMatch(row, isRepeated: true) { _ in count += 1 } == true ? count : nil
+    }
+
+    private static func extract(_ row: Row) -> Bytes? {
+        guard let regex = self.regex(row) else { return nil }
+        let group = row.count == 3 ? row.int(2) : 0
+        guard group >= 0, group <= regex.groupCount else { return row.reject("the pattern has no group \(group)") }
+        return regex.find(row, from: 0).map { _ in row.text(0)[regex.group(group) ?? 0..<0] }
+    }
+
+    private static func substring(_ row: Row) -> Bytes? {
+        guard let regex = self.regex(row), regex.find(row, from: 0) == true else { return nil }
+        return regex.group(min(regex.groupCount, 1)).map { row.text(0)[$0] }
+    }
+
+    private static func replace(_ row: Row, _ output: inout TextWriter) -> Bool? {
+        guard let regex = self.regex(row, flags: 3) else { return nil }
+        let text = row.text(0)
+        var copied = 0
+        let isComplete = regex.forEachMatch(row, isRepeated: regex.isGlobal) { match in
+            output.append(text[copied..<max(copied, match.lowerBound)])
+            copied = max(copied, match.upperBound)
+            var cursor = TextCursor(row.text(2))
+            while !cursor.isAtEnd {
+                if !cursor.take("\\") {
+                    output.append(byte: cursor.next)
+                    cursor.offset += 1
+                } else if let group = cursor.take("&") ? 0 : cursor.takeNumber(limit: 1) {
+                    output.append(text[regex.group(Int(group)) ?? 0..<0])
+                } else {
+                    _ = cursor.take("\\")
+                    output.append("\\")
+                }
+            }
+        }
+        output.append(text.suffix(from: copied))
+        return isComplete
+    }
+}
+
+/// A compiled regular expression with the state for matching it against the first argument of a row.
+private final class Regex {
+    let isGlobal: Bool
+    private let expression: RegularExpression
+    private var matcher = RegularExpressionMatcher()
+
+    /// Compiles a pattern, in which `.` also matches a line break unless a flag says otherwise.
+    init?(_ pattern: [UInt8], flags: Bytes, _ row: Row) {
+        var (isGlobal, ignoresCase, lines) = (false, false, "s")
+        for flag in flags.array {
+            switch Unicode.Scalar(flag) {
+            case "g": isGlobal = true
+            case "i", "c": ignoresCase = flag == UInt8(ascii: "i")
+            case "s": lines = "s"
+            case "n", "m": lines = "m"
+            default:
+                _ = row.reject("the flags are c, g, i, m, n and s") as Bool?
+                return nil
+            }
+        }
+        do {
+            self.expression = try RegularExpression(pattern: "(?\(lines)\(ignoresCase ? "i" : ""))".utf8 + pattern)
+        } catch {
+            _ = row.reject("the pattern is invalid: \(error.message)") as Bool?
+            return nil
+        }
+        self.isGlobal = isGlobal
+    }
+
+    var groupCount: Int { min(self.expression.groupCount, RegularExpressionMatcher.reportedGroupLimit) }
+
+    func group(_ index: Int) -> Range<Int>? { self.matcher.group(index) }
+
+    /// Returns whether there is a match, or nil after an error.
+    func find(_ row: Row, from offset: Int) -> Bool? {
+        let text = row.text(0)
+        let subject = unsafe UnsafeBufferPointer(
+            start: text.base.assumingMemoryBound(to: UInt8.self),
+            count: text.count
+        )
+        let outcome = unsafe self.matcher.findNext(self.expression, in: subject, from: offset)
+        guard outcome != .tooMuchWork else {
+            return row.fail("the pattern needs too much backtracking; remove nested repetitions from it")
+        }
+        return outcome == .matched
+    }
+
+    /// Calls `body` with the first match or with all, and returns false after an error.
+    func forEachMatch(_ row: Row, isRepeated: Bool, _ body: (Range<Int>) -> Void) -> Bool {
+        var offset = 0
+        while offset <= row.text(0).count {
+            guard let isFound = self.find(row, from: offset) else { return false }
+            guard isFound, let match = self.group(0) else { break }
+            body(match)
+            guard isRepeated else { break }
+            offset =
+                match.isEmpty || match.upperBound <= offset
+                ? row.text(0).after(max(offset, match.upperBound)) : match.upperBound
+        }
+        return true
+    }
+}

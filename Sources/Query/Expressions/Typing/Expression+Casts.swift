@@ -1,0 +1,113 @@
+package import Columns
+
+extension Expression {
+    /// Returns an explicit conversion, which is computed at once for a literal.
+    package static func makeCast(
+        _ value: Expression,
+        to type: SQLType,
+        isLenient: Bool = false,
+        at range: Range<Int>? = nil
+    ) throws(QueryError) -> Expression {
+        guard value.type != type else { return value }
+        let range = range ?? value.range
+        guard value.type.canBeCast(to: type) else {
+            throw QueryError("type-mismatch", "cannot cast \(value.type) to \(type)", at: range)
+        }
+        if let scalar = value.literalValue {
+            do {
+                let column = Column(value.type.storage, [scalar])
+                let result = try CastKernel(from: value.type, to: type, isLenient: isLenient).run(column)
+                return Expression(.literal(result.stored(as: type)[0]), type: type, at: range)
+            } catch {
+                // Any other constant may be in a branch that no row takes.
+                if value.isUntypedText { throw QueryError(error.code, error.message, help: error.help, at: range) }
+            }
+        }
+        return Expression(.cast(isLenient: isLenient), [value], type: type, at: range)
+    }
+
+    /// Returns a conversion that the query need not spell out.
+    ///
+    /// Numbers convert to each other, as do dates and timestamps. A text literal converts to any type.
+    package static func makeImplicitCast(
+        _ value: Expression,
+        to type: SQLType,
+        at range: Range<Int>? = nil
+    ) throws(QueryError) -> Expression {
+        guard value.isUntypedText || SQLType.common(value.type, type) != nil else {
+            throw QueryError(
+                "type-mismatch",
+                "expected \(type), but the value has the type \(value.type)",
+                help: value.type.canBeCast(to: type) ? "write CAST(… AS \(type))" : "",
+                at: value.range ?? range
+            )
+        }
+        return try self.makeCast(value, to: type, at: value.range ?? range)
+    }
+
+    /// Converts expressions to their common type.
+    package static func unify(_ values: [Expression], at range: Range<Int>? = nil) throws(QueryError) -> [Expression] {
+        var type = SQLType.null
+        func include(_ value: Expression) throws(QueryError) {
+            guard let common = SQLType.common(type, value.type) else {
+                throw QueryError(
+                    "type-mismatch",
+                    "cannot combine values of the types \(type) and \(value.type)",
+                    help: "convert one of them with CAST",
+                    at: range ?? value.range
+                )
+            }
+            type = common
+        }
+        for value in values where !value.isUntypedText { try include(value) }
+        var results = values
+        for (index, value) in values.enumerated() where value.isUntypedText {
+            results[index] = try value.typed(like: type)
+            try include(results[index])
+        }
+        for index in results.indices { results[index] = try self.makeCast(results[index], to: type) }
+        return results
+    }
+
+    /// Whether this is a text literal, whose type depends on its context.
+    var isUntypedText: Bool { self.type == .text && self.literalValue != nil }
+
+    /// Gives a text literal the type of its context, except that a decimal keeps all of its digits.
+    func typed(like type: SQLType) throws(QueryError) -> Expression {
+        guard self.isUntypedText, type != .null else { return self }
+        guard type.isDecimal, case .bytes(let bytes) = self.literalValue else {
+            return try Self.makeCast(self, to: type)
+        }
+        let digits = bytes.filter { $0 &- 48 < 10 }.count
+        let whole = bytes.prefix { $0 != UInt8(ascii: ".") }.filter { $0 &- 48 < 10 }.count
+        let isPlain = digits <= SQLType.precisionLimit && !bytes.contains { $0 >= UInt8(ascii: "A") }
+        return try Self.makeCast(self, to: isPlain ? .decimal(wholeDigits: whole, scale: digits - whole) : .double)
+    }
+
+    /// Returns the literal that an expression without columns evaluates to, or else the expression.
+    var foldedIfConstant: Expression {
+        self.arguments.isEmpty || self.readsColumn ? self : self.folded()
+    }
+
+    /// The last argument is tested first because a chain of operators is deep on its left.
+    private var readsColumn: Bool { self.columnID != nil || self.arguments.reversed().contains { $0.readsColumn } }
+
+    /// Returns a literal as another type if it compares with every value of that type as it did before.
+    func exactLiteral(as type: SQLType) -> Expression? {
+        guard let scalar = self.literalValue, let common = SQLType.common(self.type, type) else { return nil }
+        guard self.type != type else { return self }
+        guard type != .null, type != .json else { return nil }
+        if common == type {
+            let widened = try? Self.makeCast(self, to: type)
+            return widened?.literalValue == nil ? nil : widened
+        }
+        if case .double(let value) = scalar {
+            // Distinct numbers of more than 15 digits can convert to the same double.
+            guard value.magnitude * Double(PowersOfTen.wide(type.scale)) < 1e14 else { return nil }
+        }
+        guard let converted = try? Self.makeCast(self, to: type), converted.literalValue != nil,
+            let back = try? Self.makeCast(converted, to: self.type), back.literalValue == scalar
+        else { return nil }
+        return converted
+    }
+}

@@ -1,0 +1,68 @@
+package import Columns
+
+extension SQLType {
+    /// Returns the type that values of both types convert to implicitly, or nil if there is none.
+    package static func common(_ left: SQLType, _ right: SQLType) -> SQLType? {
+        if left == right || right == .null { return left }
+        if left == .null { return right }
+        if left.isNumeric, right.isNumeric {
+            if left == .double || right == .double { return .double }
+            if left.isInteger, right.isInteger { return .bigint }
+            return .decimal(wholeDigits: max(left.wholeDigits, right.wholeDigits), scale: max(left.scale, right.scale))
+        }
+        if left.isPointInTime, right.isPointInTime {
+            return left == .timestamptz || right == .timestamptz ? .timestamptz : .timestamp
+        }
+        return (left, right) == (.text, .json) || (left, right) == (.json, .text) ? .text : nil
+    }
+
+    /// Returns a decimal type whose precision is capped at the limit.
+    static func decimal(wholeDigits: Int, scale: Int) -> SQLType {
+        .decimal(precision: max(1, min(wholeDigits + scale, self.precisionLimit)), scale: scale)
+    }
+
+    /// The number of digits before the point that an integer or decimal type can have.
+    var wholeDigits: Int {
+        if case .decimal(let precision, let scale) = self { precision - scale } else { self == .integer ? 10 : 19 }
+    }
+
+    var isExactNumber: Bool { self.isInteger || self.isDecimal }
+    var isTimestamp: Bool { self == .timestamp || self == .timestamptz }
+    var isPointInTime: Bool { self == .date || self.isTimestamp }
+
+    /// The stored values that an integer, decimal or date type allows.
+    var storedRange: ClosedRange<Int128> {
+        switch self {
+        case .decimal(let precision, _): 1 - PowersOfTen.wide(precision)...PowersOfTen.wide(precision) - 1
+        case .integer, .date: Int128(Int32.min)...Int128(Int32.max)
+        default: Int128(Int64.min)...Int128(Int64.max)
+        }
+    }
+
+    /// Whether `CAST` accepts the two types.
+    func canBeCast(to target: SQLType) -> Bool {
+        if self == target || self == .null { return true }
+        if target == .null { return false }
+        if self == .text || self == .json || target == .text || target == .json { return true }
+        if self.isNumeric || self == .boolean { return target.isNumeric || target == .boolean }
+        if self.isPointInTime { return target.isPointInTime || (self.isTimestamp && target == .time) }
+        return (self, target) == (.time, .interval) || (self, target) == (.interval, .time)
+    }
+
+    /// Whether some value of this type cannot be converted to the target.
+    func canFailCast(to target: SQLType) -> Bool {
+        if self == target || self == .null || target == .text { return false }
+        switch self {
+        case .text, .json: return true
+        case .boolean: return target.isDecimal && target.wholeDigits == 0
+        case .date: return target.isTimestamp
+        case .double: return target.isExactNumber
+        case .integer, .bigint, .decimal:
+            guard target.isExactNumber, (self, target) != (.integer, .bigint) else { return false }
+            // Rounding can add a digit, and an integer type does not hold every number with its digit count.
+            let needed = self.wholeDigits + (target.scale < self.scale ? 1 : 0)
+            return needed > target.wholeDigits - (target.isInteger ? 1 : 0)
+        default: return false
+        }
+    }
+}
