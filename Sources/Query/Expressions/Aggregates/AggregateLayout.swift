@@ -1,0 +1,144 @@
+package import Columns
+
+/// An intermediate result from which one or more aggregate functions are computed.
+///
+/// Each input row yields a state of its own, and the states of a group are merged in the order of their rows. A state
+/// whose first column is NULL represents no rows.
+package struct AggregateState: Hashable, Sendable {
+    package enum Kind: Hashable, Sendable {
+        /// The number of rows in which the argument, if there is one, is not NULL.
+        case count
+        /// The sum of integers or unscaled decimals, in 128 bits.
+        case exactSum
+        case doubleSum
+        /// The exact sum of one field of intervals.
+        case intervalSum(IntervalField)
+        /// The union of the bits that are set, or of those that are clear if `isInverted` is true.
+        case bitUnion(isInverted: Bool)
+        case bitParity
+        /// The count, the mean and the sum of squared deviations.
+        case moments
+        /// The count, both means, both sums of squared deviations and the sum of the deviations' products.
+        case comoments
+        /// The value that a rule prefers among those that are not NULL.
+        case value(Rule)
+        /// The encoded `order` that a rule prefers, followed by the first argument in that row.
+        case row(Rule, skipsNulls: Bool)
+        /// A HyperLogLog sketch.
+        case sketch
+        /// Every value, for a function that reads them in sorted order.
+        case sortedValues(isDescending: Bool)
+        /// Every value as text with its separator or as JSON, followed by the encoded `order` if there is one.
+        case pieces(isJSON: Bool)
+    }
+
+    /// The condition under which a later row replaces an earlier one.
+    package enum Rule: Hashable, Sendable {
+        case less
+        case greater
+        case greaterOrEqual
+        case never
+    }
+
+    package enum IntervalField: Hashable, Sendable, CaseIterable {
+        case months
+        case days
+        case microseconds
+    }
+
+    package var kind: Kind
+    package var arguments: [Expression]
+    package var filter: Expression?
+    package var order: [SortKey] = []
+
+    /// The types of the state's columns.
+    package var types: [SQLType] {
+        switch self.kind {
+        case .count, .bitUnion, .bitParity: [.bigint]
+        case .exactSum, .intervalSum: [.decimal(precision: SQLType.precisionLimit, scale: self.arguments[0].type.scale)]
+        case .doubleSum: [.double]
+        case .moments: Array(repeating: .double, count: 3)
+        case .comoments: Array(repeating: .double, count: 6)
+        case .value, .sortedValues: [self.arguments[0].type]
+        case .row: [self.order.isEmpty ? .boolean : .bytea, self.arguments[0].type]
+        case .sketch: [.bytea]
+        case .pieces: Array(repeating: .bytea, count: self.arguments.count + (self.order.isEmpty ? 0 : 1))
+        }
+    }
+
+    /// Whether the function needs all values of a group, so that states cannot be merged.
+    package var isHolistic: Bool {
+        switch self.kind {
+        case .sortedValues, .pieces: true
+        default: false
+        }
+    }
+}
+
+/// The distinct states that a list of aggregate calls needs.
+package struct AggregateLayout: Sendable {
+    package let calls: [AggregateCall]
+    package private(set) var states: [AggregateState] = []
+
+    /// For each call, the indexes of the states that its result is computed from.
+    package private(set) var inputs: [[Int]] = []
+
+    /// For each state, the positions of its columns in ``types``.
+    package private(set) var columns: [Range<Int>] = []
+    package private(set) var types: [SQLType] = []
+
+    package init(_ calls: [AggregateCall]) {
+        self.calls = calls
+        var indexes: [AggregateState: Int] = [:]
+        for call in calls {
+            let states = call.states
+            for state in states where indexes[state] == nil {
+                indexes[state] = self.states.count
+                self.states.append(state)
+                self.columns.append(self.types.count..<self.types.count + state.types.count)
+                self.types += state.types
+            }
+            self.inputs.append(states.compactMap { indexes[$0] })
+        }
+    }
+}
+
+extension AggregateCall {
+    /// The states of the call, of which there are none if the function is not an aggregate.
+    fileprivate var states: [AggregateState] {
+        let value = Array(self.arguments.prefix(1))
+        func state(_ kind: AggregateState.Kind, _ arguments: [Expression], order: [SortKey] = []) -> [AggregateState] {
+            [AggregateState(kind: kind, arguments: arguments, filter: self.filter, order: order)]
+        }
+        switch self.function {
+        case "count": return state(.count, value.filter { ($0.literalValue ?? .null) == .null })
+        case "count_if":
+            return [AggregateState(kind: .count, arguments: [], filter: .all((self.filter?.conjuncts ?? []) + value))]
+        case "sum", "avg":
+            let sums =
+                value[0].type == .interval
+                ? AggregateState.IntervalField.allCases.flatMap { state(.intervalSum($0), value) }
+                : state(value[0].type == .double ? .doubleSum : .exactSum, value)
+            return self.function == "avg" ? sums + state(.count, value) : sums
+        case "min", "bool_and": return state(.value(.less), value)
+        case "max", "bool_or": return state(.value(.greater), value)
+        case "any_value" where self.order.isEmpty: return state(.value(.never), value)
+        case "any_value": return state(.row(.less, skipsNulls: true), value, order: self.order)
+        case "first": return state(.row(.less, skipsNulls: false), value, order: self.order)
+        case "last": return state(.row(.greaterOrEqual, skipsNulls: false), value, order: self.order)
+        case "arg_min", "arg_max":
+            let key = SortKey(self.arguments[1], isDescending: self.function == "arg_max")
+            return state(.row(.less, skipsNulls: true), self.arguments, order: [key] + self.order)
+        case "bit_and", "bit_or": return state(.bitUnion(isInverted: self.function == "bit_and"), value)
+        case "bit_xor": return state(.bitParity, value)
+        case "stddev_samp", "stddev_pop", "var_samp", "var_pop": return state(.moments, value)
+        case "covar_samp", "covar_pop", "corr": return state(.comoments, self.arguments)
+        case "approx_count_distinct": return state(.sketch, value)
+        case "median", "quantile_cont", "quantile_disc", "mode":
+            return state(.sortedValues(isDescending: self.order.first?.isDescending ?? false), value)
+        case "string_agg", "json_agg":
+            return state(.pieces(isJSON: self.function == "json_agg"), self.arguments, order: self.order)
+        default: return []
+        }
+    }
+}
