@@ -46,6 +46,10 @@ package struct LogicalPlan: Sendable {
         ///
         /// An output column keeps the identifier of an input column only if its expression is that column.
         case project([Expression])
+        /// The input's columns followed by one column for each expression.
+        ///
+        /// The optimiser turns projections into this form.
+        case extend([Expression])
         /// One output row for each input row and each list of expressions, as grouping sets need.
         case expand([[Expression]])
         case join(JoinKind, condition: Expression)
@@ -69,6 +73,9 @@ package struct LogicalPlan: Sendable {
 
     /// The output columns.
     package var columns: [PlanColumn]
+
+    /// The estimated number of output rows, which the last pass of the optimiser sets.
+    var estimatedRows = 1.0
 
     package init(_ operation: Operation, _ inputs: [LogicalPlan] = [], columns: [PlanColumn]) {
         self.operation = operation

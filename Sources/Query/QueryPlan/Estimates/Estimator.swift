@@ -1,0 +1,206 @@
+internal import Columns
+internal import Expressions
+
+/// Estimates of row counts, from the statistics of tables and fixed guesses.
+///
+/// Columns are assumed to be independent and uniformly distributed.
+struct Estimator {
+    /// What is known of a column where it is defined.
+    struct Profile {
+        var distinctCount: Double
+
+        /// The number of rows of the operator that defines the column.
+        var rowCount: Double
+        var range: ClosedRange<Double>?
+        var byteCount: Double
+
+        var isUnique: Bool { self.distinctCount >= 0.9 * self.rowCount }
+    }
+
+    var profiles: [Int: Profile] = [:]
+
+    /// The highest estimate, which keeps products finite.
+    static let rowLimit = 1e18
+    private static let unknownSelectivity = 0.25
+
+    /// The number of distinct values that is assumed when a column without statistics is compared with a constant.
+    private static let comparedDistinctLimit = 200.0
+
+    /// Returns the number of rows that an operator produces from its estimated inputs, and records its columns.
+    mutating func rows(of plan: LogicalPlan, shared: SharedPlans) -> Double {
+        let input = plan.inputs.first?.estimatedRows ?? 1
+        switch plan.operation {
+        case .scan(let table, let fields): return self.add(table, fields, as: plan.columns)
+        case .values(let rows): return self.define(plan.columns, rows: Double(rows.count))
+        case .filter(let condition): return input * self.selectivity(of: condition.conjuncts)
+        case .project(let values): return self.define(plan.columns, as: values, rows: input)
+        case .extend(let values): return self.define(plan.addedColumns, as: values, rows: input)
+        case .expand(let rows): return self.define(plan.columns, as: rows[0], rows: input * Double(rows.count))
+        case .window: return self.define(plan.addedColumns, rows: input)
+        case .sort: return input
+        case .limit(let count, _): return min(input, count.map(Double.init) ?? input)
+        case .unionAll:
+            let rows = plan.inputs.reduce(0) { $0 + $1.estimatedRows }
+            return self.define(plan.columns, as: plan.input.columns.map(\.expression), rows: rows)
+        case .shared(let reference):
+            let definition = shared.definitions[reference.id] ?? reference.plan
+            return self.define(plan.columns, as: definition.columns.map(\.expression), rows: definition.estimatedRows)
+        case .aggregate(let keys, let calls):
+            let rows = min(input, keys.reduce(1) { $0 * self.distinctCount(of: $1, among: input) })
+            _ = self.define(plan.columns.suffix(calls.count), rows: rows)
+            _ = self.define(Array(plan.columns.prefix(keys.count)), as: keys, rows: rows)
+            if keys.count == 1, let count = self.profiles[plan.columns[0].id]?.distinctCount {
+                self.profiles[plan.columns[0].id]?.rowCount = count
+            }
+            return rows
+        case .join(let kind, let condition): return self.rows(ofJoin: plan, kind, condition)
+        }
+    }
+
+    private mutating func add(_ table: any Table, _ fields: [Int], as columns: [PlanColumn]) -> Double {
+        let statistics = table.statistics
+        let rows = max(statistics.rowCount, 1)
+        for (column, field) in zip(columns, fields) {
+            let known = field < statistics.columns.count ? statistics.columns[field] : ColumnStatistics()
+            var distinct = min(known.distinctCount ?? rows, column.type == .boolean ? 2 : rows)
+            if let range = known.range, column.type.storage == .int64 {
+                distinct = min(distinct, range.upperBound - range.lowerBound + 1)
+            }
+            let text = column.type.storage == .bytes ? known.averageBytes ?? 20 : 0
+            self.profiles[column.id] = Profile(
+                distinctCount: max(distinct, 1),
+                rowCount: rows,
+                range: known.range,
+                byteCount: Double(column.type.storage.width) + (text > Double(TextView.inlineLimit) ? text : 0)
+            )
+        }
+        return rows
+    }
+
+    private mutating func define(_ columns: [PlanColumn], as values: [Expression] = [], rows: Double) -> Double {
+        for (index, column) in columns.enumerated() {
+            let value = index < values.count ? values[index] : nil
+            if let profile = value?.columnID.flatMap({ self.profiles[$0] }) {
+                self.profiles[column.id] = profile
+                continue
+            }
+            self.profiles[column.id] = Profile(
+                distinctCount: max(value.map { self.distinctCount(of: $0, among: rows) } ?? rows, 1),
+                rowCount: max(rows, 1),
+                byteCount: Double(column.type.storage.width + (column.type.storage == .bytes ? 20 : 0))
+            )
+        }
+        return rows
+    }
+
+    func byteCount(ofRow columns: [PlanColumn]) -> Double {
+        columns.reduce(0) { $0 + (self.profiles[$1.id]?.byteCount ?? Double($1.type.storage.width)) }
+    }
+
+    private func distinctCount(of value: Expression, among rows: Double) -> Double {
+        min(rows, value.columnIDs.sorted().reduce(1) { $0 * (self.profiles[$1]?.distinctCount ?? rows) })
+    }
+
+    // MARK: Conditions
+
+    /// Returns the fraction of rows that meet all conditions.
+    func selectivity(of conditions: [Expression]) -> Double {
+        var product = 1.0
+        var ranges: [(column: Int, lower: Double, upper: Double)] = []
+        for condition in conditions {
+            guard let (column, comparison, value) = condition.columnComparison, comparison != .equal, comparison != .notEqual,
+                let position = self.position(of: value, in: column)
+            else {
+                product *= self.selectivity(of: condition)
+                continue
+            }
+            // The two ends of a range are not independent.
+            let index = ranges.firstIndex { $0.column == column } ?? ranges.count
+            if index == ranges.count { ranges.append((column, 0, 1)) }
+            if comparison == .less || comparison == .lessOrEqual {
+                ranges[index].upper = min(ranges[index].upper, position)
+            } else {
+                ranges[index].lower = max(ranges[index].lower, position)
+            }
+        }
+        return ranges.reduce(product) { $0 * max($1.upper - $1.lower, 1 / (self.profiles[$1.column]?.distinctCount ?? 100)) }
+    }
+
+    /// Returns where a value lies in the range of a column, from 0 to 1.
+    private func position(of value: Scalar, in column: Int) -> Double? {
+        guard let range = self.profiles[column]?.range, range.upperBound > range.lowerBound else { return nil }
+        let number: Double
+        switch value {
+        case .int64(let value): number = Double(value)
+        case .int128(let value): number = Double(value)
+        case .double(let value): number = value
+        case .null, .boolean, .bytes: return nil
+        }
+        let position = (number - range.lowerBound) / (range.upperBound - range.lowerBound)
+        return position.isNaN ? nil : min(max(position, 0), 1)
+    }
+
+    private func selectivity(of condition: Expression) -> Double {
+        switch condition.kind {
+        case .literal(let value): value == .boolean(true) ? 1 : 0
+        case .and: self.selectivity(of: condition.arguments)
+        case .or: 1 - condition.arguments.reduce(1) { $0 * (1 - self.selectivity(of: $1.conjuncts)) }
+        case .not: max(1 - self.selectivity(of: condition.arguments[0]), 0.05)
+        case .compare(.equal), .isSame: self.equalitySelectivity(of: condition)
+        case .compare(.notEqual): max(1 - self.equalitySelectivity(of: condition), 0.5)
+        case .inList: min(Double(condition.arguments.count - 1) * self.equalitySelectivity(of: condition), 0.9)
+        case .compare: 0.4
+        case .isNull, .call("like"), .call("ilike"): 0.08
+        default: Self.unknownSelectivity
+        }
+    }
+
+    private func equalitySelectivity(of condition: Expression) -> Double {
+        guard let subject = condition.arguments.first(where: { $0.literalValue == nil }),
+            let profile = subject.columnID.flatMap({ self.profiles[$0] })
+        else { return 0.05 }
+        let isGuessed = profile.range == nil && profile.isUnique
+        return 1 / (isGuessed ? min(profile.distinctCount, Self.comparedDistinctLimit) : profile.distinctCount)
+    }
+
+    // MARK: Joins
+
+    func profile(ofKey key: Expression) -> Profile {
+        let profiles = key.columnIDs.sorted().compactMap { self.profiles[$0] }
+        return profiles.max { $0.distinctCount < $1.distinctCount } ?? Profile(distinctCount: 1, rowCount: 1, byteCount: 8)
+    }
+
+    /// Returns the number of values that keys which are all equal are drawn from.
+    ///
+    /// A unique key is taken to be a primary key, which contains the values of the others.
+    static func domainSize(of keys: [Profile]) -> Double {
+        keys.filter(\.isUnique).map(\.distinctCount).min() ?? keys.map(\.distinctCount).max() ?? 1
+    }
+
+    /// Returns the number of combinations of several keys between the same two tables.
+    ///
+    /// The parts of a composite key are not independent: there are no more combinations than the smaller table has rows.
+    static func domainSize(ofPairs pairs: [(Profile, Profile)]) -> Double {
+        let sizes = pairs.map { self.domainSize(of: [$0, $1]) }
+        let rows = min(pairs.map(\.0.rowCount).max() ?? 1, pairs.map(\.1.rowCount).max() ?? 1)
+        return min(sizes.reduce(1, *), max(rows, sizes.max() ?? 1))
+    }
+
+    private func rows(ofJoin plan: LogicalPlan, _ kind: JoinKind, _ condition: Expression) -> Double {
+        let (left, right) = (plan.inputs[0].estimatedRows, plan.inputs[1].estimatedRows)
+        let (leftIDs, rightIDs) = (plan.inputs[0].columnIDs, plan.inputs[1].columnIDs)
+        var rest = condition.conjuncts
+        let keys = rest.extract { $0.keyPair(left: leftIDs, right: rightIDs) != nil }
+            .compactMap { $0.keyPair(left: leftIDs, right: rightIDs) }
+        let domain = Self.domainSize(ofPairs: keys.map { (self.profile(ofKey: $0.left), self.profile(ofKey: $0.right)) })
+        let matchesPerRow = right / domain * self.selectivity(of: rest)
+        return switch kind {
+        case .inner: left * matchesPerRow
+        case .left, .right: left * max(matchesPerRow, 1)
+        case .full: max(left * max(matchesPerRow, 1), right)
+        case .semi: left * min(matchesPerRow, 0.9)
+        case .anti: left * max(1 - matchesPerRow, 0.3)
+        case .single, .mark: left
+        }
+    }
+}

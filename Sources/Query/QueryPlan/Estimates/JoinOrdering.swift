@@ -1,0 +1,185 @@
+internal import Columns
+internal import Expressions
+
+/// The last pass of the optimiser, which orders inner joins and records an estimate in every operator.
+///
+/// It repeatedly joins the two connected inputs with the smallest estimated result. A cross product is used only if no
+/// condition connects any two inputs.
+final class JoinOrdering {
+    private(set) var estimator = Estimator()
+    private let shared: SharedPlans
+    private let reorders: Bool
+
+    init(shared: SharedPlans, reorders: Bool) {
+        self.shared = shared
+        self.reorders = reorders
+    }
+
+    func rewrite(_ original: LogicalPlan) -> LogicalPlan {
+        guard self.reorders, case .join(.inner, _) = original.operation else {
+            return self.estimated(original.mapInputs(self.rewrite))
+        }
+        let region = JoinRegion(original)
+        let relations = region.relations.map(self.rewrite)
+        var search = JoinSearch(region, relations: relations, estimator: self.estimator)
+        return search.run()
+    }
+
+    private func estimated(_ plan: LogicalPlan) -> LogicalPlan {
+        var plan = plan
+        plan.estimatedRows = min(max(self.estimator.rows(of: plan, shared: self.shared), 1), Estimator.rowLimit)
+        return plan
+    }
+}
+
+/// The greedy search for the order of one region's joins.
+private struct JoinSearch {
+    /// Two partial results, each named by the lowest index of its relations.
+    private struct Pair: Hashable, Comparable {
+        let first: Int
+        let second: Int
+
+        init(_ one: Int, _ other: Int) {
+            (self.first, self.second) = (min(one, other), max(one, other))
+        }
+
+        static func < (left: Pair, right: Pair) -> Bool { (left.first, left.second) < (right.first, right.second) }
+    }
+
+    /// A column of a set of equal columns.
+    private struct Member {
+        let column: PlanColumn
+        let relation: Int
+        let profile: Estimator.Profile
+    }
+
+    /// The conditions that a join of two partial results would apply.
+    private struct Link {
+        var keys: [(Member, Member)] = []
+        var selectivity = 1.0
+        var hasEquality = false
+    }
+
+    private let estimator: Estimator
+
+    /// The partial results, with nil for those that have become part of another.
+    private var plans: [LogicalPlan?]
+
+    /// The partial result that contains each relation.
+    private var homes: [Int]
+
+    /// The sets of equal columns, with one member for each partial result that has any.
+    private var classes: [[Member]] = []
+    private var conditions: [(condition: Expression, relations: [Int], selectivity: Double)] = []
+
+    /// The number of members up to which every pair of a set of equal columns is a candidate.
+    private static let pairedMemberLimit = 12
+
+    init(_ region: JoinRegion, relations: [LogicalPlan], estimator: Estimator) {
+        self.estimator = estimator
+        self.plans = relations
+        self.homes = Array(relations.indices)
+        var others = region.conditions.filter { $0.equatedColumns == nil }
+        for columns in region.equalColumns {
+            var members: [Member] = []
+            for column in columns {
+                let relation = region.owner(of: column.id) ?? 0
+                if let twin = members.first(where: { $0.relation == relation }) {
+                    others.append(.equal(twin.column.expression, column.expression))
+                } else {
+                    members.append(Member(column: column, relation: relation, profile: estimator.profile(ofKey: column.expression)))
+                }
+            }
+            self.classes.append(members)
+        }
+        for condition in others {
+            let relations = region.owners(of: condition)
+            self.conditions.append((condition, relations, self.selectivity(of: condition, between: relations)))
+        }
+    }
+
+    private func selectivity(of condition: Expression, between relations: [Int]) -> Double {
+        guard relations.count > 1, condition.kind == .compare(.equal) || condition.kind == .isSame else {
+            return self.estimator.selectivity(of: [condition])
+        }
+        return 1 / Estimator.domainSize(of: condition.arguments.map(self.estimator.profile))
+    }
+
+    mutating func run() -> LogicalPlan {
+        for _ in 1..<self.plans.count {
+            let links = self.links()
+            let candidates = links.map { (pair: $0.key, rank: $0.value.hasEquality ? 0 : 1, rows: self.rows($0.key, $0.value)) }
+            let best = candidates.min { ($0.rank, $0.rows, $0.pair) < ($1.rank, $1.rows, $1.pair) }?.pair ?? self.smallestPair
+            self.join(best, rows: self.rows(best, links[best] ?? Link()))
+        }
+        return self.plans[0] ?? .singleRow
+    }
+
+    private func rows(of index: Int) -> Double { self.plans[index]?.estimatedRows ?? .infinity }
+
+    private var smallestPair: Pair {
+        let smallest = self.plans.indices.sorted { (self.rows(of: $0), $0) < (self.rows(of: $1), $1) }
+        return Pair(smallest[0], smallest[1])
+    }
+
+    private func links() -> [Pair: Link] {
+        var links: [Pair: Link] = [:]
+        for members in self.classes {
+            for (index, one) in members.enumerated() {
+                for other in members.dropFirst(index + 1).prefix(Self.pairedMemberLimit) {
+                    let pair = Pair(self.homes[one.relation], self.homes[other.relation])
+                    links[pair, default: Link()].keys.append(one.relation < other.relation ? (one, other) : (other, one))
+                    links[pair]?.hasEquality = true
+                }
+            }
+        }
+        for (condition, relations, selectivity) in self.conditions {
+            let homes = Set(relations.map { self.homes[$0] }).sorted()
+            guard homes.count == 2 else { continue }
+            let pair = Pair(homes[0], homes[1])
+            links[pair, default: Link()].selectivity *= selectivity
+            // A comparison with a single row is a filter, which is as cheap as a hash join.
+            let isFilter = min(self.rows(of: pair.first), self.rows(of: pair.second)) <= 1
+            if isFilter || condition.kind == .compare(.equal) || condition.kind == .isSame { links[pair]?.hasEquality = true }
+        }
+        return links
+    }
+
+    private func rows(_ pair: Pair, _ link: Link) -> Double {
+        var rows = self.rows(of: pair.first) * self.rows(of: pair.second) * link.selectivity
+        var keys = link.keys
+        while let (one, other) = keys.first {
+            // Keys whose columns come from tables of the same two sizes are taken to form one composite key.
+            func sizes(_ key: (Member, Member)) -> Set<Double> { [key.0.profile.rowCount, key.1.profile.rowCount] }
+            let composite = keys.filter { sizes($0) == sizes((one, other)) }
+            keys.removeAll { sizes($0) == sizes((one, other)) }
+            rows /= Estimator.domainSize(
+                ofPairs: composite.map { $0.profile.rowCount < $1.profile.rowCount ? ($0.profile, $1.profile) : ($1.profile, $0.profile) }
+            )
+        }
+        return min(max(rows, 1), Estimator.rowLimit)
+    }
+
+    private mutating func join(_ pair: Pair, rows: Double) {
+        guard let left = self.plans[pair.first], let right = self.plans[pair.second] else {
+            preconditionFailure("only existing partial results are joined")
+        }
+        var applied: [Expression] = []
+        for (index, members) in self.classes.enumerated() {
+            guard let one = members.firstIndex(where: { self.homes[$0.relation] == pair.first }),
+                let other = members.firstIndex(where: { self.homes[$0.relation] == pair.second })
+            else { continue }
+            applied.append(.equal(members[one].column.expression, members[other].column.expression))
+            // The column of the larger input remains, because it is the one that passes through the join.
+            self.classes[index].remove(at: left.estimatedRows < right.estimatedRows ? one : other)
+        }
+        for index in self.homes.indices where self.homes[index] == pair.second { self.homes[index] = pair.first }
+        let homes = self.homes
+        func isComplete(_ relations: [Int]) -> Bool { relations.allSatisfy { homes[$0] == pair.first } }
+        applied += self.conditions.filter { isComplete($0.relations) }.map(\.condition)
+        self.conditions.removeAll { isComplete($0.relations) }
+        var joined = left.joined(.inner, right, on: .all(applied))
+        joined.estimatedRows = rows
+        (self.plans[pair.first], self.plans[pair.second]) = (joined, nil)
+    }
+}

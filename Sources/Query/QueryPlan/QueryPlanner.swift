@@ -1,0 +1,52 @@
+package import Columns
+
+/// The settings that a query is planned for.
+package struct PlannerOptions: Hashable, Sendable {
+    /// The number of subtasks of a large stage.
+    package var parallelism: Int
+
+    /// The memory limit of each process.
+    package var memoryBytes: Int
+
+    /// Whether the optional rewrites run.
+    ///
+    /// Tests turn them off to check that they do not change results.
+    package var optimises = true
+
+    /// A factor for all estimates, with which tests get the plans of large inputs for small ones.
+    package var estimateScale = 1.0
+
+    package init(parallelism: Int, memoryBytes: Int) {
+        self.parallelism = parallelism
+        self.memoryBytes = memoryBytes
+    }
+}
+
+/// The optimiser, which turns bound queries into the stages of one job.
+package enum QueryPlanner {
+    /// Plans queries, of which the one at index `i` writes the destination `i`.
+    ///
+    /// A single output is written by one subtask, in the order of the query's rows. The same input always gives the same
+    /// graph, so that workers can plan for themselves.
+    package static func plan(
+        _ roots: [(plan: LogicalPlan, isSingleOutput: Bool)],
+        identifiers: PlanIdentifiers,
+        options: PlannerOptions
+    ) throws(QueryError) -> QueryGraph {
+        let shared = SharedPlans(identifiers)
+        var normaliser = Normaliser(roots.map(\.plan), shared: shared)
+        var plans = roots.map { normaliser.positional($0.plan) }
+        // The outer rows of a subquery are filtered before they are shared.
+        if options.optimises { shared.rewrite(&plans, with: FilterPushdown.rewrite) }
+        shared.rewrite(&plans, with: Decorrelation(shared: shared).rewrite)
+        if options.optimises { shared.rewrite(&plans, with: FilterPushdown.rewrite) }
+        shared.rewrite(&plans, with: MarkLowering(shared: shared).rewrite)
+        shared.rewrite(&plans, with: DistinctLowering(identifiers: identifiers).rewrite)
+        let ordering = JoinOrdering(shared: shared, reorders: options.optimises)
+        shared.rewrite(&plans, with: ordering.rewrite)
+        let planner = StagePlanner(plans, shared: shared, estimator: ordering.estimator, options: options)
+        for (index, plan) in plans.enumerated() { planner.addRoot(plan, sink: index, isSingleOutput: roots[index].isSingleOutput) }
+        if let error = planner.error { throw error }
+        return QueryGraph(stages: planner.stages, isRepeatable: planner.stages.areRepeatable)
+    }
+}

@@ -1,0 +1,106 @@
+internal import Columns
+internal import Expressions
+
+/// The pass that replaces correlated subqueries with ordinary joins.
+///
+/// If the correlation consists of conditions that can move to the top of the subquery, they become the join's condition.
+/// Otherwise ``DomainJoin`` evaluates the subquery for all distinct outer values at once.
+struct Decorrelation {
+    let shared: SharedPlans
+
+    func rewrite(_ original: LogicalPlan) -> LogicalPlan {
+        let plan = original.mapInputs(self.rewrite)
+        guard case .join(let kind, let condition) = plan.operation else { return plan }
+        let (left, right) = (plan.inputs[0], plan.inputs[1])
+        let free = right.outerColumnIDs
+        let outer = left.columns.filter { free.contains($0.id) }
+        guard !outer.isEmpty else { return plan }
+        let lifter = ConditionLifter(outer: Set(outer.map(\.id)), identifiers: self.shared.identifiers)
+        if let (inner, lifted) = lifter.lift(right) { return left.joined(kind, inner, on: .all(lifted + condition.conjuncts)) }
+        if kind == .inner || (kind == .left && condition == .always), let joined = lifter.joinOneRow(right, to: left) {
+            return joined.filtered(condition)
+        }
+        // A plan that is itself correlated cannot be computed on its own, so it is computed twice.
+        let source = left.outerColumnIDs.isEmpty ? self.shared.share(left, as: "outer rows") : left
+        let (inner, values) = DomainJoin(outer: outer, source: source, shared: self.shared).push(into: right)
+        let matches = zip(outer, values).map { Expression.same($0.expression, $1.expression) }
+        return source.joined(kind, inner, on: .all(matches + condition.conjuncts))
+    }
+}
+
+/// A rewrite that moves the correlated conditions of a subquery to its top.
+private struct ConditionLifter {
+    let outer: Set<Int>
+    let identifiers: PlanIdentifiers
+
+    /// Returns a plan that is not correlated and the conditions that select the subquery's rows from it, if there is one.
+    func lift(_ plan: LogicalPlan) -> (plan: LogicalPlan, conditions: [Expression])? {
+        guard plan.reads(self.outer) else { return (plan, []) }
+        guard let input = plan.inputs.first, let (first, below) = self.lift(input) else { return nil }
+        let isCorrelated = !plan.readColumnIDs.isDisjoint(with: self.outer)
+        switch plan.operation {
+        case .filter(let condition):
+            var own = condition.conjuncts
+            // A guarded condition may depend on an earlier one that is lifted.
+            var isAfterLifted = !below.isEmpty
+            let lifted = own.extract { conjunct in
+                isAfterLifted = isAfterLifted || conjunct.readsAny(self.outer)
+                return conjunct.readsAny(self.outer) || (isAfterLifted && conjunct.needsGuard)
+            }
+            return (first.filtered(own), below + lifted)
+        case .extend(let values) where !isCorrelated && !values.contains(where: \.needsGuard): return (plan.over([first]), below)
+        case .sort: return (first, below)
+        case .join(.inner, let condition):
+            guard let (second, beside) = self.lift(plan.inputs[1]) else { return nil }
+            var own = condition.conjuncts
+            let lifted = own.extract { $0.readsAny(self.outer) }
+            return (first.joined(.inner, second, on: .all(own)), below + beside + lifted)
+        case .join(let kind, _) where kind != .full && !isCorrelated && !plan.inputs[1].reads(self.outer):
+            if case .single = kind { return nil }
+            return (plan.over([first, plan.inputs[1]]), below)
+        case .aggregate(let keys, let calls) where !keys.isEmpty:
+            return self.group(plan, over: first, below, results: plan.columns.suffix(calls.count))
+        default: return nil
+        }
+    }
+
+    /// Adds the inner side of each lifted equality to the keys of an aggregate.
+    private func group(
+        _ plan: LogicalPlan,
+        over input: LogicalPlan,
+        _ conditions: [Expression],
+        results: [PlanColumn]
+    ) -> (plan: LogicalPlan, conditions: [Expression])? {
+        guard case .aggregate(let keys, let calls) = plan.operation, plan.readColumnIDs.isDisjoint(with: self.outer),
+            !plan.expressions.contains(where: \.needsGuard)
+        else { return nil }
+        var grouping: [(column: PlanColumn, value: Expression)] = Array(zip(plan.columns, keys))
+        var above: [Expression] = []
+        let inner = input.columnIDs
+        for condition in conditions {
+            guard let (key, value) = condition.keyPair(left: inner, right: self.outer), !key.needsGuard else { return nil }
+            let column = self.identifiers.makeColumn(for: key)
+            grouping.append((column, key))
+            above.append(Expression(condition.kind, [value, column.expression], type: .boolean))
+        }
+        return (input.aggregated(by: grouping, Array(zip(results, calls))), above)
+    }
+
+    /// Joins a subquery that computes one row from an aggregate without keys, or from no table.
+    func joinOneRow(_ plan: LogicalPlan, to left: LogicalPlan) -> LogicalPlan? {
+        switch plan.operation {
+        case .extend: return self.joinOneRow(plan.input, to: left).map { plan.over([$0]) }
+        case .values(let rows) where rows.count == 1 && plan.columns.isEmpty: return left
+        case .aggregate(let keys, let calls) where keys.isEmpty:
+            // An outer row without a group has no match, but must get the results for no rows, such as a count of 0.
+            let results = zip(plan.columns, calls).map { $1.resultOfNoRows == .null ? $0 : self.identifiers.makeCopy(of: $0) }
+            guard let (input, below) = self.lift(plan.input),
+                let (groups, conditions) = self.group(plan, over: input, below, results: results)
+            else { return nil }
+            let defaults = calls.indices.filter { results[$0] != plan.columns[$0] }
+            return left.joined(.left, groups, on: .all(conditions))
+                .extended(defaults.map { (plan.columns[$0], calls[$0].result(from: results[$0])) })
+        default: return nil
+        }
+    }
+}

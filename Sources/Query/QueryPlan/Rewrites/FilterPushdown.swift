@@ -1,0 +1,191 @@
+internal import Columns
+internal import Expressions
+
+/// The pass that moves each condition as close to the scans as it may go.
+///
+/// On the way, it turns outer joins into inner joins and mark joins into semi and anti joins if a condition allows that.
+/// Conditions keep their order, and one that needs a guard never moves below a join.
+struct FilterPushdown {
+    /// The number of times that expressions read each column.
+    private var readCounts: [Int: Int] = [:]
+
+    /// The size up to which a condition may grow when a computed column is replaced by its expression.
+    private static let substitutedNodeLimit = 256
+
+    static func rewrite(_ plan: LogicalPlan) -> LogicalPlan {
+        var pass = FilterPushdown()
+        plan.forEach { plan in
+            for expression in plan.expressions { pass.count(expression) }
+        }
+        return pass.push([], into: plan)
+    }
+
+    private mutating func count(_ expression: Expression) {
+        if let id = expression.columnID { self.readCounts[id, default: 0] += 1 }
+        for argument in expression.arguments { self.count(argument) }
+    }
+
+    /// Returns a plan for the rows of `plan` that meet the conditions.
+    private func push(_ conditions: [Expression], into plan: LogicalPlan) -> LogicalPlan {
+        switch plan.operation {
+        case .filter(let condition):
+            return self.push((condition.simplifiedConjuncts + conditions).withoutDuplicates, into: plan.input)
+        case .sort: return plan.over([self.push(conditions, into: plan.input)])
+        case .project(let values):
+            return self.push(conditions, through: plan, defining: zip(plan.columns, values), passing: [])
+        case .extend(let values):
+            return self.push(conditions, through: plan, defining: zip(plan.addedColumns, values), passing: plan.input.columnIDs)
+        case .aggregate(let keys, _) where !keys.isEmpty:
+            let exact = zip(plan.columns, keys).filter { $0.0.type != .double }
+            return self.push(conditions, through: plan, defining: exact, passing: [])
+        case .window(let specification):
+            let keys = specification.partition.filter { $0.type != .double }.compactMap(\.columnID)
+            return self.push(conditions, through: plan, defining: [], passing: Set(keys))
+        case .unionAll:
+            return plan.mapInputs { input in
+                let columns = Dictionary(zip(plan.columns.map(\.id), input.columns)) { first, _ in first }
+                return self.push(conditions.map { $0.replacing(columns) }, into: input)
+            }
+        case .join where JoinRegion.isMember(plan): return self.push(conditions, into: JoinRegion(plan))
+        case .join(let kind, let condition): return self.push(conditions, into: plan, kind, condition)
+        case .scan, .values, .shared, .limit, .expand, .aggregate:
+            return plan.mapInputs { self.push([], into: $0) }.filtered(conditions)
+        }
+    }
+
+    /// Pushes the conditions that read only the columns that a unary operator defines by expressions or passes on.
+    private func push(
+        _ conditions: [Expression],
+        through plan: LogicalPlan,
+        defining definitions: some Sequence<(PlanColumn, Expression)>,
+        passing passed: Set<Int>
+    ) -> LogicalPlan {
+        let values = Dictionary(definitions.filter { !$0.1.isVolatile }.map { ($0.id, $1) }) { first, _ in first }
+        let blocked = plan.columnIDs.subtracting(passed).subtracting(values.keys)
+        var (below, above) = ([Expression](), [Expression]())
+        for condition in conditions {
+            let moved = condition.readsAny(blocked) ? nil : condition.replacing(values)
+            guard let moved, !moved.isVolatile, above.isEmpty || !moved.needsGuard,
+                moved.nodeCount <= max(Self.substitutedNodeLimit, 2 * condition.nodeCount),
+                // A mark join can be simplified only if its mark is read once, so a mark is never copied.
+                moved == condition || !moved.contains(where: { $0.columnID != nil && $0.type == .boolean })
+            else {
+                above.append(condition)
+                continue
+            }
+            below += moved.folded().simplifiedConjuncts
+        }
+        return plan.over([self.push(below, into: plan.input)]).filtered(above)
+    }
+
+    // MARK: Inner joins
+
+    private func push(_ conditions: [Expression], into region: JoinRegion) -> LogicalPlan {
+        var region = region
+        region.conditions += conditions
+        region.conditions = (region.conditions + Self.derived(in: region)).withoutDuplicates
+        var local = region.relations.map { _ in [Expression]() }
+        var joining = local
+        var last: [Expression] = []
+        for condition in region.conditions {
+            let owners = region.owners(of: condition)
+            let isKey = owners.count > 1 && condition.kind == .compare(.equal) && !condition.isVolatile
+            if condition.needsGuard && !isKey {
+                last.append(condition)
+            } else if owners.count <= 1 {
+                local[owners.first ?? 0].append(condition)
+            } else {
+                joining[owners[owners.count - 1]].append(condition)
+            }
+        }
+        var plan = self.push(local[0], into: region.relations[0])
+        for index in region.relations.indices.dropFirst() {
+            plan = plan.joined(.inner, self.push(local[index], into: region.relations[index]), on: .all(joining[index]))
+        }
+        return plan.filtered(last)
+    }
+
+    /// Returns conditions on single relations that follow from the conditions of a region.
+    private static func derived(in region: JoinRegion) -> [Expression] {
+        var derived: [Expression] = []
+        for condition in region.conditions where condition.kind == .or {
+            derived += region.owners(of: condition).compactMap { condition.weakened(to: region.relations[$0].columnIDs) }
+        }
+        var peers: [Int: [PlanColumn]] = [:]
+        for columns in region.equalColumns {
+            for column in columns { peers[column.id] = columns }
+        }
+        for condition in region.conditions + derived {
+            guard let id = Self.transferableColumn(of: condition) else { continue }
+            derived += peers[id, default: []].filter { $0.id != id }.map { condition.replacing([id: $0]) }
+        }
+        return derived
+    }
+
+    /// Returns the only column of a condition that also holds for any column that is equal to it.
+    private static func transferableColumn(of condition: Expression) -> Int? {
+        let ids = condition.columnIDs
+        // A boolean column may be a mark, which a derived condition must not read a second time.
+        guard ids.count == 1, !condition.canFail, !condition.isVolatile,
+            !condition.contains(where: { $0.columnID != nil && $0.type == .boolean })
+        else { return nil }
+        return ids.first
+    }
+
+    // MARK: Other joins
+
+    private func push(
+        _ conditions: [Expression],
+        into plan: LogicalPlan,
+        _ kind: JoinKind,
+        _ condition: Expression
+    ) -> LogicalPlan {
+        var above = conditions
+        if let simpler = self.simplified(plan, kind, condition, under: &above) { return self.push(above, into: simpler) }
+        guard kind != .full else { return plan.mapInputs { self.push([], into: $0) }.filtered(above) }
+        let (left, right) = (plan.inputs[0], plan.inputs[1])
+        let (leftIDs, rightIDs) = (left.columnIDs, right.columnIDs)
+        let added = plan.columnIDs.subtracting(leftIDs)
+        var own = condition.simplifiedConjuncts
+        var toLeft = above.extract { !$0.readsAny(added) && !$0.needsGuard }
+        var toRight = own.extract { !$0.readsAny(leftIDs) && !$0.needsGuard }
+        if kind == .semi { toLeft += own.extract { !$0.readsAny(rightIDs) && !$0.needsGuard } }
+        for (first, second) in own.compactMap(\.equatedColumns) {
+            let (from, to) = leftIDs.contains(first) ? (first, second) : (second, first)
+            guard leftIDs.contains(from), let target = right.columns.first(where: { $0.id == to }) else { continue }
+            toRight += toLeft.filter { Self.transferableColumn(of: $0) == from }.map { $0.replacing([from: target]) }
+        }
+        return self.push(toLeft, into: left).joined(kind, self.push(toRight, into: right), on: .all(own)).filtered(above)
+    }
+
+    /// Returns a cheaper join that has the same result under the conditions, and removes any condition that it includes.
+    private func simplified(
+        _ plan: LogicalPlan,
+        _ kind: JoinKind,
+        _ condition: Expression,
+        under conditions: inout [Expression]
+    ) -> LogicalPlan? {
+        let (left, right) = (plan.inputs[0], plan.inputs[1])
+        func rejects(_ side: LogicalPlan) -> Bool {
+            let ids = side.columnIDs
+            return conditions.contains { $0.readsAny(ids) && $0.rejectsNulls(in: ids) }
+        }
+        switch kind {
+        case .left where rejects(right) || (condition == .always && right.hasExactlyOneRow):
+            return left.joined(.inner, right, on: condition)
+        case .full where rejects(left): return left.joined(.left, right, on: condition)
+        case .full where rejects(right): return right.joined(.left, left, on: condition)
+        case .mark(let column, let test) where self.readCounts[column.id] == 1:
+            let mark = column.expression
+            guard conditions.count(where: { $0.readsAny([column.id]) }) == 1 else { return nil }
+            let matches = Expression.all(condition.conjuncts + test.conjuncts)
+            if !conditions.extract(where: { $0 == mark }).isEmpty { return left.joined(.semi, right, on: matches) }
+            guard conditions.contains(mark.negated),
+                test == .always || test.isNeverNull(given: left.nonNullColumnIDs.union(right.nonNullColumnIDs))
+            else { return nil }
+            conditions.removeAll { $0 == mark.negated }
+            return left.joined(.anti, right, on: matches)
+        default: return nil
+        }
+    }
+}

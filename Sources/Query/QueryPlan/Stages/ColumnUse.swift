@@ -1,0 +1,44 @@
+internal import Expressions
+
+extension LogicalPlan {
+    /// Returns the columns that each input must provide if the given output columns are needed.
+    func neededInputColumns(for needed: Set<Int>) -> [Set<Int>] {
+        func read(_ columns: [PlanColumn], _ values: [[Expression]]) -> Set<Int> {
+            var ids: Set<Int> = []
+            for (column, expressions) in zip(columns, values) where needed.contains(column.id) {
+                for expression in expressions { expression.addColumnIDs(to: &ids) }
+            }
+            return ids
+        }
+        switch self.operation {
+        case .scan, .values, .shared: return []
+        case .filter, .sort, .limit, .join, .window: return self.inputs.map { _ in needed.union(self.readColumnIDs) }
+        case .project(let values): return [read(self.columns, values.map { [$0] })]
+        case .extend(let values): return [needed.union(read(self.addedColumns, values.map { [$0] }))]
+        case .expand(let rows): return [read(self.columns, self.columns.indices.map { index in rows.map { $0[index] } })]
+        case .aggregate(let keys, let calls):
+            return [keys.reduce(into: read(self.columns.suffix(calls.count), calls.map(\.expressions))) { $1.addColumnIDs(to: &$0) }]
+        case .unionAll:
+            return self.inputs.map { Set(zip(self.columns, $0.columns).filter { needed.contains($0.0.id) }.map(\.1.id)) }
+        }
+    }
+}
+
+extension SharedPlans {
+    /// Returns the positions of the columns of each shared plan that any reference needs, in ascending order.
+    func usedPositions(below roots: [LogicalPlan]) -> [Int: [Int]] {
+        var used: [Int: Set<Int>] = [:]
+        func visit(_ plan: LogicalPlan, _ needed: Set<Int>) {
+            if case .shared(let shared) = plan.operation {
+                used[shared.id, default: []].formUnion(plan.columns.indices.filter { needed.contains(plan.columns[$0].id) })
+            }
+            for (input, ids) in zip(plan.inputs, plan.neededInputColumns(for: needed)) { visit(input, ids) }
+        }
+        for root in roots { visit(root, root.columnIDs) }
+        for id in self.order(below: roots).reversed() {
+            guard let definition = self.definitions[id] else { continue }
+            visit(definition, Set(used[id, default: []].map { definition.columns[$0].id }))
+        }
+        return used.mapValues { $0.sorted() }
+    }
+}

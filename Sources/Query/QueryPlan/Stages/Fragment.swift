@@ -1,0 +1,118 @@
+internal import Columns
+internal import Expressions
+
+/// Stages that can still take more operators, and that together produce the rows of a logical operator.
+///
+/// There is one stage for each branch of a union.
+struct Fragment {
+    var stages: [QueryStage]
+
+    /// The columns of the batches that each stage has produced so far.
+    private(set) var layout: [PlanColumn]
+    var estimatedRows: Double
+
+    init(stages: [QueryStage], layout: [PlanColumn], rows: Double) {
+        self.stages = stages
+        self.layout = layout
+        self.estimatedRows = rows
+    }
+
+    init(_ source: QueryStage.Source, _ label: String, layout: [PlanColumn], parallelism: Int, rows: Double) {
+        var stage = QueryStage(source, types: [], parallelism: parallelism)
+        (stage.labels, stage.estimates) = ([label], [rows])
+        self.init(stages: [stage], layout: layout, rows: rows)
+    }
+
+    /// Whether a single subtask produces all rows.
+    var isSingle: Bool { self.stages.count == 1 && self.stages[0].parallelism == 1 }
+
+    /// Whether the rows come straight from one scan, with at most filters and computed columns.
+    var isPlainScan: Bool {
+        guard self.stages.count == 1, case .scan = self.stages[0].source else { return false }
+        return self.stages[0].broadcastInputs.isEmpty
+    }
+
+    var types: [SQLType] { self.layout.map(\.type) }
+
+    mutating func append(_ step: QueryStage.Operator, _ label: String, layout: [PlanColumn]? = nil, rows: Double? = nil) {
+        let ratio = (rows ?? self.estimatedRows) / max(self.estimatedRows, 1)
+        for index in self.stages.indices {
+            self.stages[index].operators.append(step)
+            self.stages[index].labels.append(label)
+            self.stages[index].estimates.append((self.stages[index].estimates.last ?? 1) * ratio)
+        }
+        self.layout = layout ?? self.layout
+        self.estimatedRows = rows ?? self.estimatedRows
+    }
+
+    /// Renames the columns without changing the batches.
+    mutating func relabel(_ layout: [PlanColumn]) { self.layout = layout }
+}
+
+/// The position of each column in a batch.
+struct ColumnPositions {
+    private let positions: [Int: Int]
+
+    init(_ layout: [PlanColumn]) {
+        self.positions = Dictionary(zip(layout.lazy.map(\.id), 0...)) { first, _ in first }
+    }
+
+    func position(of id: Int) -> Int? { self.positions[id] }
+}
+
+extension [QueryStage] {
+    /// Whether any lost output can be recomputed while the consumers of the old one keep their results.
+    ///
+    /// A stage that may produce other rows the second time is harmless only if a single subtask reads them, and the same
+    /// holds for that subtask.
+    var areRepeatable: Bool {
+        var consumers = self.map { _ in [Int]() }
+        for (index, stage) in self.enumerated() {
+            for edge in stage.partitionedInputs + stage.broadcastInputs {
+                for producer in edge.stages { consumers[producer].append(index) }
+            }
+        }
+        var isHarmless = self.map { _ in true }
+        for index in self.indices.reversed() {
+            isHarmless[index] = consumers[index].count <= 1 && consumers[index].allSatisfy { self[$0].parallelism == 1 && isHarmless[$0] }
+        }
+        return self.indices.allSatisfy { isHarmless[$0] || self[$0].isDeterministic }
+    }
+}
+
+extension QueryStage {
+    /// Aggregate functions whose result over exact numbers does not depend on the order of their input.
+    private static let orderFreeFunctions: Set<String> = [
+        "count", "count_if", "sum", "avg", "min", "max", "bool_and", "bool_or", "rank", "dense_rank",
+    ]
+
+    private static func isDeterministic(_ call: AggregateCall) -> Bool {
+        let isInexact = ["sum", "avg"].contains(call.function) && call.arguments.contains { $0.type == .double }
+        return self.orderFreeFunctions.contains(call.function) && !isInexact && !call.expressions.contains(where: \.isVolatile)
+    }
+
+    /// Whether the set of output rows depends only on the sets of input rows.
+    fileprivate var isDeterministic: Bool {
+        var expressions: [Expression] = []
+        switch self.source {
+        case .scan(let scan): expressions = scan.filters
+        case .values, .rows: break
+        case .aggregate(_, let step): guard step.calls.allSatisfy(Self.isDeterministic) else { return false }
+        case .join(_, _, let step): expressions = step.residual.map { [$0] } ?? []
+        case .sort(_, _, let limit): guard limit == nil else { return false }
+        case .window(_, let specification):
+            guard specification.calls.allSatisfy({ $0.unit != .rows && Self.isDeterministic($0.call) }) else { return false }
+            expressions = specification.expressions
+        }
+        for step in self.operators {
+            switch step {
+            case .filter(let values, _), .project(let values): expressions += values
+            case .expand(let rows): expressions += rows.flatMap(\.self)
+            case .probe(_, let join): expressions += join.residual.map { [$0] } ?? []
+            case .partialAggregate(let aggregate): expressions += aggregate.keys
+            case .top, .limit: return false
+            }
+        }
+        return !expressions.contains(where: \.isVolatile)
+    }
+}

@@ -1,0 +1,64 @@
+/// What one stage did when it ran, for `EXPLAIN ANALYZE`.
+package struct StageMeasurement: Hashable, Sendable {
+    /// The number of rows from the source and from each operator.
+    package var rowCounts: [Int64]
+    package var busyNanoseconds: Int64
+    package var spilledBytes: Int64
+
+    package init(rowCounts: [Int64], busyNanoseconds: Int64, spilledBytes: Int64) {
+        self.rowCounts = rowCounts
+        self.busyNanoseconds = busyNanoseconds
+        self.spilledBytes = spilledBytes
+    }
+}
+
+extension Edge {
+    /// The producing stages, numbered from 1.
+    var text: String {
+        (self.stages.count == 1 ? "stage " : "stages ") + self.stages.map { String($0 + 1) }.joined(separator: ", ")
+    }
+}
+
+extension QueryGraph {
+    /// Returns the plan as text, with the measurements of each stage if it has run.
+    package func text(metrics: [StageMeasurement]? = nil) -> String {
+        var lines: [String] = []
+        for (index, stage) in self.stages.enumerated() {
+            let measured = metrics.flatMap { index < $0.count ? $0[index] : nil }
+            var heading = "stage \(index + 1): \(stage.parallelism) \(stage.parallelism == 1 ? "subtask" : "subtasks")"
+            if let measured {
+                let tenths = (measured.busyNanoseconds + 50_000) / 100_000
+                heading += ", busy for \(tenths / 10).\(tenths % 10) ms"
+                if measured.spilledBytes > 0 { heading += ", spilled \(measured.spilledBytes) bytes" }
+            }
+            lines.append(heading)
+            for (step, label) in stage.labels.enumerated() {
+                var rows = "estimated \(Int64(min(stage.estimates[step], Estimator.rowLimit).rounded()))"
+                if let measured, step < measured.rowCounts.count { rows = "\(measured.rowCounts[step]), \(rows)" }
+                lines.append("  \(label)\(stage.inputText(ofStep: step)) [rows: \(rows)]")
+            }
+            lines.append("  \(stage.outputText)")
+        }
+        return lines.joined(separator: "\n") + "\n"
+    }
+}
+
+extension QueryStage {
+    /// Describes the edges that the source (step 0) or an operator reads.
+    fileprivate func inputText(ofStep step: Int) -> String {
+        guard step == 0 else {
+            if case .probe(let build, _) = self.operators[step - 1] { return ", with a hash table of \(build.text)" }
+            return ""
+        }
+        if case .join(let probe, let build, _) = self.source { return ", from \(probe.text), with hash tables of \(build.text)" }
+        return self.partitionedInputs.first.map { ", from \($0.text)" } ?? ""
+    }
+
+    fileprivate var outputText: String {
+        switch self.output {
+        case .hash(_, let count): "hash into \(count) partitions"
+        case .spread(let count): count == 1 ? "collect" : "spread over \(count) partitions"
+        case .sink: "write the result"
+        }
+    }
+}

@@ -1,0 +1,80 @@
+internal import Columns
+internal import Expressions
+
+extension StagePlanner {
+    func values(_ rows: [[Expression]], as layout: [PlanColumn]) -> Fragment {
+        var batches: [ColumnBatch] = []
+        for start in stride(from: 0, to: rows.count, by: ColumnBatch.rowLimit) {
+            let part = rows[start..<min(start + ColumnBatch.rowLimit, rows.count)]
+            let columns = layout.indices.map { index in Column(layout[index].type.storage, part.map { self.value(of: $0[index]) }) }
+            batches.append(ColumnBatch(columns, count: part.count))
+        }
+        return Fragment(.values(batches), "values", layout: layout, parallelism: 1, rows: Double(rows.count))
+    }
+
+    private func value(of constant: Expression) -> Scalar {
+        if let value = constant.literalValue { return value }
+        do {
+            return try Evaluator([constant]).evaluate(ColumnBatch([], count: 1))[0][0]
+        } catch {
+            self.fail(error)
+            return .null
+        }
+    }
+
+    func scan(_ plan: LogicalPlan, filters: [Expression], needed: Set<Int>, hints: [KeyHint], rows: Double) -> Fragment {
+        guard case .scan(let table, let fields) = plan.operation else { preconditionFailure("the plan is a scan") }
+        let read = filters.reduce(into: needed) { $1.addColumnIDs(to: &$0) }
+        let requested = zip(plan.columns, fields).filter { read.contains($0.0.id) }
+        let columns = requested.map(\.0)
+        let bound = self.ordered(filters).map(self.binding(to: columns))
+        let output = columns.indices.filter { needed.contains(columns[$0].id) }
+        let bounds = self.options.optimises ? bound.compactMap { Self.bound(of: $0, fields: requested.map(\.1)) } : []
+        var step = ScanStep(table: table, request: ScanRequest(columns: requested.map(\.1), bounds: bounds), output: output)
+        step.filters = bound
+        var label = "scan \(table.summary) (\(self.text(columns.map(\.expression))))"
+        if !filters.isEmpty { label += " where \(self.text(self.ordered(filters), separator: " AND "))" }
+        for hint in hints.sorted(by: { $0.buildRows < $1.buildRows }) where hint.buildRows < rows {
+            guard let position = columns.firstIndex(where: { $0.id == hint.column }) else { continue }
+            step.keyFilters.append(KeyFilterStep(position: position, edge: hint.edge, key: hint.key))
+            label += ", \(self.identifiers.names[hint.column]) among the keys of \(hint.edge.text)"
+        }
+        let parallelism = self.rows(of: plan) < Self.smallRowLimit ? 1 : self.options.parallelism
+        return Fragment(.scan(step), label, layout: output.map { columns[$0] }, parallelism: parallelism, rows: rows)
+    }
+
+    /// Puts cheap, selective conditions first, and leaves those that can fail after all others, in their order.
+    private func ordered(_ filters: [Expression]) -> [Expression] {
+        guard self.options.optimises, filters.count > 1 else { return filters }
+        var free = filters
+        let fixed = free.extract { $0.canFail || $0.isVolatile }
+        let ranked = free.enumerated().map { index, filter in
+            let ids = filter.columnIDs
+            // Conditions on the same column stay together, because it is decoded once for all of them.
+            let related = ids.count == 1 && free.count <= Self.rankedFilterLimit ? free.filter { $0.columnIDs == ids } : [filter]
+            let readsText = filter.contains { $0.columnID != nil && $0.type.storage == .bytes }
+            let cost = Double(ids.count) * (readsText ? (filter.contains { $0.kind == .call("like") } ? 10 : 2) : 1)
+            return (rank: cost / max(1 - self.estimator.selectivity(of: related), 0.01), index: index, filter: filter)
+        }
+        return ranked.sorted { ($0.rank, $0.index) < ($1.rank, $1.index) }.map(\.filter) + fixed
+    }
+
+    private static let rankedFilterLimit = 64
+
+    /// Returns the range of a field that a condition over the positions of `fields` requires, if there is one.
+    private static func bound(of filter: Expression, fields: [Int]) -> ColumnBound? {
+        guard filter.arguments.first?.type != .interval else { return nil }
+        if filter.kind == .inList, let position = filter.arguments[0].columnID {
+            let values = filter.arguments.dropFirst().compactMap { if case .int64(let value) = $0.literalValue { value } else { nil } }
+            guard let lowest = values.min(), let highest = values.max() else { return nil }
+            return ColumnBound(field: fields[position], lower: .int64(lowest), upper: .int64(highest))
+        }
+        guard let (position, comparison, value) = filter.columnComparison, value != .null else { return nil }
+        return switch comparison {
+        case .equal: ColumnBound(field: fields[position], lower: value, upper: value)
+        case .less, .lessOrEqual: ColumnBound(field: fields[position], lower: nil, upper: value)
+        case .greater, .greaterOrEqual: ColumnBound(field: fields[position], lower: value, upper: nil)
+        case .notEqual: nil
+        }
+    }
+}

@@ -1,0 +1,298 @@
+internal import Columns
+internal import Expressions
+
+/// The planner that divides optimised logical plans into stages, and drops the columns that nothing needs.
+final class StagePlanner {
+    /// The knowledge that a row is needed only if a column equals a join key in an earlier stage's output.
+    struct KeyHint {
+        var column: Int
+        let edge: Edge
+        let key: Int
+        let buildRows: Double
+    }
+
+    private(set) var stages: [QueryStage] = []
+
+    /// The first error, which is thrown when planning has ended.
+    private(set) var error: QueryError?
+    let identifiers: PlanIdentifiers
+    let estimator: Estimator
+    let options: PlannerOptions
+    private let shared: SharedPlans
+    private let usedPositions: [Int: [Int]]
+    private var sharedEdges: [Int: Edge] = [:]
+
+    /// The number of rows below which threads and partitions cost more than they save.
+    static let smallRowLimit = 4_000.0
+
+    /// The number of rows up to which each subtask selects its first rows before they are sorted.
+    private static let topRowLimit = 100_000
+
+    init(_ roots: [LogicalPlan], shared: SharedPlans, estimator: Estimator, options: PlannerOptions) {
+        self.identifiers = shared.identifiers
+        self.estimator = estimator
+        self.options = options
+        self.shared = shared
+        self.usedPositions = shared.usedPositions(below: roots)
+    }
+
+    func addRoot(_ plan: LogicalPlan, sink: Int, isSingleOutput: Bool) {
+        var fragment = self.fragment(plan, needed: plan.columnIDs)
+        if isSingleOutput, fragment.isPlainScan, self.keepsMostRows(fragment) {
+            // The single writer is the bottleneck, and its rows need not be held if it also reads them.
+            fragment.stages[0].parallelism = 1
+        } else if isSingleOutput {
+            fragment = self.gathered(fragment)
+        } else if fragment.stages.count > 1 {
+            fragment = self.read(self.spread(fragment), as: fragment.layout, rows: fragment.estimatedRows)
+        }
+        self.close(fragment, .sink(sink))
+    }
+
+    private func keepsMostRows(_ fragment: Fragment) -> Bool {
+        guard case .scan(let scan) = fragment.stages[0].source else { return false }
+        return scan.filters.isEmpty && fragment.stages[0].operators.count <= 1
+    }
+
+    // MARK: Edges
+
+    func rows(of plan: LogicalPlan) -> Double { plan.estimatedRows * self.options.estimateScale }
+
+    /// Returns the number of partitions for an edge, which is enough for each to fit in an operator's memory.
+    func partitionCount(rows: Double, layout: [PlanColumn]) -> Int {
+        guard rows >= Self.smallRowLimit else { return 1 }
+        let bytes = rows * self.estimator.byteCount(ofRow: layout)
+        let wanted = max(bytes > 4e6 && self.options.memoryBytes >= 128 << 20 ? 64 : 16, 2 * self.options.parallelism)
+        return min(wanted, Self.partitionLimit)
+    }
+
+    private static let partitionLimit = 256
+
+    func parallelism(of edge: Edge) -> Int { min(self.options.parallelism, edge.partitionCount) }
+
+    /// Adds the stages of a fragment to the graph.
+    @discardableResult
+    func close(_ fragment: Fragment, _ output: QueryStage.Output, types: [SQLType]? = nil) -> Edge {
+        let first = self.stages.count
+        for var stage in fragment.stages {
+            (stage.output, stage.types) = (output, types ?? fragment.types)
+            self.stages.append(stage)
+        }
+        let count =
+            switch output {
+            case .hash(_, let count), .spread(let count): count
+            case .sink: 1
+            }
+        return Edge(stages: Array(first..<self.stages.count), types: types ?? fragment.types, partitionCount: count)
+    }
+
+    func close(_ fragment: Fragment, keys: [Int], partitionCount: Int, types: [SQLType]? = nil) -> Edge {
+        let isHashed = partitionCount > 1 && !keys.isEmpty
+        return self.close(fragment, isHashed ? .hash(keys: keys, partitionCount: partitionCount) : .spread(partitionCount: 1), types: types)
+    }
+
+    /// Closes a fragment into partitions that several subtasks can read, keeping the order of a single subtask's rows.
+    ///
+    /// The partitions are chosen by hash, so that a recomputed stage puts each row into the same one.
+    private func spread(_ fragment: Fragment) -> Edge {
+        let count = fragment.isSingle ? 1 : self.partitionCount(rows: fragment.estimatedRows, layout: fragment.layout)
+        return self.close(fragment, keys: Array(fragment.layout.indices.prefix(2)), partitionCount: count)
+    }
+
+    private func read(_ edge: Edge, as layout: [PlanColumn], rows: Double) -> Fragment {
+        Fragment(.rows(edge), "read", layout: layout, parallelism: self.parallelism(of: edge), rows: rows)
+    }
+
+    private func gathered(_ fragment: Fragment) -> Fragment {
+        guard !fragment.isSingle else { return fragment }
+        return self.read(self.close(fragment, .spread(partitionCount: 1)), as: fragment.layout, rows: fragment.estimatedRows)
+    }
+
+    // MARK: Expressions
+
+    /// Returns a function that replaces the identifiers in an expression with positions in a layout.
+    func binding(to layout: [PlanColumn]) -> (Expression) -> Expression {
+        let positions = ColumnPositions(layout)
+        return { expression in
+            expression.replacingColumns { id, type in
+                if let position = positions.position(of: id) { return .column(position, type) }
+                self.fail(QueryError("internal", "the planner lost the column \(self.identifiers.names[id])", help: "report this query as a bug"))
+                return .literal(.null, type)
+            }
+        }
+    }
+
+    func fail(_ error: QueryError) { self.error = self.error ?? error }
+
+    func text(_ expressions: [Expression], separator: String = ", ") -> String {
+        let shown = expressions.prefix(Self.listedLimit).map(self.identifiers.text)
+        return (shown + (expressions.count > shown.count ? ["…"] : [])).joined(separator: separator)
+    }
+
+    private static let listedLimit = 12
+
+    /// Makes a fragment produce exactly the given columns.
+    func project(_ fragment: inout Fragment, _ outputs: [(column: PlanColumn, value: Expression)]) {
+        let layout = outputs.map(\.column)
+        guard outputs.map(\.value) != fragment.layout.map(\.expression) else { return fragment.relabel(layout) }
+        let computed = outputs.map(\.value).filter { $0.columnID == nil }
+        let label = computed.isEmpty ? "select \(self.text(outputs.map(\.value)))" : "compute \(self.text(computed))"
+        fragment.append(.project(outputs.map(\.value).map(self.binding(to: fragment.layout))), label, layout: layout)
+    }
+
+    /// Keeps the needed columns, makes a column of each value, and returns those columns' positions.
+    func project(_ fragment: inout Fragment, keeping needed: Set<Int>, adding values: [Expression]) -> [Int] {
+        let wanted = needed.union(values.compactMap(\.columnID))
+        var outputs = fragment.layout.filter { wanted.contains($0.id) }.map { (column: $0, value: $0.expression) }
+        let positions = values.map { value in
+            if let position = outputs.firstIndex(where: { $0.value == value }) { return position }
+            outputs.append((self.identifiers.makeColumn(for: value), value))
+            return outputs.count - 1
+        }
+        self.project(&fragment, outputs)
+        return positions
+    }
+
+    // MARK: Operators
+
+    /// Returns stages that produce at least the needed columns of a plan.
+    func fragment(_ plan: LogicalPlan, needed: Set<Int>, hints: [KeyHint] = []) -> Fragment {
+        // A hint may drop only some rows of a group, which a guarded expression must not observe.
+        let hints = !hints.isEmpty && plan.expressions.contains(where: \.needsGuard) ? [] : hints
+        let below = plan.neededInputColumns(for: needed)
+        switch plan.operation {
+        case .scan: return self.scan(plan, filters: [], needed: needed, hints: hints, rows: self.rows(of: plan))
+        case .values(let rows): return self.values(rows, as: plan.columns)
+        case .filter(let condition): return self.filter(plan, condition.conjuncts, needed: needed, hints: hints)
+        case .project(let values), .extend(let values):
+            let defined = zip(plan.columns.suffix(values.count), values).filter { needed.contains($0.0.id) }
+            var fragment = self.fragment(plan.input, needed: below[0], hints: Self.renaming(hints, by: defined))
+            if case .extend = plan.operation, defined.isEmpty { return fragment }
+            let own = Set(defined.map(\.0.id))
+            let passed = fragment.layout.filter { needed.contains($0.id) && !own.contains($0.id) }
+            let isExtension = if case .extend = plan.operation { true } else { false }
+            self.project(&fragment, (isExtension ? passed.map { ($0, $0.expression) } : []) + defined)
+            return fragment
+        case .expand(let rows):
+            var fragment = self.fragment(plan.input, needed: below[0])
+            let kept = plan.columns.indices.filter { needed.contains(plan.columns[$0].id) }
+            let bind = self.binding(to: fragment.layout)
+            let step = QueryStage.Operator.expand(rows.map { row in kept.map { bind(row[$0]) } })
+            fragment.append(step, "repeat each row \(rows.count) times", layout: kept.map { plan.columns[$0] }, rows: self.rows(of: plan))
+            return fragment
+        case .join(let kind, let condition): return self.join(plan, kind, condition, needed: needed, hints: hints)
+        case .aggregate(let keys, let calls):
+            let keyHints = hints.filter { hint in plan.columns.prefix(keys.count).contains { $0.id == hint.column } }
+            let input = self.fragment(plan.input, needed: below[0], hints: Self.renaming(keyHints, by: Array(zip(plan.columns, keys))))
+            return self.aggregate(plan, keys, zip(plan.columns.suffix(calls.count), calls).filter { needed.contains($0.0.id) }, input)
+        case .window(let specification): return self.window(plan, specification, needed: below[0])
+        case .sort(let keys): return self.sort(plan, keys, limit: nil, needed: needed)
+        case .limit(let count, let offset): return self.limit(plan, count: count, offset: offset, needed: needed)
+        case .unionAll:
+            let branches = zip(plan.inputs, below).flatMap { input, ids in
+                let renamed = Self.renaming(hints, by: Array(zip(plan.columns, input.columns.map(\.expression))))
+                return self.fragment(input, needed: ids, hints: renamed).stages
+            }
+            return Fragment(stages: branches, layout: plan.columns.filter { needed.contains($0.id) }, rows: self.rows(of: plan))
+        case .shared(let reference):
+            let layout = self.usedPositions[reference.id, default: []].map { plan.columns[$0] }
+            var fragment = self.read(self.edge(of: reference), as: layout, rows: self.rows(of: plan))
+            fragment.stages[0].labels = ["read \(reference.name)"]
+            return fragment
+        }
+    }
+
+    /// Translates hints on defined columns to the columns that they copy.
+    private static func renaming(_ hints: [KeyHint], by definitions: [(PlanColumn, Expression)]) -> [KeyHint] {
+        hints.compactMap { hint in
+            guard let value = definitions.first(where: { $0.0.id == hint.column })?.1 else { return hint }
+            return value.columnID.map { KeyHint(column: $0, edge: hint.edge, key: hint.key, buildRows: hint.buildRows) }
+        }
+    }
+
+    private func edge(of reference: SharedPlan) -> Edge {
+        if let edge = self.sharedEdges[reference.id] { return edge }
+        let definition = self.shared.definitions[reference.id] ?? reference.plan
+        let needed = Set(self.usedPositions[reference.id, default: []].map { definition.columns[$0].id })
+        let edge = self.spread(self.fragment(definition, needed: needed))
+        self.sharedEdges[reference.id] = edge
+        return edge
+    }
+
+    private func filter(_ plan: LogicalPlan, _ conditions: [Expression], needed: Set<Int>, hints: [KeyHint]) -> Fragment {
+        if case .scan = plan.input.operation {
+            return self.scan(plan.input, filters: conditions, needed: needed, hints: hints, rows: self.rows(of: plan))
+        }
+        var fragment = self.fragment(plan.input, needed: needed.union(plan.readColumnIDs), hints: hints)
+        let kept = fragment.layout.indices.filter { needed.contains(fragment.layout[$0].id) }
+        fragment.append(
+            .filter(conditions.map(self.binding(to: fragment.layout)), output: kept),
+            "filter \(self.text(conditions, separator: " AND "))",
+            layout: kept.map { fragment.layout[$0] },
+            rows: self.rows(of: plan)
+        )
+        return fragment
+    }
+
+    private func aggregate(_ plan: LogicalPlan, _ keys: [Expression], _ calls: [(PlanColumn, AggregateCall)], _ input: Fragment) -> Fragment {
+        var input = input
+        let bind = self.binding(to: input.layout)
+        let step = AggregateStep(keys: keys.map(bind), calls: calls.map { $0.1.mapExpressions(bind) })
+        let layout = Array(plan.columns.prefix(keys.count)) + calls.map(\.0)
+        let rows = self.rows(of: plan)
+        guard !layout.isEmpty else { return self.values([[]], as: []) }
+        let label = [self.text(calls.map(\.0.expression)), keys.isEmpty ? "" : "by \(self.text(keys))"].filter { !$0.isEmpty }.joined(separator: " ")
+        input.append(.partialAggregate(step), "partial aggregate \(label)", rows: rows)
+        let count = self.partitionCount(rows: rows, layout: layout)
+        let edge = self.close(input, keys: Array(keys.indices), partitionCount: count, types: step.partialTypes)
+        return Fragment(.aggregate(edge, step), "aggregate \(label)", layout: layout, parallelism: self.parallelism(of: edge), rows: rows)
+    }
+
+    private func window(_ plan: LogicalPlan, _ specification: WindowSpecification, needed: Set<Int>) -> Fragment {
+        var input = self.fragment(plan.input, needed: needed)
+        let keys = self.project(&input, keeping: needed, adding: specification.partition)
+        var bound = specification.mapExpressions(self.binding(to: input.layout))
+        bound.partition = keys.map { .column($0, input.layout[$0].type) }
+        let count = self.partitionCount(rows: input.estimatedRows, layout: input.layout)
+        let edge = self.close(input, keys: keys, partitionCount: count)
+        return Fragment(
+            .window(edge, bound),
+            "window \(self.text(plan.addedColumns.map(\.expression)))",
+            layout: input.layout + plan.addedColumns,
+            parallelism: self.parallelism(of: edge),
+            rows: input.estimatedRows
+        )
+    }
+
+    private func sort(_ plan: LogicalPlan, _ keys: [SortKey], limit: Int?, needed: Set<Int>) -> Fragment {
+        var input = self.fragment(plan.input, needed: needed.union(plan.readColumnIDs))
+        let positions = self.project(&input, keeping: needed, adding: keys.map(\.expression))
+        let bound = zip(keys, positions).map { key, position in key.mapExpression { .column(position, $0.type) } }
+        let order = keys.map { self.identifiers.text($0.expression) + ($0.isDescending ? " DESC" : "") }.joined(separator: ", ")
+        let rows = min(input.estimatedRows, limit.map(Double.init) ?? .infinity)
+        if let limit, limit > 0, limit <= Self.topRowLimit { input.append(.top(keys: bound, count: limit), "top \(limit) by \(order)", rows: rows) }
+        let edge = self.close(input, .spread(partitionCount: 1))
+        return Fragment(.sort(edge, keys: bound, limit: limit), "sort by \(order)", layout: input.layout, parallelism: 1, rows: rows)
+    }
+
+    private func limit(_ plan: LogicalPlan, count: Int?, offset: Int, needed: Set<Int>) -> Fragment {
+        guard count != 0 else { return self.values([], as: plan.columns.filter { needed.contains($0.id) }) }
+        let end = count.flatMap { $0 <= .max - offset ? $0 + offset : nil }
+        var fragment: Fragment
+        if case .sort(let keys) = plan.input.operation {
+            fragment = self.sort(plan.input, keys, limit: end, needed: needed)
+        } else {
+            fragment = self.fragment(plan.input, needed: needed)
+        }
+        if let end, fragment.isPlainScan, fragment.estimatedRows >= 10 * Double(end) || self.keepsMostRows(fragment) {
+            // One subtask reads the first rows of the input, and stops early.
+            fragment.stages[0].parallelism = 1
+        } else if let end, !fragment.isSingle {
+            fragment.append(.limit(count: end, offset: 0), "limit \(end)", rows: min(fragment.estimatedRows, Double(end)))
+        }
+        fragment = self.gathered(fragment)
+        let label = [count.map { "limit \($0)" }, offset > 0 ? "offset \(offset)" : nil].compactMap(\.self).joined(separator: " ")
+        fragment.append(.limit(count: count, offset: offset), label, rows: self.rows(of: plan))
+        return fragment
+    }
+}
