@@ -20,6 +20,8 @@ JOB    ?= word-count
 KIND   ?= both
 KILLS  ?= 200
 SOAK_SECONDS ?= 3600
+# The folder of outside test suites, such as TPC-H. The checks that need it are skipped if it does not exist.
+SUITES ?= ../shared/suites
 
 SWIFT_FILES := Sources Tests connectors examples Fuzz Package.swift
 # `weir --version` prints this commit.
@@ -105,6 +107,18 @@ bench-services: build ## Benchmark services against nginx, Node, etcd and Erlang
 	@scripts/setup --bench-cluster
 	scripts/bench-services $(WEIR) $(if $(FILTER),--filter '$(FILTER)')
 
+.PHONY: sql-tools check-sql bench-sql
+SQL_PYTHON := .build/sql/bin/python
+sql-tools:
+	@scripts/setup --sql
+
+check-sql: build sql-tools ## Compare SQL results with DuckDB's, and run the suites in SUITES (SQL_SEEDS=0-999 generates more queries)
+	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) $(if $(SQL_SEEDS),--seeds $(SQL_SEEDS))
+	$(if $(wildcard $(SUITES)/parquet),$(SQL_PYTHON) scripts/check-parquet $(WEIR) $(SUITES)/parquet)
+
+bench-sql: build sql-tools ## Benchmark the TPC-H queries in SUITES against DuckDB (FILTER=parquet selects rows)
+	$(SQL_PYTHON) scripts/bench-sql $(WEIR) --suites $(SUITES) $(if $(FILTER),--filter '$(FILTER)')
+
 demo-stream: build test-broker ## Run the clickstream job between two Kafka topics, and show events produced, windows written and lag
 	scripts/demo-stream $(WEIR)
 
@@ -129,7 +143,7 @@ PART ?= $(shell echo $$((0x$$(git rev-parse --short=7 HEAD 2>/dev/null || echo 0
 # The checks of the binary mostly wait, so the tests are compiled meanwhile. `-o` keeps two builds from running at once.
 verify:          ## Run the CI checks: all tests, and one part of the long checks (PART=1 to 5)
 	@scripts/setup
-	@scripts/overlap 'test-broker lint layers' '-o setup build $(if $(filter 1,$(PART)),simulator)'
+	@scripts/overlap 'test-broker sql-tools lint layers' '-o setup build $(if $(filter 1,$(PART)),simulator)'
 	@scripts/overlap build-tests '-o build -o simulator verify-binary verify-part-$(PART)'
 	@$(MAKE) --no-print-directory -o build-tests test
 	@echo 'verify: passed, with part $(PART) of the long checks'
@@ -138,7 +152,7 @@ verify-full: lint layers test verify-binary $(PARTS:%=verify-part-%) ## Run all 
 	scripts/test-replacement $(WEIR)
 	@FUZZ_BUILD=debug FUZZ_SKIP='$(NIGHT_FUZZ)' $(MAKE) --no-print-directory fuzz
 
-verify-binary: build test-broker
+verify-binary: build test-broker check-sql
 	scripts/test-jobs $(WEIR)
 	scripts/test-end-to-end $(WEIR)
 	scripts/check-released $(WEIR)
