@@ -58,7 +58,8 @@ final class ReferenceEvaluator {
         case .filter(let condition): return try input().filter { try self.holds(condition, $0) }
         case .project(let values): return try input().map { output(try self.values(values, $0)) }
         case .extend: preconditionFailure("only the optimiser creates this operator")
-        case .expand(let copies): return try input().flatMap { row in try copies.map { output(try self.values($0, row)) } }
+        case .expand(let copies):
+            return try input().flatMap { row in try copies.map { output(try self.values($0, row)) } }
         case .join(let kind, let condition): return try self.join(plan, kind, condition, outer)
         case .aggregate(let keys, let calls):
             var groups = try self.groups(input(), by: keys)
@@ -66,7 +67,9 @@ final class ReferenceEvaluator {
             return try groups.map { key, rows in output(key + (try calls.map { try self.aggregate($0, rows) })) }
         case .window(let specification):
             let ids = plan.columns.suffix(specification.calls.count).map(\.id)
-            return try self.groups(input(), by: specification.partition).flatMap { try self.window(specification, $0.rows, ids) }
+            return try self.groups(input(), by: specification.partition).flatMap {
+                try self.window(specification, $0.rows, ids)
+            }
         case .sort(let keys): return try self.sorted(input(), by: keys)
         case .limit(let count, let offset): return Array(try input().dropFirst(offset).prefix(count ?? .max))
         case .unionAll: return try plan.inputs.flatMap(positional)
@@ -90,12 +93,14 @@ final class ReferenceEvaluator {
             case .anti: result += matches.isEmpty ? [left] : []
             case .mark(let column, let test):
                 let tests = try matches.map { try self.value(test, $0) }
-                let mark: Scalar = tests.contains(.boolean(true)) ? .boolean(true) : tests.contains(.null) ? .null : .boolean(false)
+                let mark: Scalar =
+                    tests.contains(.boolean(true)) ? .boolean(true) : tests.contains(.null) ? .null : .boolean(false)
                 result.append(left.merging([column.id: mark]) { $1 })
             }
         }
         guard kind == .right || kind == .full else { return result }
-        return result + (try self.rows(plan.inputs[1], outer)).enumerated().filter { !matched.contains($0.offset) }.map(\.element)
+        return result
+            + (try self.rows(plan.inputs[1], outer)).enumerated().filter { !matched.contains($0.offset) }.map(\.element)
     }
 
     private func groups(_ rows: [Row], by keys: [Expression]) throws -> [(key: [Scalar], rows: [Row])] {
@@ -114,7 +119,8 @@ final class ReferenceEvaluator {
         case "sum":
             guard !values.isEmpty else { return .null }
             let sum = values.reduce(0) { $0 + Self.number($1) }
-            return call.type == .double ? .double(sum) : call.type.storage == .int64 ? .int64(Int64(sum)) : .int128(Int128(sum))
+            return call.type == .double
+                ? .double(sum) : call.type.storage == .int64 ? .int64(Int64(sum)) : .int128(Int128(sum))
         default: throw QueryError("test", "the reference evaluator has no function \(call.function)")
         }
     }
@@ -137,7 +143,8 @@ final class ReferenceEvaluator {
                 case "dense_rank": return .int64(Int64(Set(before.map { keys[$0] }).count + 1))
                 default:
                     let frame = try rows.indices.filter { other in
-                        try position(other, relativeTo: window.start) >= 0 && position(other, relativeTo: window.end) <= 0
+                        try position(other, relativeTo: window.start) >= 0
+                            && position(other, relativeTo: window.end) <= 0
                     }
                     return try self.aggregate(window.call, frame.map { rows[$0] })
                 }
@@ -153,12 +160,16 @@ final class ReferenceEvaluator {
 
     private static func compare(_ left: [Scalar], _ right: [Scalar], _ keys: [SortKey]) -> Int {
         guard let index = keys.indices.first(where: { left[$0] != right[$0] }) else { return 0 }
-        if left[index] == .null || right[index] == .null { return (left[index] == .null) == keys[index].areNullsFirst ? -1 : 1 }
+        if left[index] == .null || right[index] == .null {
+            return (left[index] == .null) == keys[index].areNullsFirst ? -1 : 1
+        }
         return self.precedes(left[index], right[index]) != keys[index].isDescending ? -1 : 1
     }
 
     private static func precedes(_ left: Scalar, _ right: Scalar) -> Bool {
-        guard case .bytes(let one) = left, case .bytes(let other) = right else { return self.number(left) < self.number(right) }
+        guard case .bytes(let one) = left, case .bytes(let other) = right else {
+            return self.number(left) < self.number(right)
+        }
         return one.lexicographicallyPrecedes(other)
     }
 

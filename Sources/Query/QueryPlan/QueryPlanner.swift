@@ -45,7 +45,9 @@ package enum QueryPlanner {
         let ordering = JoinOrdering(shared: shared, reorders: options.optimises)
         shared.rewrite(&plans, with: ordering.rewrite)
         let planner = StagePlanner(plans, shared: shared, estimator: ordering.estimator, options: options)
-        for (index, plan) in plans.enumerated() { planner.addRoot(plan, sink: index, isSingleOutput: roots[index].isSingleOutput) }
+        for (index, plan) in plans.enumerated() {
+            planner.addRoot(plan, sink: index, isSingleOutput: roots[index].isSingleOutput)
+        }
         if let error = planner.error { throw error }
         return QueryGraph(stages: planner.stages, isRepeatable: planner.stages.areRepeatable)
     }

@@ -108,7 +108,8 @@ struct Estimator {
         var product = 1.0
         var ranges: [(column: Int, lower: Double, upper: Double)] = []
         for condition in conditions {
-            guard let (column, comparison, value) = condition.columnComparison, comparison != .equal, comparison != .notEqual,
+            guard let (column, comparison, value) = condition.columnComparison, comparison != .equal,
+                comparison != .notEqual,
                 let position = self.position(of: value, in: column)
             else {
                 product *= self.selectivity(of: condition)
@@ -123,7 +124,9 @@ struct Estimator {
                 ranges[index].lower = max(ranges[index].lower, position)
             }
         }
-        return ranges.reduce(product) { $0 * max($1.upper - $1.lower, 1 / (self.profiles[$1.column]?.distinctCount ?? 100)) }
+        return ranges.reduce(product) {
+            $0 * max($1.upper - $1.lower, 1 / (self.profiles[$1.column]?.distinctCount ?? 100))
+        }
     }
 
     /// Returns where a value lies in the range of a column, from 0 to 1.
@@ -167,7 +170,8 @@ struct Estimator {
 
     func profile(ofKey key: Expression) -> Profile {
         let profiles = key.columnIDs.sorted().compactMap { self.profiles[$0] }
-        return profiles.max { $0.distinctCount < $1.distinctCount } ?? Profile(distinctCount: 1, rowCount: 1, byteCount: 8)
+        return profiles.max { $0.distinctCount < $1.distinctCount }
+            ?? Profile(distinctCount: 1, rowCount: 1, byteCount: 8)
     }
 
     /// Returns the number of values that keys which are all equal are drawn from.
@@ -192,7 +196,9 @@ struct Estimator {
         var rest = condition.conjuncts
         let keys = rest.extract { $0.keyPair(left: leftIDs, right: rightIDs) != nil }
             .compactMap { $0.keyPair(left: leftIDs, right: rightIDs) }
-        let domain = Self.domainSize(ofPairs: keys.map { (self.profile(ofKey: $0.left), self.profile(ofKey: $0.right)) })
+        let domain = Self.domainSize(
+            ofPairs: keys.map { (self.profile(ofKey: $0.left), self.profile(ofKey: $0.right)) }
+        )
         let matchesPerRow = right / domain * self.selectivity(of: rest)
         return switch kind {
         case .inner: left * matchesPerRow

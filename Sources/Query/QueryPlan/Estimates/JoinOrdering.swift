@@ -87,7 +87,9 @@ private struct JoinSearch {
                 if let twin = members.first(where: { $0.relation == relation }) {
                     others.append(.equal(twin.column.expression, column.expression))
                 } else {
-                    members.append(Member(column: column, relation: relation, profile: estimator.profile(ofKey: column.expression)))
+                    members.append(
+                        Member(column: column, relation: relation, profile: estimator.profile(ofKey: column.expression))
+                    )
                 }
             }
             self.classes.append(members)
@@ -108,8 +110,11 @@ private struct JoinSearch {
     mutating func run() -> LogicalPlan {
         for _ in 1..<self.plans.count {
             let links = self.links()
-            let candidates = links.map { (pair: $0.key, rank: $0.value.hasEquality ? 0 : 1, rows: self.rows($0.key, $0.value)) }
-            let best = candidates.min { ($0.rank, $0.rows, $0.pair) < ($1.rank, $1.rows, $1.pair) }?.pair ?? self.smallestPair
+            let candidates = links.map {
+                (pair: $0.key, rank: $0.value.hasEquality ? 0 : 1, rows: self.rows($0.key, $0.value))
+            }
+            let best =
+                candidates.min { ($0.rank, $0.rows, $0.pair) < ($1.rank, $1.rows, $1.pair) }?.pair ?? self.smallestPair
             self.join(best, rows: self.rows(best, links[best] ?? Link()))
         }
         return self.plans[0] ?? .singleRow
@@ -128,7 +133,9 @@ private struct JoinSearch {
             for (index, one) in members.enumerated() {
                 for other in members.dropFirst(index + 1).prefix(Self.pairedMemberLimit) {
                     let pair = Pair(self.homes[one.relation], self.homes[other.relation])
-                    links[pair, default: Link()].keys.append(one.relation < other.relation ? (one, other) : (other, one))
+                    links[pair, default: Link()].keys.append(
+                        one.relation < other.relation ? (one, other) : (other, one)
+                    )
                     links[pair]?.hasEquality = true
                 }
             }
@@ -140,7 +147,9 @@ private struct JoinSearch {
             links[pair, default: Link()].selectivity *= selectivity
             // A comparison with a single row is a filter, which is as cheap as a hash join.
             let isFilter = min(self.rows(of: pair.first), self.rows(of: pair.second)) <= 1
-            if isFilter || condition.kind == .compare(.equal) || condition.kind == .isSame { links[pair]?.hasEquality = true }
+            if isFilter || condition.kind == .compare(.equal) || condition.kind == .isSame {
+                links[pair]?.hasEquality = true
+            }
         }
         return links
     }
@@ -154,7 +163,9 @@ private struct JoinSearch {
             let composite = keys.filter { sizes($0) == sizes((one, other)) }
             keys.removeAll { sizes($0) == sizes((one, other)) }
             rows /= Estimator.domainSize(
-                ofPairs: composite.map { $0.profile.rowCount < $1.profile.rowCount ? ($0.profile, $1.profile) : ($1.profile, $0.profile) }
+                ofPairs: composite.map {
+                    $0.profile.rowCount < $1.profile.rowCount ? ($0.profile, $1.profile) : ($1.profile, $0.profile)
+                }
             )
         }
         return min(max(rows, 1), Estimator.rowLimit)

@@ -112,7 +112,9 @@ extension LogicalPlan {
     func copy(_ identifiers: PlanIdentifiers) -> LogicalPlan {
         var fresh: [Int: PlanColumn] = [:]
         self.forEach { plan in
-            for column in plan.columns where fresh[column.id] == nil { fresh[column.id] = identifiers.makeCopy(of: column) }
+            for column in plan.columns where fresh[column.id] == nil {
+                fresh[column.id] = identifiers.makeCopy(of: column)
+            }
         }
         func rename(_ plan: LogicalPlan) -> LogicalPlan {
             var copy = plan.mapExpressions { $0.replacing(fresh) }

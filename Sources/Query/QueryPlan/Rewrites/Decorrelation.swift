@@ -16,7 +16,9 @@ struct Decorrelation {
         let outer = left.columns.filter { free.contains($0.id) }
         guard !outer.isEmpty else { return plan }
         let lifter = ConditionLifter(outer: Set(outer.map(\.id)), identifiers: self.shared.identifiers)
-        if let (inner, lifted) = lifter.lift(right) { return left.joined(kind, inner, on: .all(lifted + condition.conjuncts)) }
+        if let (inner, lifted) = lifter.lift(right) {
+            return left.joined(kind, inner, on: .all(lifted + condition.conjuncts))
+        }
         if kind == .inner || (kind == .left && condition == .always), let joined = lifter.joinOneRow(right, to: left) {
             return joined.filtered(condition)
         }
@@ -48,7 +50,8 @@ private struct ConditionLifter {
                 return conjunct.readsAny(self.outer) || (isAfterLifted && conjunct.needsGuard)
             }
             return (first.filtered(own), below + lifted)
-        case .extend(let values) where !isCorrelated && !values.contains(where: \.needsGuard): return (plan.over([first]), below)
+        case .extend(let values) where !isCorrelated && !values.contains(where: \.needsGuard):
+            return (plan.over([first]), below)
         case .sort: return (first, below)
         case .join(.inner, let condition):
             guard let (second, beside) = self.lift(plan.inputs[1]) else { return nil }
@@ -78,7 +81,9 @@ private struct ConditionLifter {
         var above: [Expression] = []
         let inner = input.columnIDs
         for condition in conditions {
-            guard let (key, value) = condition.keyPair(left: inner, right: self.outer), !key.needsGuard else { return nil }
+            guard let (key, value) = condition.keyPair(left: inner, right: self.outer), !key.needsGuard else {
+                return nil
+            }
             let column = self.identifiers.makeColumn(for: key)
             grouping.append((column, key))
             above.append(Expression(condition.kind, [value, column.expression], type: .boolean))
@@ -93,7 +98,9 @@ private struct ConditionLifter {
         case .values(let rows) where rows.count == 1 && plan.columns.isEmpty: return left
         case .aggregate(let keys, let calls) where keys.isEmpty:
             // An outer row without a group has no match, but must get the results for no rows, such as a count of 0.
-            let results = zip(plan.columns, calls).map { $1.resultOfNoRows == .null ? $0 : self.identifiers.makeCopy(of: $0) }
+            let results = zip(plan.columns, calls).map {
+                $1.resultOfNoRows == .null ? $0 : self.identifiers.makeCopy(of: $0)
+            }
             guard let (input, below) = self.lift(plan.input),
                 let (groups, conditions) = self.group(plan, over: input, below, results: results)
             else { return nil }

@@ -14,23 +14,32 @@ struct DistinctLowering {
         let filter: Expression?
 
         init(_ call: AggregateCall) {
-            self.values = (call.arguments + call.order.map(\.expression)).filter { $0.literalValue == nil }.withoutDuplicates
+            self.values =
+                (call.arguments + call.order.map(\.expression)).filter { $0.literalValue == nil }.withoutDuplicates
             self.filter = call.filter
         }
     }
 
     func rewrite(_ original: LogicalPlan) -> LogicalPlan {
         let plan = original.mapInputs(self.rewrite)
-        guard case .aggregate(let keys, let calls) = plan.operation, calls.contains(where: \.isDistinct) else { return plan }
+        guard case .aggregate(let keys, let calls) = plan.operation, calls.contains(where: \.isDistinct) else {
+            return plan
+        }
         var sets: [DistinctSet] = []
         for call in calls where call.isDistinct && !sets.contains(DistinctSet(call)) { sets.append(DistinctSet(call)) }
         guard sets.count == 1, sets[0].filter == nil, !sets[0].values.isEmpty, calls.allSatisfy(\.isDistinct) else {
             return self.expanded(plan, keys, calls, sets)
         }
-        let lower = (keys + sets[0].values).withoutDuplicates.map { (column: self.identifiers.makeColumn(for: $0), value: $0) }
+        let lower = (keys + sets[0].values).withoutDuplicates.map {
+            (column: self.identifiers.makeColumn(for: $0), value: $0)
+        }
         func column(_ value: Expression) -> Expression { lower.first { $0.value == value }?.column.expression ?? value }
         let upper = calls.map { Self.withoutDistinct($0, filter: nil) { $0.literalValue == nil ? column($0) : $0 } }
-        return LogicalPlan(.aggregate(keys: keys.map(column), calls: upper), [plan.input.aggregated(by: lower)], columns: plan.columns)
+        return LogicalPlan(
+            .aggregate(keys: keys.map(column), calls: upper),
+            [plan.input.aggregated(by: lower)],
+            columns: plan.columns
+        )
     }
 
     private static func withoutDistinct(
@@ -44,20 +53,29 @@ struct DistinctLowering {
         return plain
     }
 
-    private func expanded(_ plan: LogicalPlan, _ keys: [Expression], _ calls: [AggregateCall], _ sets: [DistinctSet]) -> LogicalPlan {
+    private func expanded(
+        _ plan: LogicalPlan,
+        _ keys: [Expression],
+        _ calls: [AggregateCall],
+        _ sets: [DistinctSet]
+    ) -> LogicalPlan {
         let plain = calls.filter { !$0.isDistinct }
         let read = plain.flatMap(\.expressions).reduce(into: Set<Int>()) { $1.addColumnIDs(to: &$0) }
         let passed = plan.input.columns.filter { read.contains($0.id) }
         let rows = Self.rows(keys: keys, sets: sets, passed: passed, hasPlainCalls: !plain.isEmpty)
         let columns = rows[0].map { self.identifiers.makeColumn("distinct", $0.type) }
         let inputs = Dictionary(zip(passed.map(\.id), columns.suffix(passed.count))) { first, _ in first }
-        let grouping = columns.dropLast(passed.count).map { (column: self.identifiers.makeCopy(of: $0), value: $0.expression) }
+        let grouping = columns.dropLast(passed.count).map {
+            (column: self.identifiers.makeCopy(of: $0), value: $0.expression)
+        }
         let number = grouping[keys.count].column.expression
         var lower: [(column: PlanColumn, call: AggregateCall)] = []
         let upper = calls.map { call in
             guard call.isDistinct, let index = sets.firstIndex(of: DistinctSet(call)) else {
                 var partial = call.mapExpressions { $0.replacing(inputs) }
-                partial.filter = .all([.equal(columns[keys.count].expression, .bigint(0))] + (partial.filter?.conjuncts ?? []))
+                partial.filter = .all(
+                    [.equal(columns[keys.count].expression, .bigint(0))] + (partial.filter?.conjuncts ?? [])
+                )
                 let column = self.identifiers.makeColumn(call.function, call.type)
                 lower.append((column, partial))
                 var pick = AggregateCall("any_value", [column.expression], type: call.type)
@@ -72,14 +90,22 @@ struct DistinctLowering {
         let results = plan.columns.suffix(calls.count).map { (final: $0, raw: self.identifiers.makeCopy(of: $0)) }
         return LogicalPlan(.expand(rows), plan.inputs, columns: columns)
             .aggregated(by: grouping, lower)
-            .aggregated(by: zip(plan.columns.prefix(keys.count), grouping).map { ($0, $1.column.expression) }, Array(zip(results.map(\.raw), upper)))
+            .aggregated(
+                by: zip(plan.columns.prefix(keys.count), grouping).map { ($0, $1.column.expression) },
+                Array(zip(results.map(\.raw), upper))
+            )
             .extended(zip(results, calls).map { ($0.final, $1.result(from: $0.raw)) })
     }
 
     /// Returns the copies of an input row: the keys, the set's number, the values of all sets, and the passed columns.
     ///
     /// The calls without `DISTINCT` use number 0. A row that a set's filter rejects gets NULL as its number.
-    private static func rows(keys: [Expression], sets: [DistinctSet], passed: [PlanColumn], hasPlainCalls: Bool) -> [[Expression]] {
+    private static func rows(
+        keys: [Expression],
+        sets: [DistinctSet],
+        passed: [PlanColumn],
+        hasPlainCalls: Bool
+    ) -> [[Expression]] {
         ((hasPlainCalls ? 0 : 1)...sets.count).map { number in
             func selected(_ value: Expression, isUsed: Bool = true) -> Expression {
                 let null = Expression.literal(.null, value.type)
@@ -87,8 +113,11 @@ struct DistinctLowering {
                 guard number > 0, let filter = sets[number - 1].filter else { return value }
                 return Expression(.conditional, [filter, value, null], type: value.type)
             }
-            let values = sets.enumerated().flatMap { index, set in set.values.map { selected($0, isUsed: index + 1 == number) } }
-            return keys + [selected(.bigint(number))] + values + passed.map { selected($0.expression, isUsed: number == 0) }
+            let values = sets.enumerated().flatMap { index, set in
+                set.values.map { selected($0, isUsed: index + 1 == number) }
+            }
+            return keys + [selected(.bigint(number))] + values
+                + passed.map { selected($0.expression, isUsed: number == 0) }
         }
     }
 }

@@ -49,7 +49,9 @@ struct DomainJoin {
         case .join(let kind, _): return self.push(into: original, kind)
         case .unionAll:
             let values = self.makeValues()
-            return (LogicalPlan(.unionAll, original.inputs.map(self.branch), columns: original.columns + values), values)
+            return (
+                LogicalPlan(.unionAll, original.inputs.map(self.branch), columns: original.columns + values), values
+            )
         case .limit(let count, let offset): return self.limit(original.input, count: count, offset: offset)
         default: break
         }
@@ -76,18 +78,27 @@ struct DomainJoin {
         return LogicalPlan(.project(outputs), [input], columns: project.columns + self.makeValues())
     }
 
-    private func group(_ plan: LogicalPlan, _ keys: [Expression], _ calls: [AggregateCall], by values: [PlanColumn]) -> Expanded {
+    private func group(
+        _ plan: LogicalPlan,
+        _ keys: [Expression],
+        _ calls: [AggregateCall],
+        by values: [PlanColumn]
+    ) -> Expanded {
         let groupValues = self.makeValues()
         let grouping = Array(zip(plan.columns, keys)) + zip(groupValues, values).map { ($0, $1.expression) }
         guard keys.isEmpty else {
-            return (plan.input.aggregated(by: grouping, Array(zip(plan.columns.suffix(calls.count), calls))), groupValues)
+            return (
+                plan.input.aggregated(by: grouping, Array(zip(plan.columns.suffix(calls.count), calls))), groupValues
+            )
         }
         // An aggregate without keys has a row for each outer value, including those for which it has no input.
         let results = plan.columns.map { self.identifiers.makeCopy(of: $0) }
         let groups = plan.input.aggregated(by: grouping, Array(zip(results, calls)))
         let domain = self.makeDomain()
         let all = domain.plan.joined(.left, groups, on: .all(Self.matching(domain.values, groupValues)))
-        return (all.extended(calls.indices.map { (plan.columns[$0], calls[$0].result(from: results[$0])) }), domain.values)
+        return (
+            all.extended(calls.indices.map { (plan.columns[$0], calls[$0].result(from: results[$0])) }), domain.values
+        )
     }
 
     /// Applies a limit to the rows of each outer value separately.
@@ -102,9 +113,13 @@ struct DomainJoin {
         let number = self.identifiers.makeColumn("row_number()", .bigint)
         var conditions = [Expression(.compare(.greater), [number.expression, .bigint(offset)], type: .boolean)]
         if let count, count <= .max - offset {
-            conditions.append(Expression(.compare(.lessOrEqual), [number.expression, .bigint(offset + count)], type: .boolean))
+            conditions.append(
+                Expression(.compare(.lessOrEqual), [number.expression, .bigint(offset + count)], type: .boolean)
+            )
         }
-        return (LogicalPlan(.window(specification), [rows], columns: rows.columns + [number]).filtered(conditions), values)
+        return (
+            LogicalPlan(.window(specification), [rows], columns: rows.columns + [number]).filtered(conditions), values
+        )
     }
 
     private static func order(of plan: LogicalPlan) -> [SortKey] {
@@ -133,7 +148,9 @@ struct DomainJoin {
         let plan = first.plan.joined(kind, second.plan, on: .all(conditions))
         guard kind == .full else { return (plan, first.values) }
         let values = self.makeValues()
-        let either = zip(first.values, second.values).map { Expression(.coalesce, [$0.expression, $1.expression], type: $0.type) }
+        let either = zip(first.values, second.values).map {
+            Expression(.coalesce, [$0.expression, $1.expression], type: $0.type)
+        }
         return (plan.extended(Array(zip(values, either))), values)
     }
 }

@@ -12,7 +12,9 @@ extension Expression {
 
     static func bigint(_ value: Int) -> Expression { .literal(.int64(Int64(value)), .bigint) }
 
-    func replacing(_ columns: [Int: PlanColumn]) -> Expression { self.replacingColumns { id, _ in columns[id]?.expression } }
+    func replacing(_ columns: [Int: PlanColumn]) -> Expression {
+        self.replacingColumns { id, _ in columns[id]?.expression }
+    }
 
     func replacing(_ values: [Int: Expression]) -> Expression { self.replacingColumns { id, _ in values[id] } }
 
@@ -24,7 +26,8 @@ extension Expression {
 
     /// Functions that fail only for an invalid constant or an oversized result.
     private static let tolerantFunctions: Set<String> = [
-        "like", "ilike", "substring", "substr", "date_part", "date_trunc", "||", "concat", "upper", "lower", "abs", "negate",
+        "like", "ilike", "substring", "substr", "date_part", "date_trunc", "||", "concat", "upper", "lower", "abs",
+        "negate",
         "round",
     ]
 
@@ -85,7 +88,8 @@ extension Expression {
     /// Returns the operands of an equality if one reads only `left` and the other only `right`, in that order.
     func keyPair(left: Set<Int>, right: Set<Int>) -> (left: Expression, right: Expression)? {
         // Equal intervals, such as 1 month and 30 days, may differ in their stored form.
-        guard self.kind == .compare(.equal) || self.kind == .isSame, self.arguments[0].type != .interval, !self.isVolatile
+        guard self.kind == .compare(.equal) || self.kind == .isSame, self.arguments[0].type != .interval,
+            !self.isVolatile
         else { return nil }
         for (first, second) in [(self.arguments[0], self.arguments[1]), (self.arguments[1], self.arguments[0])]
         where first.readsOnly(left) && first.readsAny(left) && second.readsOnly(right) && second.readsAny(right) {
@@ -96,7 +100,8 @@ extension Expression {
 
     /// The columns of an equality between two columns whose equal values are identical.
     var equatedColumns: (Int, Int)? {
-        guard self.kind == .compare(.equal), let left = self.arguments[0].columnID, let right = self.arguments[1].columnID,
+        guard self.kind == .compare(.equal), let left = self.arguments[0].columnID,
+            let right = self.arguments[1].columnID,
             left != right, self.arguments[0].type == self.arguments[1].type,
             ![.double, .interval].contains(self.arguments[0].type)
         else { return nil }
@@ -120,7 +125,8 @@ extension Expression {
         switch self.kind {
         case .not: self.arguments[0].simplifiedConjuncts
         case .or: self.arguments.flatMap(\.negated.simplifiedConjuncts)
-        case .compare(let comparison): [Expression(.compare(comparison.negated), self.arguments, type: .boolean, at: self.range)]
+        case .compare(let comparison):
+            [Expression(.compare(comparison.negated), self.arguments, type: .boolean, at: self.range)]
         default: nil
         }
     }
@@ -140,7 +146,8 @@ extension Expression {
         let branches = self.disjuncts
         guard let subject = branches[0].arguments.first, !subject.isVolatile,
             branches.allSatisfy({ branch in
-                branch.kind == .compare(.equal) && branch.arguments[0] == subject && branch.arguments[1].literalValue != nil
+                branch.kind == .compare(.equal) && branch.arguments[0] == subject
+                    && branch.arguments[1].literalValue != nil
                     && branch.arguments[1].type == subject.type
             })
         else { return nil }
@@ -161,7 +168,8 @@ extension Expression {
 
     /// A comparison of a column with a literal, with the column on the left.
     var columnComparison: (column: Int, comparison: Comparison, value: Scalar)? {
-        guard case .compare(let comparison) = self.kind, self.arguments[0].type.storage == self.arguments[1].type.storage
+        guard case .compare(let comparison) = self.kind,
+            self.arguments[0].type.storage == self.arguments[1].type.storage
         else { return nil }
         if let column = self.arguments[0].columnID, let value = self.arguments[1].literalValue {
             return (column, comparison, value)

@@ -34,7 +34,12 @@ struct FilterPushdown {
         case .project(let values):
             return self.push(conditions, through: plan, defining: zip(plan.columns, values), passing: [])
         case .extend(let values):
-            return self.push(conditions, through: plan, defining: zip(plan.addedColumns, values), passing: plan.input.columnIDs)
+            return self.push(
+                conditions,
+                through: plan,
+                defining: zip(plan.addedColumns, values),
+                passing: plan.input.columnIDs
+            )
         case .aggregate(let keys, _) where !keys.isEmpty:
             let exact = zip(plan.columns, keys).filter { $0.0.type != .double }
             return self.push(conditions, through: plan, defining: exact, passing: [])
@@ -109,7 +114,9 @@ struct FilterPushdown {
     private static func derived(in region: JoinRegion) -> [Expression] {
         var derived: [Expression] = []
         for condition in region.conditions where condition.kind == .or {
-            derived += region.owners(of: condition).compactMap { condition.weakened(to: region.relations[$0].columnIDs) }
+            derived += region.owners(of: condition).compactMap {
+                condition.weakened(to: region.relations[$0].columnIDs)
+            }
         }
         var peers: [Int: [PlanColumn]] = [:]
         for columns in region.equalColumns {
@@ -141,7 +148,9 @@ struct FilterPushdown {
         _ condition: Expression
     ) -> LogicalPlan {
         var above = conditions
-        if let simpler = self.simplified(plan, kind, condition, under: &above) { return self.push(above, into: simpler) }
+        if let simpler = self.simplified(plan, kind, condition, under: &above) {
+            return self.push(above, into: simpler)
+        }
         guard kind != .full else { return plan.mapInputs { self.push([], into: $0) }.filtered(above) }
         let (left, right) = (plan.inputs[0], plan.inputs[1])
         let (leftIDs, rightIDs) = (left.columnIDs, right.columnIDs)
@@ -155,7 +164,9 @@ struct FilterPushdown {
             guard leftIDs.contains(from), let target = right.columns.first(where: { $0.id == to }) else { continue }
             toRight += toLeft.filter { Self.transferableColumn(of: $0) == from }.map { $0.replacing([from: target]) }
         }
-        return self.push(toLeft, into: left).joined(kind, self.push(toRight, into: right), on: .all(own)).filtered(above)
+        return self.push(toLeft, into: left).joined(kind, self.push(toRight, into: right), on: .all(own)).filtered(
+            above
+        )
     }
 
     /// Returns a cheaper join that has the same result under the conditions, and removes any condition that it includes.

@@ -32,14 +32,17 @@ struct JoinRegion {
     func owner(of column: Int) -> Int? { self.owners[column] }
 
     /// Returns the relations that an expression reads, in ascending order.
-    func owners(of expression: Expression) -> [Int] { Set(expression.columnIDs.compactMap { self.owners[$0] }).sorted() }
+    func owners(of expression: Expression) -> [Int] {
+        Set(expression.columnIDs.compactMap { self.owners[$0] }).sorted()
+    }
 
     /// The sets of the region's columns that the conditions make equal, in the order of their first mention.
     var equalColumns: [[PlanColumn]] {
         var classes: [[PlanColumn]] = []
         var classIndexes: [Int: Int] = [:]
         for condition in self.conditions {
-            guard let (left, right) = condition.equatedColumns, self.owners[left] != nil, self.owners[right] != nil else {
+            guard let (left, right) = condition.equatedColumns, self.owners[left] != nil, self.owners[right] != nil
+            else {
                 continue
             }
             for id in [left, right] where classIndexes[id] == nil {

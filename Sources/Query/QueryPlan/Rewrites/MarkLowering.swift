@@ -9,7 +9,9 @@ struct MarkLowering {
 
     func rewrite(_ original: LogicalPlan) -> LogicalPlan {
         let plan = original.mapInputs(self.rewrite)
-        guard case .join(.mark(let mark, let test), let condition) = plan.operation, test != .always else { return plan }
+        guard case .join(.mark(let mark, let test), let condition) = plan.operation, test != .always else {
+            return plan
+        }
         let (left, rows) = (plan.inputs[0], plan.inputs[1])
         let matches = Expression.all(condition.conjuncts + test.conjuncts)
         guard !test.isNeverNull(given: left.nonNullColumnIDs.union(rows.nonNullColumnIDs)) else {

@@ -92,7 +92,8 @@ struct Normaliser {
     }
 
     private mutating func reference(_ reference: LogicalPlan, to shared: SharedPlan) -> LogicalPlan {
-        let isInlined = self.referenceCounts[shared.id] == 1 || (shared.isMaterialised != true && Self.isCheap(shared.plan))
+        let isInlined =
+            self.referenceCounts[shared.id] == 1 || (shared.isMaterialised != true && Self.isCheap(shared.plan))
         guard isInlined else {
             if self.shared.definitions[shared.id] == nil {
                 let definition = self.positional(shared.plan.copy(self.shared.identifiers))
@@ -102,7 +103,9 @@ struct Normaliser {
         }
         let copy = shared.plan.copy(self.shared.identifiers)
         let plan = self.normalise(copy)
-        for (outer, inner) in zip(reference.columns, copy.columns) { self.aliases[outer.id] = self.aliases[inner.id] ?? inner }
+        for (outer, inner) in zip(reference.columns, copy.columns) {
+            self.aliases[outer.id] = self.aliases[inner.id] ?? inner
+        }
         return plan
     }
 

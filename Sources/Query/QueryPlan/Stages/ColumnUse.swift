@@ -15,11 +15,18 @@ extension LogicalPlan {
         case .filter, .sort, .limit, .join, .window: return self.inputs.map { _ in needed.union(self.readColumnIDs) }
         case .project(let values): return [read(self.columns, values.map { [$0] })]
         case .extend(let values): return [needed.union(read(self.addedColumns, values.map { [$0] }))]
-        case .expand(let rows): return [read(self.columns, self.columns.indices.map { index in rows.map { $0[index] } })]
+        case .expand(let rows):
+            return [read(self.columns, self.columns.indices.map { index in rows.map { $0[index] } })]
         case .aggregate(let keys, let calls):
-            return [keys.reduce(into: read(self.columns.suffix(calls.count), calls.map(\.expressions))) { $1.addColumnIDs(to: &$0) }]
+            return [
+                keys.reduce(into: read(self.columns.suffix(calls.count), calls.map(\.expressions))) {
+                    $1.addColumnIDs(to: &$0)
+                }
+            ]
         case .unionAll:
-            return self.inputs.map { Set(zip(self.columns, $0.columns).filter { needed.contains($0.0.id) }.map(\.1.id)) }
+            return self.inputs.map {
+                Set(zip(self.columns, $0.columns).filter { needed.contains($0.0.id) }.map(\.1.id))
+            }
         }
     }
 }
@@ -30,7 +37,9 @@ extension SharedPlans {
         var used: [Int: Set<Int>] = [:]
         func visit(_ plan: LogicalPlan, _ needed: Set<Int>) {
             if case .shared(let shared) = plan.operation {
-                used[shared.id, default: []].formUnion(plan.columns.indices.filter { needed.contains(plan.columns[$0].id) })
+                used[shared.id, default: []].formUnion(
+                    plan.columns.indices.filter { needed.contains(plan.columns[$0].id) }
+                )
             }
             for (input, ids) in zip(plan.inputs, plan.neededInputColumns(for: needed)) { visit(input, ids) }
         }

@@ -34,7 +34,8 @@ struct Fragment {
 
     var types: [SQLType] { self.layout.map(\.type) }
 
-    mutating func append(_ step: QueryStage.Operator, _ label: String, layout: [PlanColumn]? = nil, rows: Double? = nil) {
+    mutating func append(_ step: QueryStage.Operator, _ label: String, layout: [PlanColumn]? = nil, rows: Double? = nil)
+    {
         let ratio = (rows ?? self.estimatedRows) / max(self.estimatedRows, 1)
         for index in self.stages.indices {
             self.stages[index].operators.append(step)
@@ -74,7 +75,9 @@ extension [QueryStage] {
         }
         var isHarmless = self.map { _ in true }
         for index in self.indices.reversed() {
-            isHarmless[index] = consumers[index].count <= 1 && consumers[index].allSatisfy { self[$0].parallelism == 1 && isHarmless[$0] }
+            isHarmless[index] =
+                consumers[index].count <= 1
+                && consumers[index].allSatisfy { self[$0].parallelism == 1 && isHarmless[$0] }
         }
         return self.indices.allSatisfy { isHarmless[$0] || self[$0].isDeterministic }
     }
@@ -88,7 +91,8 @@ extension QueryStage {
 
     private static func isDeterministic(_ call: AggregateCall) -> Bool {
         let isInexact = ["sum", "avg"].contains(call.function) && call.arguments.contains { $0.type == .double }
-        return self.orderFreeFunctions.contains(call.function) && !isInexact && !call.expressions.contains(where: \.isVolatile)
+        return self.orderFreeFunctions.contains(call.function) && !isInexact
+            && !call.expressions.contains(where: \.isVolatile)
     }
 
     /// Whether the set of output rows depends only on the sets of input rows.
@@ -101,7 +105,9 @@ extension QueryStage {
         case .join(_, _, let step): expressions = step.residual.map { [$0] } ?? []
         case .sort(_, _, let limit): guard limit == nil else { return false }
         case .window(_, let specification):
-            guard specification.calls.allSatisfy({ $0.unit != .rows && Self.isDeterministic($0.call) }) else { return false }
+            guard specification.calls.allSatisfy({ $0.unit != .rows && Self.isDeterministic($0.call) }) else {
+                return false
+            }
             expressions = specification.expressions
         }
         for step in self.operators {

@@ -50,7 +50,9 @@ extension QueryStage {
             if case .probe(let build, _) = self.operators[step - 1] { return ", with a hash table of \(build.text)" }
             return ""
         }
-        if case .join(let probe, let build, _) = self.source { return ", from \(probe.text), with hash tables of \(build.text)" }
+        if case .join(let probe, let build, _) = self.source {
+            return ", from \(probe.text), with hash tables of \(build.text)"
+        }
         return self.partitionedInputs.first.map { ", from \($0.text)" } ?? ""
     }
 

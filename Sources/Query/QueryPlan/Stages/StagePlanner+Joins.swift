@@ -11,7 +11,9 @@ extension StagePlanner {
         var residual: [Expression] = []
 
         /// Whether a probe row without a match has no effect on the result.
-        var dropsUnmatchedProbeRows: Bool { [.inner, .probeSemi, .buildOuter, .buildSemi, .buildAnti].contains(self.kind) }
+        var dropsUnmatchedProbeRows: Bool {
+            [.inner, .probeSemi, .buildOuter, .buildSemi, .buildAnti].contains(self.kind)
+        }
 
         /// Whether the result depends on which build rows had a match in any subtask.
         var tracksBuildRows: Bool { [.buildOuter, .full, .buildSemi, .buildAnti].contains(self.kind) }
@@ -25,7 +27,13 @@ extension StagePlanner {
     /// Such a join must partition both sides, whereas the other orientation can share one table.
     private static let reversalFactor = 3.0
 
-    func join(_ plan: LogicalPlan, _ kind: JoinKind, _ condition: Expression, needed: Set<Int>, hints: [KeyHint]) -> Fragment {
+    func join(
+        _ plan: LogicalPlan,
+        _ kind: JoinKind,
+        _ condition: Expression,
+        needed: Set<Int>,
+        hints: [KeyHint]
+    ) -> Fragment {
         let join = self.oriented(plan, kind, condition)
         let kept = join.residual.reduce(into: needed) { $1.addColumnIDs(to: &$0) }
         let read = needed.union(plan.readColumnIDs)
@@ -34,7 +42,11 @@ extension StagePlanner {
         let buildKeys = self.project(&build, keeping: kept, adding: join.keys.map(\.build))
         let count = self.partitionCount(for: join, build: build)
         let buildEdge = self.close(build, keys: buildKeys, partitionCount: count ?? 1)
-        var probe = self.fragment(join.probe, needed: read, hints: inherited + self.hints(of: join, buildEdge, buildKeys))
+        var probe = self.fragment(
+            join.probe,
+            needed: read,
+            hints: inherited + self.hints(of: join, buildEdge, buildKeys)
+        )
         let probeKeys = self.project(&probe, keeping: kept, adding: join.keys.map(\.probe))
 
         var columns = probe.layout + build.layout
@@ -42,10 +54,14 @@ extension StagePlanner {
         if case .mark(let mark, _) = kind { columns.append(mark) }
         let visible = plan.columnIDs.intersection(needed)
         let output = columns.indices.filter { visible.contains(columns[$0].id) }
-        let keys = join.keys.indices.map { JoinStep.Key(probe: probeKeys[$0], build: buildKeys[$0], matchesNull: join.keys[$0].matchesNull) }
+        let keys = join.keys.indices.map {
+            JoinStep.Key(probe: probeKeys[$0], build: buildKeys[$0], matchesNull: join.keys[$0].matchesNull)
+        }
         let step = JoinStep(join.kind, keys: keys, residual: residual, probeTypes: probe.types, output: output)
         let (layout, rows) = (output.map { columns[$0] }, self.rows(of: plan))
-        let label = "\(Self.name(of: kind)) join" + (condition == .always ? "" : " on \(self.text(condition.conjuncts, separator: " AND "))")
+        let label =
+            "\(Self.name(of: kind)) join"
+            + (condition == .always ? "" : " on \(self.text(condition.conjuncts, separator: " AND "))")
         guard let count else {
             probe.append(.probe(build: buildEdge, step), label, layout: layout, rows: rows)
             return probe
@@ -73,7 +89,9 @@ extension StagePlanner {
         let (leftIDs, rightIDs) = (left.columnIDs, right.columnIDs)
         let hasKeys = condition.conjuncts.contains { $0.keyPair(left: leftIDs, right: rightIDs) != nil }
         let isLeftSmaller = left.estimatedRows < right.estimatedRows
-        let reverses = hasKeys && self.rows(of: right) >= Self.smallRowLimit && left.estimatedRows * Self.reversalFactor < right.estimatedRows
+        let reverses =
+            hasKeys && self.rows(of: right) >= Self.smallRowLimit
+            && left.estimatedRows * Self.reversalFactor < right.estimatedRows
         let (step, buildsLeft): (JoinStep.Kind, Bool) =
             switch kind {
             case .inner: (.inner, isLeftSmaller)
@@ -87,7 +105,10 @@ extension StagePlanner {
             }
         var join = OrientedJoin(kind: step, probe: buildsLeft ? right : left, build: buildsLeft ? left : right)
         for conjunct in condition.conjuncts {
-            if let (probe, build) = conjunct.keyPair(left: buildsLeft ? rightIDs : leftIDs, right: buildsLeft ? leftIDs : rightIDs),
+            if let (probe, build) = conjunct.keyPair(
+                left: buildsLeft ? rightIDs : leftIDs,
+                right: buildsLeft ? leftIDs : rightIDs
+            ),
                 probe.type.storage == build.type.storage
             {
                 join.keys.append((probe, build, conjunct.kind == .isSame))
@@ -102,7 +123,9 @@ extension StagePlanner {
     private func partitionCount(for join: OrientedJoin, build: Fragment) -> Int? {
         guard !join.keys.isEmpty else { return join.tracksBuildRows ? 1 : nil }
         let bytes = build.estimatedRows * (self.estimator.byteCount(ofRow: build.layout) + 12)
-        guard join.tracksBuildRows || bytes > min(Double(self.options.memoryBytes) / 4, Self.broadcastBytesLimit) else { return nil }
+        guard join.tracksBuildRows || bytes > min(Double(self.options.memoryBytes) / 4, Self.broadcastBytesLimit) else {
+            return nil
+        }
         return self.partitionCount(rows: max(build.estimatedRows, self.rows(of: join.probe) / 4), layout: build.layout)
     }
 
@@ -110,23 +133,38 @@ extension StagePlanner {
     private func hints(of join: OrientedJoin, _ edge: Edge, _ keys: [Int]) -> [KeyHint] {
         guard self.options.optimises, join.dropsUnmatchedProbeRows else { return [] }
         return zip(join.keys, keys).compactMap { key, position in
-            guard let column = key.probe.columnID, key.probe.type.storage == .int64, !key.matchesNull else { return nil }
+            guard let column = key.probe.columnID, key.probe.type.storage == .int64, !key.matchesNull else {
+                return nil
+            }
             // A whole table usually contains every key that refers to it.
-            if case .scan = join.build.operation, !self.hasKeyFilter(edge), self.estimator.profile(ofKey: key.build).isUnique,
+            if case .scan = join.build.operation, !self.hasKeyFilter(edge),
+                self.estimator.profile(ofKey: key.build).isUnique,
                 self.estimator.profile(ofKey: key.probe).distinctCount < 5 * join.build.estimatedRows
             {
                 return nil
             }
-            return KeyHint(column: column, edge: edge, key: position, buildRows: self.hasKeyFilter(edge) ? 0 : self.rows(of: join.build))
+            return KeyHint(
+                column: column,
+                edge: edge,
+                key: position,
+                buildRows: self.hasKeyFilter(edge) ? 0 : self.rows(of: join.build)
+            )
         }
     }
 
     private func hasKeyFilter(_ edge: Edge) -> Bool {
-        edge.stages.contains { if case .scan(let scan) = self.stages[$0].source { !scan.keyFilters.isEmpty } else { false } }
+        edge.stages.contains {
+            if case .scan(let scan) = self.stages[$0].source { !scan.keyFilters.isEmpty } else { false }
+        }
     }
 
     /// Returns the hints that remain valid below a join, including those for columns that the join makes equal.
-    private static func inheritedHints(_ hints: [KeyHint], kind: JoinKind, left: LogicalPlan, conditions: [Expression]) -> [KeyHint] {
+    private static func inheritedHints(
+        _ hints: [KeyHint],
+        kind: JoinKind,
+        left: LogicalPlan,
+        conditions: [Expression]
+    ) -> [KeyHint] {
         guard !hints.isEmpty, kind != .full, kind != .right else { return [] }
         guard kind == .inner || kind == .semi else {
             let ids = left.columnIDs

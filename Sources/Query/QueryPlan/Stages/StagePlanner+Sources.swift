@@ -6,7 +6,9 @@ extension StagePlanner {
         var batches: [ColumnBatch] = []
         for start in stride(from: 0, to: rows.count, by: ColumnBatch.rowLimit) {
             let part = rows[start..<min(start + ColumnBatch.rowLimit, rows.count)]
-            let columns = layout.indices.map { index in Column(layout[index].type.storage, part.map { self.value(of: $0[index]) }) }
+            let columns = layout.indices.map { index in
+                Column(layout[index].type.storage, part.map { self.value(of: $0[index]) })
+            }
             batches.append(ColumnBatch(columns, count: part.count))
         }
         return Fragment(.values(batches), "values", layout: layout, parallelism: 1, rows: Double(rows.count))
@@ -22,7 +24,8 @@ extension StagePlanner {
         }
     }
 
-    func scan(_ plan: LogicalPlan, filters: [Expression], needed: Set<Int>, hints: [KeyHint], rows: Double) -> Fragment {
+    func scan(_ plan: LogicalPlan, filters: [Expression], needed: Set<Int>, hints: [KeyHint], rows: Double) -> Fragment
+    {
         guard case .scan(let table, let fields) = plan.operation else { preconditionFailure("the plan is a scan") }
         let read = filters.reduce(into: needed) { $1.addColumnIDs(to: &$0) }
         let requested = zip(plan.columns, fields).filter { read.contains($0.0.id) }
@@ -30,7 +33,11 @@ extension StagePlanner {
         let bound = self.ordered(filters).map(self.binding(to: columns))
         let output = columns.indices.filter { needed.contains(columns[$0].id) }
         let bounds = self.options.optimises ? bound.compactMap { Self.bound(of: $0, fields: requested.map(\.1)) } : []
-        var step = ScanStep(table: table, request: ScanRequest(columns: requested.map(\.1), bounds: bounds), output: output)
+        var step = ScanStep(
+            table: table,
+            request: ScanRequest(columns: requested.map(\.1), bounds: bounds),
+            output: output
+        )
         step.filters = bound
         var label = "scan \(table.summary) (\(self.text(columns.map(\.expression))))"
         if !filters.isEmpty { label += " where \(self.text(self.ordered(filters), separator: " AND "))" }
@@ -51,7 +58,8 @@ extension StagePlanner {
         let ranked = free.enumerated().map { index, filter in
             let ids = filter.columnIDs
             // Conditions on the same column stay together, because it is decoded once for all of them.
-            let related = ids.count == 1 && free.count <= Self.rankedFilterLimit ? free.filter { $0.columnIDs == ids } : [filter]
+            let related =
+                ids.count == 1 && free.count <= Self.rankedFilterLimit ? free.filter { $0.columnIDs == ids } : [filter]
             let readsText = filter.contains { $0.columnID != nil && $0.type.storage == .bytes }
             let cost = Double(ids.count) * (readsText ? (filter.contains { $0.kind == .call("like") } ? 10 : 2) : 1)
             return (rank: cost / max(1 - self.estimator.selectivity(of: related), 0.01), index: index, filter: filter)
@@ -65,7 +73,9 @@ extension StagePlanner {
     private static func bound(of filter: Expression, fields: [Int]) -> ColumnBound? {
         guard filter.arguments.first?.type != .interval else { return nil }
         if filter.kind == .inList, let position = filter.arguments[0].columnID {
-            let values = filter.arguments.dropFirst().compactMap { if case .int64(let value) = $0.literalValue { value } else { nil } }
+            let values = filter.arguments.dropFirst().compactMap {
+                if case .int64(let value) = $0.literalValue { value } else { nil }
+            }
             guard let lowest = values.min(), let highest = values.max() else { return nil }
             return ColumnBound(field: fields[position], lower: .int64(lowest), upper: .int64(highest))
         }

@@ -88,7 +88,11 @@ final class StagePlanner {
 
     func close(_ fragment: Fragment, keys: [Int], partitionCount: Int, types: [SQLType]? = nil) -> Edge {
         let isHashed = partitionCount > 1 && !keys.isEmpty
-        return self.close(fragment, isHashed ? .hash(keys: keys, partitionCount: partitionCount) : .spread(partitionCount: 1), types: types)
+        return self.close(
+            fragment,
+            isHashed ? .hash(keys: keys, partitionCount: partitionCount) : .spread(partitionCount: 1),
+            types: types
+        )
     }
 
     /// Closes a fragment into partitions that several subtasks can read, keeping the order of a single subtask's rows.
@@ -105,7 +109,11 @@ final class StagePlanner {
 
     private func gathered(_ fragment: Fragment) -> Fragment {
         guard !fragment.isSingle else { return fragment }
-        return self.read(self.close(fragment, .spread(partitionCount: 1)), as: fragment.layout, rows: fragment.estimatedRows)
+        return self.read(
+            self.close(fragment, .spread(partitionCount: 1)),
+            as: fragment.layout,
+            rows: fragment.estimatedRows
+        )
     }
 
     // MARK: Expressions
@@ -116,7 +124,13 @@ final class StagePlanner {
         return { expression in
             expression.replacingColumns { id, type in
                 if let position = positions.position(of: id) { return .column(position, type) }
-                self.fail(QueryError("internal", "the planner lost the column \(self.identifiers.names[id])", help: "report this query as a bug"))
+                self.fail(
+                    QueryError(
+                        "internal",
+                        "the planner lost the column \(self.identifiers.names[id])",
+                        help: "report this query as a bug"
+                    )
+                )
                 return .literal(.null, type)
             }
         }
@@ -178,13 +192,27 @@ final class StagePlanner {
             let kept = plan.columns.indices.filter { needed.contains(plan.columns[$0].id) }
             let bind = self.binding(to: fragment.layout)
             let step = QueryStage.Operator.expand(rows.map { row in kept.map { bind(row[$0]) } })
-            fragment.append(step, "repeat each row \(rows.count) times", layout: kept.map { plan.columns[$0] }, rows: self.rows(of: plan))
+            fragment.append(
+                step,
+                "repeat each row \(rows.count) times",
+                layout: kept.map { plan.columns[$0] },
+                rows: self.rows(of: plan)
+            )
             return fragment
         case .join(let kind, let condition): return self.join(plan, kind, condition, needed: needed, hints: hints)
         case .aggregate(let keys, let calls):
             let keyHints = hints.filter { hint in plan.columns.prefix(keys.count).contains { $0.id == hint.column } }
-            let input = self.fragment(plan.input, needed: below[0], hints: Self.renaming(keyHints, by: Array(zip(plan.columns, keys))))
-            return self.aggregate(plan, keys, zip(plan.columns.suffix(calls.count), calls).filter { needed.contains($0.0.id) }, input)
+            let input = self.fragment(
+                plan.input,
+                needed: below[0],
+                hints: Self.renaming(keyHints, by: Array(zip(plan.columns, keys)))
+            )
+            return self.aggregate(
+                plan,
+                keys,
+                zip(plan.columns.suffix(calls.count), calls).filter { needed.contains($0.0.id) },
+                input
+            )
         case .window(let specification): return self.window(plan, specification, needed: below[0])
         case .sort(let keys): return self.sort(plan, keys, limit: nil, needed: needed)
         case .limit(let count, let offset): return self.limit(plan, count: count, offset: offset, needed: needed)
@@ -193,7 +221,11 @@ final class StagePlanner {
                 let renamed = Self.renaming(hints, by: Array(zip(plan.columns, input.columns.map(\.expression))))
                 return self.fragment(input, needed: ids, hints: renamed).stages
             }
-            return Fragment(stages: branches, layout: plan.columns.filter { needed.contains($0.id) }, rows: self.rows(of: plan))
+            return Fragment(
+                stages: branches,
+                layout: plan.columns.filter { needed.contains($0.id) },
+                rows: self.rows(of: plan)
+            )
         case .shared(let reference):
             let layout = self.usedPositions[reference.id, default: []].map { plan.columns[$0] }
             var fragment = self.read(self.edge(of: reference), as: layout, rows: self.rows(of: plan))
@@ -219,7 +251,8 @@ final class StagePlanner {
         return edge
     }
 
-    private func filter(_ plan: LogicalPlan, _ conditions: [Expression], needed: Set<Int>, hints: [KeyHint]) -> Fragment {
+    private func filter(_ plan: LogicalPlan, _ conditions: [Expression], needed: Set<Int>, hints: [KeyHint]) -> Fragment
+    {
         if case .scan = plan.input.operation {
             return self.scan(plan.input, filters: conditions, needed: needed, hints: hints, rows: self.rows(of: plan))
         }
@@ -234,18 +267,31 @@ final class StagePlanner {
         return fragment
     }
 
-    private func aggregate(_ plan: LogicalPlan, _ keys: [Expression], _ calls: [(PlanColumn, AggregateCall)], _ input: Fragment) -> Fragment {
+    private func aggregate(
+        _ plan: LogicalPlan,
+        _ keys: [Expression],
+        _ calls: [(PlanColumn, AggregateCall)],
+        _ input: Fragment
+    ) -> Fragment {
         var input = input
         let bind = self.binding(to: input.layout)
         let step = AggregateStep(keys: keys.map(bind), calls: calls.map { $0.1.mapExpressions(bind) })
         let layout = Array(plan.columns.prefix(keys.count)) + calls.map(\.0)
         let rows = self.rows(of: plan)
         guard !layout.isEmpty else { return self.values([[]], as: []) }
-        let label = [self.text(calls.map(\.0.expression)), keys.isEmpty ? "" : "by \(self.text(keys))"].filter { !$0.isEmpty }.joined(separator: " ")
+        let label = [self.text(calls.map(\.0.expression)), keys.isEmpty ? "" : "by \(self.text(keys))"].filter {
+            !$0.isEmpty
+        }.joined(separator: " ")
         input.append(.partialAggregate(step), "partial aggregate \(label)", rows: rows)
         let count = self.partitionCount(rows: rows, layout: layout)
         let edge = self.close(input, keys: Array(keys.indices), partitionCount: count, types: step.partialTypes)
-        return Fragment(.aggregate(edge, step), "aggregate \(label)", layout: layout, parallelism: self.parallelism(of: edge), rows: rows)
+        return Fragment(
+            .aggregate(edge, step),
+            "aggregate \(label)",
+            layout: layout,
+            parallelism: self.parallelism(of: edge),
+            rows: rows
+        )
     }
 
     private func window(_ plan: LogicalPlan, _ specification: WindowSpecification, needed: Set<Int>) -> Fragment {
@@ -268,11 +314,21 @@ final class StagePlanner {
         var input = self.fragment(plan.input, needed: needed.union(plan.readColumnIDs))
         let positions = self.project(&input, keeping: needed, adding: keys.map(\.expression))
         let bound = zip(keys, positions).map { key, position in key.mapExpression { .column(position, $0.type) } }
-        let order = keys.map { self.identifiers.text($0.expression) + ($0.isDescending ? " DESC" : "") }.joined(separator: ", ")
+        let order = keys.map { self.identifiers.text($0.expression) + ($0.isDescending ? " DESC" : "") }.joined(
+            separator: ", "
+        )
         let rows = min(input.estimatedRows, limit.map(Double.init) ?? .infinity)
-        if let limit, limit > 0, limit <= Self.topRowLimit { input.append(.top(keys: bound, count: limit), "top \(limit) by \(order)", rows: rows) }
+        if let limit, limit > 0, limit <= Self.topRowLimit {
+            input.append(.top(keys: bound, count: limit), "top \(limit) by \(order)", rows: rows)
+        }
         let edge = self.close(input, .spread(partitionCount: 1))
-        return Fragment(.sort(edge, keys: bound, limit: limit), "sort by \(order)", layout: input.layout, parallelism: 1, rows: rows)
+        return Fragment(
+            .sort(edge, keys: bound, limit: limit),
+            "sort by \(order)",
+            layout: input.layout,
+            parallelism: 1,
+            rows: rows
+        )
     }
 
     private func limit(_ plan: LogicalPlan, count: Int?, offset: Int, needed: Set<Int>) -> Fragment {
@@ -288,10 +344,16 @@ final class StagePlanner {
             // One subtask reads the first rows of the input, and stops early.
             fragment.stages[0].parallelism = 1
         } else if let end, !fragment.isSingle {
-            fragment.append(.limit(count: end, offset: 0), "limit \(end)", rows: min(fragment.estimatedRows, Double(end)))
+            fragment.append(
+                .limit(count: end, offset: 0),
+                "limit \(end)",
+                rows: min(fragment.estimatedRows, Double(end))
+            )
         }
         fragment = self.gathered(fragment)
-        let label = [count.map { "limit \($0)" }, offset > 0 ? "offset \(offset)" : nil].compactMap(\.self).joined(separator: " ")
+        let label = [count.map { "limit \($0)" }, offset > 0 ? "offset \(offset)" : nil].compactMap(\.self).joined(
+            separator: " "
+        )
         fragment.append(.limit(count: count, offset: offset), label, rows: self.rows(of: plan))
         return fragment
     }
