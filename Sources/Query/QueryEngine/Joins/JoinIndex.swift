@@ -3,6 +3,9 @@ internal import Columns
 /// A map from each distinct key of a join's build rows to the first row with that key.
 ///
 /// Rows are inserted from the last to the first, so that each chain is in the order of the build rows.
+///
+/// A search loads from the index in one loop and selects rows in another. In a combined loop, the address of each store
+/// would depend on a load that may miss the cache, and some processors then delay all later loads.
 enum JoinIndex: Sendable {
     case empty
     /// A join without keys, in which all rows form one chain.
@@ -77,14 +80,12 @@ struct DirectIndex: Sendable {
     func find(_ key: Column, into pairs: inout RowPairs) {
         let (keys, firsts, range) = (key.int64s, self.firsts.cells(UInt32.self), self.range)
         let (probe, build, outside) = (pairs.probe.rows, pairs.build.rows, range.span + 1)
-        var count = 0
         for row in 0..<key.count {
-            let first = firsts[Int(truncatingIfNeeded: min(range.offset(of: keys[row]), outside))]
-            probe[count] = UInt32(truncatingIfNeeded: row)
-            build[count] = first
-            count &+= first == Selection.noRow ? 0 : 1
+            build[row] = firsts[Int(truncatingIfNeeded: min(range.offset(of: keys[row]), outside))]
+            probe[row] = UInt32(truncatingIfNeeded: row)
         }
-        pairs.count = count
+        pairs.count = key.count
+        pairs.removeMisses()
     }
 }
 
@@ -130,12 +131,11 @@ struct RankedIndex: Sendable {
     func find(_ key: Column, into pairs: inout RowPairs) {
         let (keys, words, range) = (key.int64s, self.words.cells(UInt64.self), self.range)
         let (probe, build, outside) = (pairs.probe.rows, pairs.build.rows, range.span + 1)
-        var count = 0
         for row in 0..<key.count {
             let offset = min(range.offset(of: keys[row]), outside)
-            probe[count] = UInt32(truncatingIfNeeded: row)
-            count &+= Int(truncatingIfNeeded: (words[Int(truncatingIfNeeded: offset &>> 5)] &>> (offset & 31)) & 1)
+            probe[row] = UInt32(truncatingIfNeeded: words[Int(truncatingIfNeeded: offset &>> 5)] &>> (offset & 31)) & 1
         }
+        let count = probe.replaceFlagsWithRows(count: key.count)
         let firsts = self.firsts.cells(UInt32.self)
         for index in 0..<count {
             build[index] = firsts[Self.rank(of: range.offset(of: keys[Int(probe[index])]), in: words)]
@@ -158,12 +158,16 @@ struct HashedIndex: Sendable {
     /// The low half of the hash and one more than the first row for each key, or zero for an empty slot.
     private let slots: Buffer
 
+    /// For each slot, one of eight bits for each key whose search starts there, which ends most failed searches.
+    private let summaries: Buffer
+
     init(_ keys: [Column], matchesNull: [Bool], chains: inout JoinChains) {
         let count = chains.rowCount
         self.keys = keys
         self.matchesNull = matchesNull
-        // A small table is kept emptier, because most failed searches then end at their first slot.
-        self.slots = Buffer(byteCount: 8 * (2 * count + min(6 * count, 8_192)), isZeroed: true)
+        // A small table is kept emptier, because most searches then end at their first slot.
+        self.summaries = Buffer(byteCount: 2 * count + min(6 * count, 8_192), isZeroed: true)
+        self.slots = Buffer(byteCount: 8 * self.summaries.byteCount, isZeroed: true)
         let comparison = KeyComparison(keys, keys, matchesNull: matchesNull)
         for start in stride(from: 0, to: count, by: ColumnBatch.rowLimit).reversed() {
             let part = keys.map { $0[start..<min(start + ColumnBatch.rowLimit, count)] }
@@ -180,6 +184,8 @@ struct HashedIndex: Sendable {
     @inline(__always) private static func home(of hash: UInt64, in slots: Cells<UInt64>) -> Int {
         Int(truncatingIfNeeded: ((hash &>> 32) &* UInt64(truncatingIfNeeded: slots.count)) &>> 32)
     }
+
+    @inline(__always) private static func bit(of hash: UInt64) -> UInt8 { 1 &<< UInt8(truncatingIfNeeded: hash &>> 29) }
 
     /// Returns the first slot from `start` on that is empty or has the tag of the hash.
     @inline(__always) private static func seek(_ hash: UInt64, from start: Int, in slots: Cells<UInt64>) -> Int {
@@ -212,10 +218,14 @@ struct HashedIndex: Sendable {
     ) {
         let (values, slots, flags) = (hashes.values, self.slots.cells(UInt64.self), nulls?.cells(UInt8.self))
         let scratch = Buffer(byteCount: 8 * Self.groupRows)
-        let loaded = scratch.cells(UInt64.self)
+        let (loaded, summaries) = (scratch.cells(UInt64.self), self.summaries.cells(UInt8.self))
         for first in stride(from: 0, to: values.count, by: Self.groupRows).reversed() {
             let group = first..<min(first + Self.groupRows, values.count)
-            for index in group { loaded[index &- first] = slots[Self.home(of: values[index], in: slots)] }
+            for index in group {
+                let home = Self.home(of: values[index], in: slots)
+                loaded[index &- first] = slots[home]
+                summaries[home] |= Self.bit(of: values[index])
+            }
             for index in group.reversed() where flags?[index] != 1 {
                 let (row, hash) = (start &+ index, values[index])
                 var slot = Self.seek(hash, from: Self.home(of: hash, in: slots), in: slots)
@@ -229,25 +239,36 @@ struct HashedIndex: Sendable {
 
     func find(_ keys: [Column], into pairs: inout RowPairs) {
         let hashes = RowHashes(of: keys, count: keys[0].count, seed: Self.seed)
+        let (values, summaries, probe) = (hashes.values, self.summaries.cells(UInt8.self), pairs.probe.rows)
+        let slots = self.slots.cells(UInt64.self)
+        for row in 0..<values.count {
+            probe[row] = summaries[Self.home(of: values[row], in: slots)] & Self.bit(of: values[row]) == 0 ? 0 : 1
+        }
+        pairs.count = probe.replaceFlagsWithRows(count: values.count)
+        pairs.removeProbeRows(flagged: self.unmatchable(keys))
+        self.seek(hashes, &pairs)
+        self.verify(keys, hashes, &pairs)
+    }
+
+    /// Gives each pair the first build row with the tag of its probe row, and removes the pairs that have none.
+    private func seek(_ hashes: RowHashes, _ pairs: inout RowPairs) {
         let (values, slots) = (hashes.values, self.slots.cells(UInt64.self))
         let (probe, build) = (pairs.probe.rows, pairs.build.rows)
-        // The first loop has no branch, so that its cache misses overlap.
-        var occupied = 0
-        for row in 0..<values.count {
-            probe[occupied] = UInt32(truncatingIfNeeded: row)
-            occupied &+= slots[Self.home(of: values[row], in: slots)] == 0 ? 0 : 1
-        }
-        var tagged = 0
-        for index in 0..<occupied {
+        let displaced = Selection(capacity: pairs.count)
+        let positions = displaced.rows
+        for index in 0..<pairs.count {
             let hash = values[Int(probe[index])]
-            let entry = slots[Self.seek(hash, from: Self.home(of: hash, in: slots), in: slots)]
-            probe[tagged] = probe[index]
-            build[tagged] = Self.row(of: entry)
-            tagged &+= entry == 0 ? 0 : 1
+            let entry = slots[Self.home(of: hash, in: slots)]
+            build[index] = Self.row(of: entry)
+            positions[index] = entry &>> 32 == hash & 0xFFFF_FFFF ? 0 : 1
         }
-        pairs.count = tagged
-        pairs.removeProbeRows(flagged: self.unmatchable(keys))
-        self.verify(keys, hashes, &pairs)
+        for index in 0..<positions.replaceFlagsWithRows(count: pairs.count) {
+            let position = Int(positions[index])
+            let hash = values[Int(probe[position])]
+            build[position] = Self.row(of: slots[Self.seek(hash, from: Self.home(of: hash, in: slots) &+ 1, in: slots)])
+        }
+        withExtendedLifetime(displaced) {}
+        pairs.removeMisses()
     }
 
     /// Compares the keys of pairs whose tags are equal, and searches again for those that differ.
@@ -262,22 +283,51 @@ struct HashedIndex: Sendable {
             if difference == 0 { return }
         }
         let comparison = KeyComparison(keys, self.keys, matchesNull: self.matchesNull)
-        var count = 0
-        for index in 0..<pairs.count {
+        for index in 0..<pairs.count where !comparison.isEqual(Int(probe[index]), Int(build[index])) {
             let row = Int(probe[index])
-            var first = build[index]
-            if !comparison.isEqual(row, Int(first)) {
-                first = Self.row(of: slots[Self.slot(of: row, hashes.values[row], slots, comparison)])
-            }
-            probe[count] = probe[index]
-            build[count] = first
-            count &+= first == Selection.noRow ? 0 : 1
+            build[index] = Self.row(of: slots[Self.slot(of: row, hashes.values[row], slots, comparison)])
         }
-        pairs.count = count
+        pairs.removeMisses()
+    }
+}
+
+extension Cells where Element == UInt32 {
+    /// Replaces flags of 0 and 1 with the positions of those that are 1, and returns their number.
+    func replaceFlagsWithRows(count: Int) -> Int {
+        var (row, selected) = (0, 0)
+        // Loading four flags before storing their rows shortens the chain of dependent instructions.
+        while row &+ 4 <= count {
+            let (first, second, third, fourth) = (self[row], self[row &+ 1], self[row &+ 2], self[row &+ 3])
+            let number = UInt32(truncatingIfNeeded: row)
+            self[selected] = number
+            self[selected &+ Int(first)] = number &+ 1
+            self[selected &+ Int(first &+ second)] = number &+ 2
+            self[selected &+ Int(first &+ second &+ third)] = number &+ 3
+            selected &+= Int(first &+ second &+ third &+ fourth)
+            row &+= 4
+        }
+        for row in row..<count where self[row] == 1 {
+            self[selected] = UInt32(truncatingIfNeeded: row)
+            selected &+= 1
+        }
+        return selected
     }
 }
 
 extension RowPairs {
+    /// Removes the pairs whose build row is `Selection.noRow`.
+    mutating func removeMisses() {
+        let (probe, build) = (self.probe.rows, self.build.rows)
+        var count = 0
+        while count < self.count, build[count] != Selection.noRow { count &+= 1 }
+        for index in count..<self.count {
+            let (row, first) = (probe[index], build[index])
+            (probe[count], build[count]) = (row, first)
+            count &+= first == Selection.noRow ? 0 : 1
+        }
+        self.count = count
+    }
+
     /// Removes the pairs whose probe row has a flag of 1.
     mutating func removeProbeRows(flagged buffer: Buffer?) {
         guard let flags = buffer?.cells(UInt8.self) else { return }

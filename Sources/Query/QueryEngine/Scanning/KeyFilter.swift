@@ -66,22 +66,19 @@ package final class KeyFilter: Sendable {
         var selection = Selection(capacity: column.count)
         guard !self.range.isEmpty else { return selection }
         let (keys, words, rows, range) = (column.int64s, self.words.cells(UInt64.self), selection.rows, self.range)
-        var count = 0
         if self.isExact {
             let outside = range.span + 1
             for row in 0..<column.count {
                 let offset = min(range.offset(of: keys[row]), outside)
-                rows[count] = UInt32(truncatingIfNeeded: row)
-                count &+= Int(truncatingIfNeeded: (words[Int(truncatingIfNeeded: offset &>> 6)] &>> offset) & 1)
+                rows[row] = UInt32(truncatingIfNeeded: words[Int(truncatingIfNeeded: offset &>> 6)] &>> offset) & 1
             }
         } else {
             for row in 0..<column.count {
                 let (word, mask) = Self.bits(of: keys[row], wordCount: words.count)
-                rows[count] = UInt32(truncatingIfNeeded: row)
-                count &+= words[word] & mask == mask ? 1 : 0
+                rows[row] = words[word] & mask == mask ? 1 : 0
             }
         }
-        selection.count = count
+        selection.count = rows.replaceFlagsWithRows(count: column.count)
         return selection
     }
 }

@@ -1,0 +1,227 @@
+internal import Columns
+internal import QueryPlan
+
+/// The join of probe batches with one table at a time, which produces the output of every kind of join.
+final class JoinProbe {
+    private let step: JoinStep
+    private let matcher: JoinMatcher
+    private let context: OperatorContext
+    private let next: any BatchConsumer
+    private var table: JoinTable
+
+    /// A flag for each build row that has had a match, if the kind of join needs them.
+    private var matchedBuildRows: Buffer?
+    private var remainingLinks: Buffer?
+
+    init(
+        _ step: JoinStep,
+        buildStorages: [Storage],
+        _ context: OperatorContext,
+        next: any BatchConsumer
+    )
+        throws(QueryError)
+    {
+        self.step = step
+        self.matcher = try JoinMatcher(step, context)
+        self.context = context
+        self.next = next
+        self.table = JoinTable(BatchBuilder(buildStorages).batch, keys: [])
+    }
+
+    /// Starts to join with a table.
+    func begin(_ table: JoinTable) {
+        self.table = table
+        guard self.step.kind.tracksBuildRows else { return }
+        self.matchedBuildRows = Buffer(byteCount: table.rows.count, isZeroed: true)
+        if self.step.kind == .buildSemi || self.step.kind == .buildAnti, self.matcher.removesLinks(of: table) {
+            self.remainingLinks = table.next.map { Buffer(copying: $0.bytes) }
+        }
+    }
+
+    /// Emits the build rows that depend on all probe rows, and releases the table.
+    func end() throws(QueryError) {
+        if let matched = self.matchedBuildRows {
+            let count = self.table.rows.count
+            for start in stride(from: 0, to: count, by: ColumnBatch.rowLimit) where !self.next.isSatisfied {
+                try self.context.checkCancellation()
+                let range = start..<min(start + ColumnBatch.rowLimit, count)
+                let rows = Selection(range, whose: matched, is: self.step.kind == .buildSemi ? 1 : 0)
+                try self.emit(count: rows.count, probe: nil) { $0.gathered(rows) }
+            }
+        }
+        self.table = JoinTable(BatchBuilder(self.table.rows.columns.map(\.storage)).batch, keys: [])
+        (self.matchedBuildRows, self.remainingLinks) = (nil, nil)
+    }
+
+    /// Joins a batch with a table that has all build rows that it can match.
+    func join(_ batch: ColumnBatch) throws(QueryError) {
+        switch self.step.kind {
+        case .inner, .buildOuter: try self.emitMatches(batch, flagging: nil)
+        case .single: try self.emitEachRowOnce(batch)
+        case .probeOuter, .full:
+            guard self.table.next != nil else { return try self.emitEachRowOnce(batch) }
+            let matched = Buffer(byteCount: batch.count, isZeroed: true)
+            try self.emitMatches(batch, flagging: matched)
+            try self.emitUnmatched(batch, Selection(0..<batch.count, whose: matched, is: 0))
+        case .probeSemi: try self.emit(batch, try self.matcher.probeRowsWithMatch(batch, self.table))
+        case .probeAnti: try self.emit(batch, Selection(0..<batch.count, whose: try self.marks(batch), is: 0))
+        case .mark:
+            let mark = Column(.byte, count: batch.count, values: try self.marks(batch))
+            try self.emit(count: batch.count, probe: { batch.columns[$0] }, mark: mark, build: nil)
+        case .buildSemi, .buildAnti:
+            guard let matched = self.matchedBuildRows else { return }
+            try self.matcher.flagBuildRows(batch, self.table, in: matched, links: self.remainingLinks)
+        }
+    }
+
+    /// Joins a batch with one block of the build rows, and returns the rows that the later blocks must see.
+    ///
+    /// The kind of join must be one that ``JoinStep/Kind/tracksProbeRows``. The result has one more column, which says
+    /// whether a row has had a match, and the batch has that column too unless this is the first block.
+    func joinBlock(_ batch: ColumnBatch) throws(QueryError) -> ColumnBatch {
+        let width = self.step.probeTypes.count
+        let matched =
+            batch.columns.count > width
+            ? Buffer(copying: batch.columns[width].values.bytes[0..<batch.count])
+            : Buffer(byteCount: batch.count, isZeroed: true)
+        let columns = batch.columns[..<width] + [Column(.byte, count: batch.count, values: matched)]
+        let flagged = ColumnBatch(Array(columns), count: batch.count)
+        guard self.step.kind.needsOnlyFirstMatch else {
+            try self.emitMatches(batch, flagging: matched)
+            return flagged
+        }
+        let rows = try self.matcher.probeRowsWithMatch(batch, self.table)
+        if self.step.kind != .probeAnti { try self.emit(batch, rows, mark: true) }
+        rows.flag(in: matched)
+        return flagged.gathered(Selection(0..<batch.count, whose: matched, is: 0))
+    }
+
+    /// Emits the rows without a match in a batch that ``joinBlock(_:)`` returned for the last block.
+    func finishBlocks(_ batch: ColumnBatch) throws(QueryError) {
+        let matched = batch.columns[self.step.probeTypes.count].values
+        try self.emitUnmatched(batch, Selection(0..<batch.count, whose: matched, is: 0))
+    }
+
+    private func marks(_ batch: ColumnBatch) throws(QueryError) -> Buffer {
+        let marks = Buffer(byteCount: batch.count, isZeroed: true)
+        try self.matcher.probeRowsWithMatch(batch, self.table).flag(in: marks)
+        return marks
+    }
+
+    private func emitMatches(_ batch: ColumnBatch, flagging matched: Buffer?) throws(QueryError) {
+        try self.matcher.forEachMatch(batch, self.table) { pairs throws(QueryError) in
+            if let matched { try self.flag(pairs.probe, in: matched) }
+            if let flags = self.matchedBuildRows { pairs.build.flag(in: flags) }
+            let isEveryRow = pairs.count == batch.count && (self.table.next == nil || pairs.probe.isIdentity)
+            try self.emit(
+                count: pairs.count,
+                probe: { isEveryRow ? batch.columns[$0] : batch.columns[$0].gathered(pairs.probe) },
+                build: { $0.gathered(pairs.build) }
+            )
+            return !self.next.isSatisfied
+        }
+    }
+
+    /// Emits each probe row with its only match or with NULLs, so that the probe columns need no copy.
+    private func emitEachRowOnce(_ batch: ColumnBatch) throws(QueryError) {
+        var partners = Selection(capacity: batch.count)
+        partners.count = batch.count
+        let rows = partners.rows
+        for row in 0..<batch.count { rows[row] = Selection.noRow }
+        try self.matcher.forEachMatch(batch, self.table) { pairs throws(QueryError) in
+            let (probe, build) = (pairs.probe.rows, pairs.build.rows)
+            for index in 0..<pairs.count {
+                guard rows[Int(probe[index])] == Selection.noRow else { throw self.secondMatch }
+                rows[Int(probe[index])] = build[index]
+            }
+            if let flags = self.matchedBuildRows { pairs.build.flag(in: flags) }
+            return true
+        }
+        try self.emit(count: batch.count, probe: { batch.columns[$0] }, build: { $0.gatheredOrNull(partners) })
+    }
+
+    private func flag(_ selection: Selection, in matched: Buffer) throws(QueryError) {
+        guard case .single = self.step.kind else { return selection.flag(in: matched) }
+        let (rows, flags) = (selection.rows, matched.cells(UInt8.self))
+        for index in 0..<selection.count {
+            guard flags[Int(rows[index])] == 0 else { throw self.secondMatch }
+            flags[Int(rows[index])] = 1
+        }
+    }
+
+    private var secondMatch: QueryError {
+        var error = QueryError(
+            "too-many-rows",
+            "a subquery that is used as a value returned more than one row",
+            help: "aggregate its rows, or add a condition or LIMIT 1"
+        )
+        if case .single(let range) = self.step.kind { error.range = range }
+        return error
+    }
+
+    private func emitUnmatched(_ batch: ColumnBatch, _ rows: Selection) throws(QueryError) {
+        if self.step.kind != .probeSemi { try self.emit(batch, rows) }
+    }
+
+    /// Emits distinct probe rows in ascending order, with NULL in the build columns.
+    private func emit(_ batch: ColumnBatch, _ rows: Selection, mark: Bool = false) throws(QueryError) {
+        try self.emit(
+            count: rows.count,
+            probe: { rows.count == batch.count ? batch.columns[$0] : batch.columns[$0].gathered(rows) },
+            mark: self.step.kind == .mark ? Column(.byte, repeating: .boolean(mark), count: rows.count) : nil,
+            build: nil
+        )
+    }
+
+    /// Emits the output columns, with NULL for a side that is nil.
+    private func emit(
+        count: Int,
+        probe: ((Int) -> Column)?,
+        mark: Column? = nil,
+        build: ((Column) -> Column)?
+    ) throws(QueryError) {
+        guard count > 0, !self.next.isSatisfied else { return }
+        let (types, buildColumns) = (self.step.probeTypes, self.table.rows.columns)
+        let columns = self.step.output.map { position in
+            if position < types.count {
+                return probe?(position) ?? Column(types[position].storage, repeating: .null, count: count)
+            }
+            if position == types.count + buildColumns.count, let mark { return mark }
+            let column = buildColumns[position - types.count]
+            return build?(column) ?? Column(column.storage, repeating: .null, count: count)
+        }
+        try self.next.consume(ColumnBatch(columns, count: count))
+    }
+}
+
+extension JoinStep.Kind {
+    /// Whether the output depends on which build rows have had a match.
+    var tracksBuildRows: Bool { self == .buildOuter || self == .full || self == .buildSemi || self == .buildAnti }
+
+    /// Whether the output depends on which probe rows have had a match.
+    var tracksProbeRows: Bool { self != .inner && self != .buildOuter && self != .buildSemi && self != .buildAnti }
+
+    var needsOnlyFirstMatch: Bool { self == .probeSemi || self == .probeAnti || self == .mark }
+
+    /// Whether a probe row without a match produces output.
+    var keepsUnmatchedProbeRows: Bool { self.tracksProbeRows && self != .probeSemi }
+
+    /// Whether a build row without a match produces output.
+    var keepsUnmatchedBuildRows: Bool { self.tracksBuildRows && self != .buildSemi }
+}
+
+extension Selection {
+    /// Whether each entry equals its position.
+    fileprivate var isIdentity: Bool {
+        let rows = self.rows
+        for index in 0..<self.count where rows[index] != UInt32(truncatingIfNeeded: index) { return false }
+        return true
+    }
+}
+
+extension Buffer {
+    fileprivate convenience init(copying bytes: Bytes) {
+        self.init(byteCount: bytes.count)
+        unsafe self.base.copyMemory(from: bytes.base, byteCount: bytes.count)
+    }
+}

@@ -1,0 +1,180 @@
+internal import Columns
+internal import QueryPlan
+
+/// The join of pairs of held partitions, of any size, within the allowance of one operator.
+///
+/// A build side that is too large is split again together with its probe side. If that does not make it smaller, because
+/// most of its rows share a key or the join has no keys, it is joined in blocks.
+final class PartitionedJoin {
+    struct Pair {
+        var probe: HeldRows
+        var build: HeldRows
+
+        /// The number of times that the rows have been split, which selects the seed of the next split.
+        var depth = 0
+    }
+
+    /// The depth from which a partition is joined in blocks.
+    static let depthLimit = 8
+    private static let fanOutLimit = 32
+
+    /// The smallest average number of rows that a split may leave in a partition.
+    private static let minimumPartitionRows = 128
+
+    private let step: JoinStep
+    private let context: OperatorContext
+    private let probe: JoinProbe
+    private let next: any BatchConsumer
+    private var pending: [Pair] = []
+
+    init(
+        _ step: JoinStep,
+        buildStorages: [Storage],
+        _ context: OperatorContext,
+        next: any BatchConsumer
+    )
+        throws(QueryError)
+    {
+        self.step = step
+        self.context = context
+        self.probe = try JoinProbe(step, buildStorages: buildStorages, context, next: next)
+        self.next = next
+    }
+
+    func add(_ pair: Pair) { self.pending.append(pair) }
+
+    /// Joins or splits one pair, or returns false if none is left.
+    func advance() throws(QueryError) -> Bool {
+        guard var pair = self.pending.popLast() else { return false }
+        let kind = self.step.kind
+        guard
+            !self.next.isSatisfied,
+            pair.probe.rowCount > 0 || kind.keepsUnmatchedBuildRows,
+            pair.build.rowCount > 0 || kind.keepsUnmatchedProbeRows
+        else { return true }
+        if let table = try self.makeTable(pair.build) {
+            pair.build = HeldRows(pair.build.storages)
+            try self.join(pair.probe, with: table)
+            return true
+        }
+        let count = Self.fanOut(pair.build, self.step, self.context)
+        if count > 1, pair.depth < Self.depthLimit, pair.probe.rowCount > 0 {
+            try self.split(&pair, into: count)
+        } else {
+            try self.joinInBlocks(pair)
+        }
+        return true
+    }
+
+    private func makeTable(_ build: HeldRows) throws(QueryError) -> JoinTable? {
+        if let table = JoinTable(testingExistenceOf: build, self.step) { return table }
+        let size = JoinTable.byteCount(of: build)
+        let isWithinAllowance = size <= self.context.memory.operatorBytes
+        let reservation = isWithinAllowance ? nil : Reservation(size, from: self.context.memory)
+        guard isWithinAllowance || reservation != nil else { return nil }
+        return try JoinTable(loading: build, keys: self.step.keys, reservation: reservation, self.context)
+    }
+
+    private func join(_ rows: HeldRows, with table: JoinTable) throws(QueryError) {
+        self.probe.begin(table)
+        let cursor = rows.makeCursor()
+        while !self.next.isSatisfied, let batch = try cursor.next() {
+            try self.context.checkCancellation()
+            try self.probe.join(batch)
+        }
+        try self.probe.end()
+    }
+
+    /// Returns the number of partitions into which a build side is split, or 1 if a split cannot help.
+    static func fanOut(_ build: HeldRows, _ step: JoinStep, _ context: OperatorContext) -> Int {
+        guard !step.keys.isEmpty else { return 1 }
+        let needed = JoinTable.byteCount(of: build) / max(context.memory.operatorBytes, 1)
+        let count = min(needed + needed / 2 + 2, self.fanOutLimit, build.rowCount / self.minimumPartitionRows)
+        return max(count, 1)
+    }
+
+    /// Returns the seed for a split at a depth, which differs from those of edges and tables.
+    static func seed(atDepth depth: Int) -> UInt64 { UInt64(depth + 2) }
+
+    static func split(
+        _ rows: HeldRows,
+        keys: [Int],
+        into count: Int,
+        depth: Int,
+        _ context: OperatorContext
+    ) throws(QueryError) -> [HeldRows] {
+        let seed = self.seed(atDepth: depth)
+        let writer = PartitionWriter(rows.storages, keys: keys, partitionCount: count, seed: seed, context)
+        let cursor = rows.makeCursor()
+        while let batch = try cursor.next() {
+            try context.checkCancellation()
+            try writer.append(batch)
+        }
+        return try writer.finish()
+    }
+
+    private func split(_ pair: inout Pair, into count: Int) throws(QueryError) {
+        let (keys, depth, total) = (self.step.keys, pair.depth, pair.build.rowCount)
+        let builds = try Self.split(pair.build, keys: keys.map(\.build), into: count, depth: depth, self.context)
+        pair.build = HeldRows(pair.build.storages)
+        let probes = try Self.split(pair.probe, keys: keys.map(\.probe), into: count, depth: depth, self.context)
+        for (probe, build) in zip(probes, builds) {
+            let isSmaller = build.rowCount <= total - total / 16
+            self.add(Pair(probe: probe, build: build, depth: isSmaller ? depth + 1 : Self.depthLimit))
+        }
+    }
+
+    /// Joins all probe rows with each block of build rows, and carries their match flags from block to block.
+    private func joinInBlocks(_ pair: Pair) throws(QueryError) {
+        let (cursor, kind) = (pair.build.makeCursor(), self.step.kind)
+        var probe = pair.probe
+        var remaining = pair.build.rowCount
+        while remaining > 0, !self.next.isSatisfied, probe.rowCount > 0 || kind.tracksBuildRows {
+            let table = try self.loadBlock(cursor, pair.build.storages)
+            remaining -= table.rows.count
+            if kind.tracksProbeRows {
+                probe = try self.joinBlock(probe, with: table, isLast: remaining == 0)
+            } else {
+                try self.join(probe, with: table)
+            }
+        }
+    }
+
+    private func joinBlock(_ rows: HeldRows, with table: JoinTable, isLast: Bool) throws(QueryError) -> HeldRows {
+        let writer = HeldRowsWriter(self.step.probeTypes.map(\.storage) + [.byte], self.context)
+        self.probe.begin(table)
+        let cursor = rows.makeCursor()
+        while !self.next.isSatisfied, let batch = try cursor.next() {
+            try self.context.checkCancellation()
+            let flagged = try self.probe.joinBlock(batch)
+            if isLast { try self.probe.finishBlocks(flagged) } else { try writer.append(flagged) }
+        }
+        try self.probe.end()
+        return try writer.finish()
+    }
+
+    /// Loads at least one batch, and stops at half of the allowance because the builder may double in size.
+    private func loadBlock(_ cursor: HeldRows.Cursor, _ storages: [Storage]) throws(QueryError) -> JoinTable {
+        var builder = BatchBuilder(storages)
+        while let batch = try cursor.next() {
+            try self.context.checkCancellation()
+            builder.append(batch)
+            let size = builder.byteCount + builder.count * JoinTable.indexBytesPerRow
+            if size > self.context.memory.operatorBytes / 2 || builder.count > JoinTable.rowLimit / 2 { break }
+        }
+        return JoinTable(builder.batch, keys: self.step.keys)
+    }
+}
+
+extension JoinTable {
+    /// Creates a table of at most one row if a join depends only on whether build rows exist, and returns nil otherwise.
+    convenience init?(testingExistenceOf build: HeldRows, _ step: JoinStep) {
+        let needsNoValues = step.kind.needsOnlyFirstMatch && step.keys.isEmpty && step.residual == nil
+        guard needsNoValues || build.rowCount == 0 else { return nil }
+        let count = min(build.rowCount, 1)
+        self.init(
+            ColumnBatch(build.storages.map { Column($0, repeating: .null, count: count) }, count: count),
+            keys: []
+        )
+    }
+}

@@ -1,0 +1,101 @@
+internal import Columns
+internal import QueryPlan
+
+/// A source that reads splits, and decodes each column only for the rows that the conditions before it have passed.
+final class TableScan {
+    let reader: any TableReader
+    private let output: [Int]
+    private let next: any BatchConsumer
+    private let hasNoKeys: Bool
+    private var order: ScanOrder
+
+    /// The decoded columns of the current rows, by their position in the request.
+    private var columns: [Column?]
+
+    /// The reader's rows that have passed the conditions so far, or nil if all have.
+    private var selection: Selection?
+
+    /// The number of rows that have been read, before any condition.
+    private(set) var rowCount = 0
+
+    /// Creates a scan with one entry in `keyFilters` for each of the step's key filters, or with none.
+    init(_ step: ScanStep, keyFilters: [KeyFilter?], next: any BatchConsumer) throws(QueryError) {
+        var request = step.request
+        var conditions: [ScanCondition] = []
+        var hasNoKeys = false
+        for case (let hint, let filter?) in zip(step.keyFilters, keyFilters) {
+            hasNoKeys = hasNoKeys || filter.range.isEmpty
+            guard !filter.range.isEmpty else { continue }
+            conditions.append(ScanCondition(.keys(filter), columns: [hint.position], cost: 1))
+            let (field, range) = (request.columns[hint.position], filter.range)
+            request.bounds.append(ColumnBound(field: field, lower: .int64(range.lower), upper: .int64(range.upper)))
+        }
+        self.order = ScanOrder(
+            filters: try ScanCondition.filters(of: step),
+            keyFilters: conditions,
+            output: step.output,
+            columnCount: request.columns.count
+        )
+        self.reader = try step.table.makeReader(for: request)
+        self.output = step.output
+        self.next = next
+        self.hasNoKeys = hasNoKeys
+        self.columns = Array(repeating: nil, count: request.columns.count)
+    }
+
+    /// Whether no further row is needed.
+    var isSatisfied: Bool { self.hasNoKeys || self.next.isSatisfied }
+
+    /// Processes the next rows of the open split, or returns false if it has ended or is not needed.
+    func advance() throws(QueryError) -> Bool {
+        guard !self.isSatisfied else { return false }
+        let count = try self.reader.advance()
+        guard count > 0 else { return false }
+        self.rowCount += count
+        self.selection = nil
+        defer { for position in self.columns.indices { self.columns[position] = nil } }
+        self.order.advance()
+        for (index, condition) in self.order.conditions.enumerated() {
+            let batch = try self.decode(condition.columns, count: count)
+            let passed: Selection
+            do { passed = try condition.select(batch) } catch { throw self.locate(error) }
+            guard passed.count > 0 else { return true }
+            if passed.count < batch.count { self.narrow(to: passed, after: index) }
+        }
+        let batch = try self.decode(self.output, count: count)
+        do { try self.next.consume(batch) } catch { throw self.locate(error) }
+        return true
+    }
+
+    private func decode(_ positions: [Int], count: Int) throws(QueryError) -> ColumnBatch {
+        var columns: [Column] = []
+        columns.reserveCapacity(positions.count)
+        for position in positions {
+            if self.columns[position] == nil {
+                self.columns[position] = try self.reader.column(position, rows: self.selection)
+            }
+            if let column = self.columns[position] { columns.append(column) }
+        }
+        return ColumnBatch(columns, count: self.selection?.count ?? count)
+    }
+
+    private func narrow(to passed: Selection, after condition: Int) {
+        self.selection = self.selection?.selecting(passed) ?? passed
+        for position in self.columns.indices {
+            let isNeeded = self.order.lastUses[position] > condition
+            self.columns[position] = isNeeded ? self.columns[position]?.gathered(passed) : nil
+        }
+    }
+
+    /// Replaces the row of an error with its location in the table.
+    private func locate(_ error: QueryError) -> QueryError {
+        guard let row = error.row else { return error }
+        var error = error
+        error.row = nil
+        guard row < self.selection?.count ?? .max else { return error }
+        if let location = self.reader.location(ofRow: self.selection.map { Int($0.rows[row]) } ?? row) {
+            error.message += " (\(location))"
+        }
+        return error
+    }
+}

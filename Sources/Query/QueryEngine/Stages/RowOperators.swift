@@ -1,0 +1,107 @@
+internal import Columns
+internal import Expressions
+
+/// An operator that passes on some columns of the rows that meet its conditions.
+final class FilterOperator: BatchConsumer {
+    private let filter: RowFilter?
+    private let output: [Int]
+    private let next: any BatchConsumer
+
+    init(_ conditions: [Expression], output: [Int], next: any BatchConsumer) throws(QueryError) {
+        self.filter = conditions.isEmpty ? nil : try RowFilter(conditions)
+        self.output = output
+        self.next = next
+    }
+
+    var isSatisfied: Bool { self.next.isSatisfied }
+
+    func consume(_ batch: ColumnBatch) throws(QueryError) {
+        let output = batch.selecting(columns: self.output)
+        guard let rows = try self.filter?.select(batch), rows.count < batch.count else {
+            return try self.next.consume(output)
+        }
+        if rows.count > 0 { try self.next.consume(output.gathered(rows)) }
+    }
+
+    func flush() throws(QueryError) { try self.next.flush() }
+}
+
+/// An operator that passes on one batch for each of its lists of expressions, of which a projection has one.
+final class ProjectOperator: BatchConsumer {
+    private let evaluators: [Evaluator]
+    private let next: any BatchConsumer
+
+    init(_ lists: [[Expression]], next: any BatchConsumer) throws(QueryError) {
+        self.evaluators = try lists.map { list throws(QueryError) in try Evaluator(list) }
+        self.next = next
+    }
+
+    var isSatisfied: Bool { self.next.isSatisfied }
+
+    func consume(_ batch: ColumnBatch) throws(QueryError) {
+        for evaluator in self.evaluators {
+            try self.next.consume(ColumnBatch(try evaluator.evaluate(batch), count: batch.count))
+        }
+    }
+
+    func flush() throws(QueryError) { try self.next.flush() }
+}
+
+/// An operator that skips `offset` rows, and then passes on at most `count`.
+final class LimitOperator: BatchConsumer {
+    private let count: Int
+    private let offset: Int
+    private let next: any BatchConsumer
+    private var skipped = 0
+    private var passed = 0
+
+    init(count: Int?, offset: Int, next: any BatchConsumer) {
+        self.count = count ?? .max
+        self.offset = offset
+        self.next = next
+    }
+
+    var isSatisfied: Bool { self.passed >= self.count || self.next.isSatisfied }
+
+    func consume(_ batch: ColumnBatch) throws(QueryError) {
+        let start = min(self.offset - self.skipped, batch.count)
+        let count = min(self.count - self.passed, batch.count - start)
+        self.skipped += start
+        self.passed += count
+        if count > 0 { try self.next.consume(batch[start..<start + count]) }
+    }
+
+    func flush() throws(QueryError) { try self.next.flush() }
+
+    /// Allows `count` more rows to pass.
+    func restart() { self.passed = 0 }
+}
+
+/// The connection between two operators, which counts the rows that pass.
+final class OperatorLink: BatchConsumer {
+    private let next: any BatchConsumer
+
+    /// Whether the row of an error from the next operator is also a row of the scan's current batch.
+    private let keepsErrorRow: Bool
+    private(set) var rowCount = 0
+
+    init(to next: any BatchConsumer, keepsErrorRow: Bool) {
+        self.next = next
+        self.keepsErrorRow = keepsErrorRow
+    }
+
+    var isSatisfied: Bool { self.next.isSatisfied }
+
+    func consume(_ batch: ColumnBatch) throws(QueryError) {
+        self.rowCount += batch.count
+        do {
+            try self.next.consume(batch)
+        } catch {
+            var error = error
+            if !self.keepsErrorRow { error.row = nil }
+            throw error
+        }
+    }
+
+    func flush() throws(QueryError) { try self.next.flush() }
+}
