@@ -1,8 +1,6 @@
 package import QueryPlan
 
 /// Everything outside a statement that its meaning depends on.
-///
-/// `bind(_ statement: Statement) throws(QueryError) -> BoundStatement` binds a statement in this context.
 package struct BindingContext {
     package var catalog: Catalog
     package var resolver: any TableResolver

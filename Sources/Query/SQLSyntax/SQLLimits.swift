@@ -12,6 +12,9 @@ package enum SQLLimits {
     package static let tables = 1_000
     package static let groupingSets = 4_096
 
+    /// The distinct functions over one window.
+    package static let windowCalls = 1_000
+
     /// The columns of one query or `FROM` clause.
     package static let columns = 65_536
 

@@ -1,0 +1,277 @@
+internal import Columns
+internal import Expressions
+internal import QueryPlan
+internal import SQLSyntax
+
+/// The keys and grouping sets of `GROUP BY`.
+struct Grouping {
+    private(set) var keys: [Expression] = []
+    private(set) var positions: [Expression: Int] = [:]
+
+    /// The positions of the keys in each set.
+    var sets: [Set<Int>] = [[]]
+
+    /// Returns the position of a key, which is added if it is new.
+    mutating func add(_ key: Expression) -> Int {
+        if let position = self.positions[key] { return position }
+        self.positions[key] = self.keys.count
+        self.keys.append(key)
+        return self.keys.count - 1
+    }
+}
+
+extension Binder {
+    /// The number of values that the expansion of grouping sets may compute for each input row.
+    private static let expansionLimit = 1 << 20
+
+    /// Binds `GROUP BY`, or returns nil if the query has none.
+    func grouping(_ syntax: SelectSyntax, _ scope: Scope) throws(QueryError) -> Grouping? {
+        guard syntax.groupsByAll || !syntax.groups.isEmpty else { return nil }
+        scope.clause = Clause(name: "GROUP BY")
+        var grouping = Grouping()
+        if syntax.groupsByAll {
+            var keys = scope.items.filter { !$0.hasAggregate && !$0.hasWindow }.map(\.value)
+            // A constant beside an aggregate is no key, so that an empty input still gives a row.
+            if scope.aggregateUses > 0 { keys.removeAll { !$0.readsColumns } }
+            for key in keys { _ = grouping.add(key) }
+            grouping.sets = [Set(grouping.keys.indices)]
+        }
+        for element in syntax.groups {
+            let sets = try self.sets(of: element, &grouping, scope)
+            try self.checkSets(grouping.sets.count * sets.count, grouping)
+            if sets.count == 1 {
+                for index in grouping.sets.indices { grouping.sets[index].formUnion(sets[0]) }
+            } else {
+                grouping.sets = grouping.sets.flatMap { set in sets.map(set.union) }
+            }
+        }
+        var ids: Set<Int> = []
+        for key in grouping.keys { key.addColumnIDs(to: &ids) }
+        scope.groupedIDs = ids
+        return grouping
+    }
+
+    private func checkSets(_ count: Int, _ grouping: Grouping, extraColumns: Int = 0) throws(QueryError) {
+        let range = grouping.keys.last?.range
+        guard count <= SQLLimits.groupingSets else {
+            throw .limitExceeded(SQLLimits.groupingSets, "grouping sets", at: range)
+        }
+        guard count * (grouping.keys.count + extraColumns) <= Self.expansionLimit else {
+            throw .limitExceeded(Self.expansionLimit, "columns in all its grouping sets", at: range)
+        }
+    }
+
+    private func sets(
+        of syntax: GroupingSyntax,
+        _ grouping: inout Grouping,
+        _ scope: Scope
+    ) throws(QueryError) -> [Set<Int>] {
+        var sets: [Set<Int>] = []
+        switch syntax {
+        case .keys(let keys): return [try self.keys(keys, &grouping, scope)]
+        case .sets(let elements):
+            for element in elements {
+                sets += try self.sets(of: element, &grouping, scope)
+                try self.checkSets(sets.count, grouping)
+            }
+        case .rollup(let elements), .cube(let elements):
+            sets = [[]]
+            for element in elements {
+                let keys = try self.keys(element, &grouping, scope)
+                let extended = if case .cube = syntax { sets } else { [sets[0]] }
+                try self.checkSets(sets.count + extended.count, grouping)
+                sets = extended.map(keys.union) + sets
+            }
+        }
+        return sets
+    }
+
+    private func keys(
+        _ keys: [ExpressionSyntax],
+        _ grouping: inout Grouping,
+        _ scope: Scope
+    ) throws(QueryError) -> Set<Int> {
+        var positions: Set<Int> = []
+        for syntax in keys { positions.insert(grouping.add(try self.groupingKey(syntax, scope))) }
+        return positions
+    }
+
+    private func groupingKey(_ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Expression {
+        var position = try self.ordinal(syntax, scope)
+        if case .column(let names) = syntax.kind {
+            if names.count == 1, scope.list.matches(names[0]).count != 1 {
+                position = try self.onlyItem(among: scope.aliases[names[0].key] ?? [], named: names[0], scope)
+            }
+        } else if position == nil {
+            // Two copies of a subquery would not be recognised as the same value.
+            position = scope.items.firstIndex { $0.syntax?.source == syntax.source }
+        }
+        guard let position else { return try self.clauseExpression(syntax, scope) }
+        try self.use(scope.items[position], at: syntax.range, scope)
+        return scope.items[position].value
+    }
+
+    /// Adds the aggregation to a plan, and makes the clauses that follow it read its result.
+    func aggregate(
+        _ input: LogicalPlan,
+        by grouping: Grouping,
+        _ late: inout LateClauses,
+        _ scope: Scope
+    ) throws(QueryError) -> LogicalPlan {
+        let calls = scope.aggregates.map(\.call)
+        let input = scope.prepare(input, for: grouping.keys + calls.flatMap(\.expressions))
+        let keyColumns = grouping.keys.map { self.makeColumn(self.keyName($0, scope), $0.type) }
+        let rewriter = GroupRewriter(self, scope, grouping: grouping, keyColumns: keyColumns)
+        var plan: LogicalPlan
+        if grouping.sets.count == 1 {
+            let columns = keyColumns + scope.aggregates.map(\.column)
+            plan = LogicalPlan(.aggregate(keys: grouping.keys, calls: calls), [input], columns: columns)
+            for (column, arguments) in scope.groupingCalls {
+                rewriter.substitutes[column.id] = try self.masks(arguments, grouping)[0]
+            }
+        } else {
+            plan = try self.aggregateSets(input, by: grouping, keyColumns: keyColumns, scope)
+            if grouping.sets.contains(where: \.isEmpty) {
+                plan = try self.addingTotals(to: plan, grouping, rewriter, scope)
+            }
+        }
+        late.values = late.values.map(rewriter.rewriteWhole)
+        late.having = late.having.map(rewriter.rewriteWhole)
+        late.qualify = late.qualify.map(rewriter.rewriteWhole)
+        scope.windows = scope.windows.map { ($0, $1.mapExpressions(rewriter.rewrite)) }
+        if let error = rewriter.error { throw error }
+        return plan
+    }
+
+    private func keyName(_ key: Expression, _ scope: Scope) -> String {
+        key.columnID.map(self.name) ?? scope.items.first { $0.value == key }?.name ?? "key"
+    }
+
+    /// Returns the value of `grouping(…)` in each set, which has one bit for each argument that the set lacks.
+    private func masks(_ arguments: [Expression], _ grouping: Grouping) throws(QueryError) -> [Expression] {
+        var positions: [Int] = []
+        for argument in arguments {
+            guard let position = grouping.positions[argument] else {
+                let message = "an argument of grouping must be a key of GROUP BY"
+                throw QueryError("ungrouped-column", message, help: "add it to GROUP BY", at: argument.range)
+            }
+            positions.append(position)
+        }
+        return grouping.sets.map { set in .bigint(positions.reduce(0) { $0 << 1 | (set.contains($1) ? 0 : 1) }) }
+    }
+
+    /// Aggregates one copy of each row for each grouping set, in which the keys of the other sets are NULL.
+    ///
+    /// The result has the keys, the number of the set, the results of `grouping(…)` and the aggregates.
+    private func aggregateSets(
+        _ input: LogicalPlan,
+        by grouping: Grouping,
+        keyColumns: [PlanColumn],
+        _ scope: Scope
+    ) throws(QueryError) -> LogicalPlan {
+        let read = Set(scope.aggregates.flatMap(\.call.expressions).flatMap(\.columnIDs))
+        let arguments = input.columns.filter { read.contains($0.id) }
+        try self.checkSets(grouping.sets.count, grouping, extraColumns: arguments.count + scope.groupingCalls.count)
+        var masks: [[Expression]] = []
+        for call in scope.groupingCalls { masks.append(try self.masks(call.arguments, grouping)) }
+        // Each key is computed once, before the rows are copied.
+        let computed = keyColumns.map(self.makeCopy)
+        let source = input.projected(Array(zip(computed, grouping.keys)) + arguments.map { ($0, $0.expression) })
+        let rows = grouping.sets.enumerated().map { number, set in
+            var row = computed.enumerated().map { set.contains($0) ? $1.expression : .literal(.null, $1.type) }
+            row.append(.bigint(number))
+            return row + masks.map { $0[number] } + arguments.map(\.expression)
+        }
+        let outputs = keyColumns + [self.makeColumn("grouping_set", .bigint)] + scope.groupingCalls.map(\.column)
+        let (keys, copies) = (outputs.map(self.makeCopy), arguments.map(self.makeCopy))
+        let copiesByID = Dictionary(uniqueKeysWithValues: zip(arguments.map(\.id), copies))
+        let calls = scope.aggregates.map { aggregate in
+            aggregate.call.mapExpressions { $0.replacingColumns { id, _ in copiesByID[id]?.expression } }
+        }
+        let expanded = LogicalPlan(.expand(rows), [source], columns: keys + copies)
+        let columns = outputs + scope.aggregates.map(\.column)
+        return LogicalPlan(.aggregate(keys: keys.map(\.expression), calls: calls), [expanded], columns: columns)
+    }
+
+    /// Ensures that each empty grouping set has its row even if the input is empty.
+    private func addingTotals(
+        to plan: LogicalPlan,
+        _ grouping: Grouping,
+        _ rewriter: GroupRewriter,
+        _ scope: Scope
+    ) throws(QueryError) -> LogicalPlan {
+        func substitute(_ column: PlanColumn, _ value: Scalar) {
+            guard value != .null else { return }
+            let arguments = [column.expression, .literal(value, column.type)]
+            rewriter.substitutes[column.id] = Expression(.coalesce, arguments, type: column.type)
+        }
+        for (column, call) in scope.aggregates { substitute(column, call.resultOfNoRows) }
+        for (column, arguments) in scope.groupingCalls { substitute(column, .int64(1 << Int64(arguments.count) - 1)) }
+        let numbers = grouping.sets.indices.filter { grouping.sets[$0].isEmpty }
+        let number = self.makeColumn("grouping_set", .bigint)
+        let totals = LogicalPlan(.values(numbers.map { [.bigint($0)] }), columns: [number])
+        return plan.joined(.full, totals, on: plan.columns[grouping.keys.count].expression.equals(number.expression))
+    }
+}
+
+/// The rewriter that makes expressions over the input of an aggregation read its keys.
+private final class GroupRewriter {
+    /// The values that replace the columns of aggregates and of `grouping(…)`.
+    var substitutes: [Int: Expression] = [:]
+
+    /// The error for the first column that is neither grouped nor aggregated.
+    private(set) var error: QueryError?
+
+    private let binder: Binder
+    private let scope: Scope
+    private let grouping: Grouping
+    private let keyColumns: [PlanColumn]
+
+    init(_ binder: Binder, _ scope: Scope, grouping: Grouping, keyColumns: [PlanColumn]) {
+        self.binder = binder
+        self.scope = scope
+        self.grouping = grouping
+        self.keyColumns = keyColumns
+    }
+
+    /// Rewrites a whole item, which may be a constant key that some grouping sets lack.
+    func rewriteWhole(_ expression: Expression) -> Expression {
+        self.grouping.positions[expression].map { self.keyColumns[$0].expression } ?? self.rewrite(expression)
+    }
+
+    func rewrite(_ expression: Expression) -> Expression {
+        if let position = self.grouping.positions[expression], expression.readsColumns {
+            return self.keyColumns[position].expression
+        }
+        if let id = expression.columnID { return self.rewrite(column: id, expression) }
+        var result = expression
+        result.arguments = expression.arguments.map(self.rewrite)
+        return result
+    }
+
+    private func rewrite(column id: Int, _ expression: Expression) -> Expression {
+        if let substitute = self.substitutes[id] { return substitute }
+        var result = expression
+        switch self.scope.attachments[id] {
+        case .value(let column, let value):
+            let copy = self.binder.makeCopy(of: column)
+            self.scope.attachments[copy.id] = .value(copy, self.rewrite(value))
+            result = copy.expression
+        case .subquery(var kind, let plan) where !self.scope.attachedIDs.contains(id):
+            if case .mark(let column, let test) = kind { kind = .mark(column, test: self.rewrite(test)) }
+            self.scope.attachments[id] = .subquery(kind, plan.rewritten(self.rewrite))
+        case nil where !self.scope.list.ids.contains(id): return expression
+        default:
+            self.error =
+                self.error
+                ?? QueryError(
+                    "ungrouped-column",
+                    "the column '\(self.binder.name(of: id))' is neither in GROUP BY nor in an aggregate function",
+                    help: "add it to GROUP BY, write GROUP BY ALL, or use any_value(…) if any value will do",
+                    at: expression.range
+                )
+        }
+        self.substitutes[id] = result
+        return result
+    }
+}

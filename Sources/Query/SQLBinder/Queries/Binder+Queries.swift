@@ -1,0 +1,246 @@
+internal import Columns
+internal import Expressions
+internal import QueryPlan
+internal import SQLSyntax
+
+extension Binder {
+    /// Binds a query, whose names may refer to the columns of `outer` and of the scopes around it.
+    func query(_ syntax: QuerySyntax, outer: Scope?) throws(QueryError) -> BoundQuery {
+        try self.descend(at: syntax.range)
+        let visible = self.commonTables
+        defer {
+            self.depth -= 1
+            self.commonTables = visible
+        }
+        try self.define(syntax.commonTables, outer: outer)
+        var result = try self.orderedBody(syntax, outer: outer)
+        if syntax.limit != nil || syntax.offset != nil {
+            let count = try self.rowCount(syntax.limit, clause: "LIMIT")
+            let offset = try self.rowCount(syntax.offset, clause: "OFFSET") ?? 0
+            if count != nil || offset > 0 { result.plan = result.plan.limited(count: count, offset: offset) }
+        }
+        try self.checkDepth(of: result.plan, at: syntax.range)
+        return result
+    }
+
+    private func orderedBody(_ syntax: QuerySyntax, outer: Scope?) throws(QueryError) -> BoundQuery {
+        let body: BoundQuery
+        switch syntax.body {
+        case .select(let select): return try self.select(select, order: syntax.order, outer: outer)
+        case .values(let rows): body = try self.values(rows, types: nil, outer: outer)
+        case .nested(let query): body = try self.query(query, outer: outer)
+        case .combined(let first, let rest): body = try self.setOperations(first, rest, outer: outer)
+        }
+        return syntax.order.isEmpty ? body : try self.ordered(body, by: syntax.order, outer: outer)
+    }
+
+    private func define(_ tables: [CommonTableSyntax], outer: Scope?) throws(QueryError) {
+        var keys: Set<String> = []
+        for table in tables {
+            guard keys.insert(table.name.key).inserted else { throw .duplicate("common table expression", table.name) }
+            try self.countTable(at: table.name.range)
+            let (firstScope, oldest) = (self.scopeCount, self.oldestReferencedScope)
+            self.oldestReferencedScope = .max
+            let query = try self.renamed(self.query(table.query, outer: outer), to: table.columns)
+            let isCorrelated = self.oldestReferencedScope < firstScope
+            self.oldestReferencedScope = min(oldest, self.oldestReferencedScope)
+            let shared =
+                isCorrelated ? nil : self.makeShared(table.name.text, query, isMaterialised: table.isMaterialised)
+            self.commonTables = CommonTables(table, next: self.commonTables, outer: outer, shared: shared)
+        }
+    }
+
+    /// Gives other names to the first columns of a query.
+    func renamed(_ query: BoundQuery, to names: [Name]) throws(QueryError) -> BoundQuery {
+        try self.checkAliases(names, columnCount: query.fields.count)
+        var query = query
+        for (position, name) in names.enumerated() { query.fields[position].name = name.text }
+        return query
+    }
+
+    func checkAliases(_ names: [Name], columnCount: Int) throws(QueryError) {
+        guard names.count > columnCount else { return }
+        let message = "\(names.count) names are given for \(QueryError.count(columnCount, "column"))"
+        throw QueryError("column-count", message, help: "remove the extra names", at: names[columnCount].range)
+    }
+
+    /// Returns the value of `LIMIT` or `OFFSET`, or nil if it is absent or NULL.
+    private func rowCount(_ syntax: ExpressionSyntax?, clause: String) throws(QueryError) -> Int? {
+        guard let syntax else { return nil }
+        guard case .int64(let count) = try self.constant(syntax, as: .bigint, in: clause).literalValue else {
+            return nil
+        }
+        guard count >= 0 else {
+            throw QueryError("invalid-argument", "\(clause) cannot be negative, but it is \(count)", at: syntax.range)
+        }
+        // No input has this many rows, and the sum of a limit and an offset cannot overflow.
+        return min(Int(count), Int.max / 1_024)
+    }
+}
+
+extension Binder {
+    /// Binds `VALUES`, converting each column to the given type or else to the common type of its values.
+    func values(_ rows: [[ExpressionSyntax]], types: [SQLType]?, outer: Scope?) throws(QueryError) -> BoundQuery {
+        var cells = [[Expression]](repeating: [], count: rows[0].count)
+        var scopes: [Int: Scope] = [:]
+        var scope = self.makeScope(parent: outer, clause: Clause(name: "VALUES"))
+        guard cells.count <= SQLLimits.columns else {
+            throw .limitExceeded(SQLLimits.columns, "columns", at: rows[0][0].range)
+        }
+        for (number, row) in rows.enumerated() {
+            guard row.count == cells.count else {
+                let message = "this row has \(QueryError.count(row.count, "value")), but the first has \(cells.count)"
+                throw QueryError("column-count", message, help: "write NULL for a missing value", at: row[0].range)
+            }
+            for (position, syntax) in row.enumerated() {
+                cells[position].append(try self.cell(syntax, type: types?[position], scope))
+            }
+            guard cells.contains(where: { $0[number].readsColumns }) else { continue }
+            scopes[number] = scope
+            scope = self.makeScope(parent: outer, clause: scope.clause)
+        }
+        if types == nil {
+            for position in cells.indices {
+                cells[position] = try Expression.unify(cells[position], at: self.range(of: rows[0][position]))
+            }
+        }
+        let names = cells.indices.map { "column\($0 + 1)" }
+        let columns = zip(names, cells).map { self.makeColumn($0, $1[0].type) }
+        let bound = rows.indices.map { number in cells.map { $0[number] } }
+        guard !scopes.isEmpty else { return BoundQuery(LogicalPlan(.values(bound), columns: columns), names: names) }
+        let inputs = bound.enumerated().map { number, row in
+            let input = scopes[number]?.prepare(.singleRow, for: row) ?? .singleRow
+            return LogicalPlan(.project(row), [input], columns: columns.map(self.makeCopy))
+        }
+        return BoundQuery(
+            inputs.count == 1 ? inputs[0] : LogicalPlan(.unionAll, inputs, columns: columns),
+            names: names
+        )
+    }
+
+    private func cell(_ syntax: ExpressionSyntax, type: SQLType?, _ scope: Scope) throws(QueryError) -> Expression {
+        guard let type else { return try self.clauseExpression(syntax, scope) }
+        if case .column(let names) = syntax.kind, names.count == 1, !names[0].isQuoted, names[0].key == "default" {
+            return .literal(.null, type)
+        }
+        return try self.converted(self.clauseExpression(syntax, scope), to: type, at: self.range(of: syntax))
+    }
+
+    func converted(_ value: Expression, to type: SQLType, at range: Range<Int>?) throws(QueryError) -> Expression {
+        value.type == type ? value : try .makeCast(value, to: type, isLenient: false, at: range)
+    }
+
+    /// Returns a plan with other values for its columns, which keeps the columns whose value is unchanged.
+    func replacingColumns(of plan: LogicalPlan, with values: [Expression]) -> LogicalPlan {
+        guard values != plan.columns.map(\.expression) else { return plan }
+        let columns = zip(plan.columns, values).map { column, value in
+            value == column.expression ? column : self.makeColumn(self.name(of: column.id), value.type)
+        }
+        return LogicalPlan(.project(values), [plan], columns: columns)
+    }
+}
+
+extension Binder {
+    private func setOperations(
+        _ first: QuerySyntax,
+        _ rest: [SetOperationSyntax],
+        outer: Scope?
+    ) throws(QueryError) -> BoundQuery {
+        let head = try self.query(first, outer: outer)
+        // Consecutive unions share one operator, and one removal of duplicates serves all that precede it.
+        var (operands, isDistinct) = ([head.plan], false)
+        for operation in rest {
+            let right = try self.query(operation.query, outer: outer).plan
+            let range = self.substituteRange ?? operation.query.range
+            guard right.columns.count == head.fields.count else {
+                let (keyword, count) = (
+                    operation.kind.rawValue.uppercased(), QueryError.count(right.columns.count, "column")
+                )
+                let message = "this side of \(keyword) has \(count), but the other has \(head.fields.count)"
+                throw QueryError("column-count", message, help: "select NULL for a missing column", at: range)
+            }
+            if operation.kind != .union || (operation.isAll && isDistinct) {
+                (operands, isDistinct) = ([try self.union(operands, isDistinct: isDistinct, at: range)], false)
+                try self.checkDepth(of: operands[0], at: range)
+            }
+            if operation.kind == .union {
+                operands.append(right)
+                isDistinct = !operation.isAll
+            } else {
+                operands = [try self.compared(operands[0], right, by: operation, at: range)]
+            }
+        }
+        let range = self.substituteRange ?? rest[rest.count - 1].query.range
+        return BoundQuery(try self.union(operands, isDistinct: isDistinct, at: range), names: head.names)
+    }
+
+    private func union(_ plans: [LogicalPlan], isDistinct: Bool, at range: Range<Int>) throws(QueryError) -> LogicalPlan
+    {
+        guard plans.count > 1 else { return plans[0] }
+        let inputs = try self.unified(plans, at: range)
+        let union = LogicalPlan(.unionAll, inputs, columns: inputs[0].columns.map(self.makeCopy))
+        return isDistinct ? self.distinct(union) : union
+    }
+
+    /// Returns `INTERSECT` or `EXCEPT`.
+    ///
+    /// With `ALL`, the copies of each row are numbered, so that each copy matches at most one on the other side.
+    private func compared(
+        _ left: LogicalPlan,
+        _ right: LogicalPlan,
+        by operation: SetOperationSyntax,
+        at range: Range<Int>
+    ) throws(QueryError) -> LogicalPlan {
+        let inputs = try self.unified([left, right], at: range)
+        var sides = inputs
+        if operation.isAll {
+            sides = inputs.map { self.numbered($0, partition: $0.columns.map(\.expression), order: []) }
+        }
+        let tests = zip(sides[0].columns, sides[1].columns).map {
+            Expression(.isSame, [$0.expression, $1.expression], type: .boolean)
+        }
+        let joined = sides[0].joined(operation.kind == .intersect ? .semi : .anti, sides[1], on: .all(tests))
+        return operation.isAll ? joined.selecting(inputs[0].columns) : self.distinct(joined)
+    }
+
+    /// Converts the columns at each position to their common type.
+    private func unified(_ plans: [LogicalPlan], at range: Range<Int>) throws(QueryError) -> [LogicalPlan] {
+        var values = plans.map { $0.columns.map(\.expression) }
+        for (position, first) in plans[0].columns.enumerated() {
+            guard plans.contains(where: { $0.columns[position].type != first.type }) else { continue }
+            // A literal stays untyped, as in `SELECT day FROM t UNION SELECT '2024-01-31'`.
+            let operands = plans.map { plan in
+                guard case .project(let outputs) = plan.operation, outputs[position].literalValue != nil else {
+                    return plan.columns[position].expression
+                }
+                return outputs[position]
+            }
+            do {
+                for (input, value) in try Expression.unify(operands, at: range).enumerated() {
+                    if value.type != values[input][position].type { values[input][position] = value }
+                }
+            } catch {
+                var error = error
+                error.message = "in column \(position + 1) of the set operation: \(error.message)"
+                throw error
+            }
+        }
+        return zip(plans, values).map { self.replacingColumns(of: $0, with: $1) }
+    }
+
+    func distinct(_ plan: LogicalPlan) -> LogicalPlan {
+        let operation = LogicalPlan.Operation.aggregate(keys: plan.columns.map(\.expression), calls: [])
+        return LogicalPlan(operation, [plan], columns: plan.columns.map(self.makeCopy))
+    }
+
+    /// Returns the plan with a last column that numbers the rows of each partition.
+    func numbered(_ plan: LogicalPlan, partition: [Expression], order: [SortKey]) -> LogicalPlan {
+        let call = WindowCall(AggregateCall("row_number", [], type: .bigint))
+        let specification = WindowSpecification(partition: partition, order: order, calls: [call])
+        return LogicalPlan(
+            .window(specification),
+            [plan],
+            columns: plan.columns + [self.makeColumn("row_number", .bigint)]
+        )
+    }
+}

@@ -1,0 +1,268 @@
+internal import Columns
+internal import Expressions
+internal import QueryPlan
+internal import SQLSyntax
+
+/// The expressions of the clauses that are evaluated after grouping.
+struct LateClauses {
+    var having: Expression?
+    var qualify: Expression?
+
+    /// The select list, followed by the other values that `ORDER BY` and `DISTINCT ON` need.
+    var values: [Expression] = []
+
+    /// The keys of `ORDER BY`, with positions in ``values``.
+    var order: [(position: Int, syntax: OrderSyntax)] = []
+    var distinctOn: [Int] = []
+}
+
+extension Binder {
+    /// The number of bytes of an expression's text that its column is named with.
+    private static let labelBytes = 256
+
+    func select(_ syntax: SelectSyntax, order: [OrderSyntax], outer: Scope?) throws(QueryError) -> BoundQuery {
+        let (input, list) = try self.from(syntax.from, outer: outer)
+        let scope = self.makeScope(list, parent: outer, clause: .select)
+        try self.defineWindows(syntax.windows, scope)
+        for (value, alias) in syntax.items { try self.addItem(value, alias: alias, scope) }
+        return try self.clauses(syntax, order: order, input: input, scope)
+    }
+
+    /// Orders the result of a set operation, of `VALUES` or of a query in parentheses.
+    func ordered(_ query: BoundQuery, by order: [OrderSyntax], outer: Scope?) throws(QueryError) -> BoundQuery {
+        let columns = self.relation(query, named: nil).columns
+        let scope = self.makeScope(ColumnList(columns), parent: outer, clause: .select)
+        scope.items = columns.map { SelectItem(name: $0.name, value: $0.value) }
+        var late = LateClauses(values: columns.map(\.value))
+        scope.clause = Clause(name: "the ORDER BY of a set operation")
+        try self.addOrder(order, to: &late, scope)
+        return try self.output(query.plan, late, isDistinct: false, scope)
+    }
+
+    private func clauses(
+        _ syntax: SelectSyntax,
+        order: [OrderSyntax],
+        input: LogicalPlan,
+        _ scope: Scope
+    ) throws(QueryError) -> BoundQuery {
+        var plan = scope.filter(input, by: try self.condition(syntax.filter, in: Clause(name: "WHERE"), scope))
+        let grouping = try self.grouping(syntax, scope)
+        var late = LateClauses()
+        late.having = try self.condition(syntax.having, in: .having, scope)
+        late.qualify = try self.condition(syntax.qualify, in: .late("QUALIFY"), scope)
+        late.values = scope.items.map(\.value)
+        scope.clause = .late("ORDER BY")
+        try self.addOrder(order, to: &late, scope)
+        for key in syntax.distinctOn { late.distinctOn.append(try self.position(of: key, in: &late.values, scope)) }
+        // A later clause may have moved the value of an alias into a column of its own.
+        late.values.replaceSubrange(scope.items.indices, with: scope.items.map(\.value))
+        if let qualify = syntax.qualify, scope.windows.isEmpty {
+            let message = "QUALIFY filters by window functions, but the query has none"
+            throw QueryError("misplaced-window", message, help: "use WHERE or HAVING", at: qualify.range)
+        }
+        if grouping != nil || late.having != nil || scope.aggregateUses > 0 {
+            plan = try self.aggregate(plan, by: grouping ?? Grouping(), &late, scope)
+        }
+        plan = scope.filter(plan, by: late.having)
+        for (columns, specification) in scope.windows {
+            plan = scope.prepare(plan, for: specification.expressions)
+            plan = LogicalPlan(.window(specification), [plan], columns: plan.columns + columns)
+        }
+        return try self.output(scope.filter(plan, by: late.qualify), late, isDistinct: syntax.isDistinct, scope)
+    }
+
+    func condition(_ syntax: ExpressionSyntax?, in clause: Clause, _ scope: Scope) throws(QueryError) -> Expression? {
+        guard let syntax else { return nil }
+        scope.clause = clause
+        return try self.boolean(self.clauseExpression(syntax, scope), syntax, in: clause.name)
+    }
+
+    /// Projects the select list, removes duplicates and sorts.
+    private func output(
+        _ input: LogicalPlan,
+        _ late: LateClauses,
+        isDistinct: Bool,
+        _ scope: Scope
+    ) throws(QueryError) -> BoundQuery {
+        let names = scope.items.map(\.name)
+        let values = isDistinct ? Array(late.values.prefix(names.count)) : late.values
+        let columns = values.enumerated().map { position, value in
+            let name = position < names.count ? names[position] : value.columnID.map(self.name) ?? "key"
+            return self.makeColumn(name, value.type)
+        }
+        var plan = LogicalPlan(.project(values), [scope.prepare(input, for: values)], columns: columns)
+        if isDistinct { plan = self.distinct(plan) }
+        let outputs = plan.columns
+        var keys: [SortKey] = []
+        for (position, syntax) in late.order {
+            let value =
+                position < outputs.count
+                ? outputs[position].expression : try self.distinctKey(late.values[position], values, outputs, syntax)
+            keys.append(SortKey(value, isDescending: syntax.isDescending, areNullsFirst: syntax.areNullsFirst))
+        }
+        if !late.distinctOn.isEmpty {
+            let partition = late.distinctOn.map { outputs[$0].expression }
+            plan = self.numbered(plan, partition: partition, order: keys.filter { !partition.contains($0.expression) })
+            plan = plan.filtered(plan.columns[outputs.count].expression.equals(.bigint(1)))
+        }
+        return BoundQuery(plan.sorted(by: keys).selecting(Array(outputs.prefix(names.count))), names: names)
+    }
+
+    /// Expresses a sort key of `SELECT DISTINCT` in terms of the selected values.
+    private func distinctKey(
+        _ key: Expression,
+        _ values: [Expression],
+        _ outputs: [PlanColumn],
+        _ syntax: OrderSyntax
+    ) throws(QueryError) -> Expression {
+        guard key.readsColumns else { return key }
+        if let position = values.firstIndex(of: key) { return outputs[position].expression }
+        guard key.columnID == nil else {
+            throw QueryError(
+                "ungrouped-column",
+                "with SELECT DISTINCT, ORDER BY can use only the selected values",
+                help: "select this value too, or use GROUP BY or DISTINCT ON",
+                at: syntax.expression?.range
+            )
+        }
+        var result = key
+        for index in key.arguments.indices {
+            result.arguments[index] = try self.distinctKey(key.arguments[index], values, outputs, syntax)
+        }
+        return result
+    }
+
+    private func addOrder(_ order: [OrderSyntax], to late: inout LateClauses, _ scope: Scope) throws(QueryError) {
+        var used: Set<Int> = []
+        for key in order {
+            var positions = Array(scope.items.indices)
+            if let value = key.expression { positions = [try self.position(of: value, in: &late.values, scope)] }
+            for position in positions where used.insert(position).inserted { late.order.append((position, key)) }
+        }
+    }
+
+    /// Returns the position of a key of `ORDER BY` or `DISTINCT ON` among the values, to which it may be added.
+    private func position(
+        of syntax: ExpressionSyntax,
+        in values: inout [Expression],
+        _ scope: Scope
+    ) throws(QueryError) -> Int {
+        if let position = try self.ordinal(syntax, scope) { return position }
+        if case .column(let names) = syntax.kind, names.count == 1 {
+            let key = names[0].key
+            let named = scope.items.indices.filter { scope.items[$0].name.lowercased() == key }
+            if let position = try self.onlyItem(among: named, named: names[0], scope) { return position }
+        }
+        if let position = scope.items.firstIndex(where: { $0.syntax?.source == syntax.source }) { return position }
+        let value = try self.clauseExpression(syntax, scope)
+        if let position = values.firstIndex(of: value) { return position }
+        guard values.count < SQLLimits.columns else {
+            throw .limitExceeded(SQLLimits.columns, "columns", at: syntax.range)
+        }
+        values.append(value)
+        return values.count - 1
+    }
+
+    /// Returns the position in the select list that a number stands for, or nil if the expression is no constant.
+    func ordinal(_ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Int? {
+        switch syntax.kind {
+        case .number(let digits):
+            if let number = Int(digits), number >= 1, number <= scope.items.count { return number - 1 }
+            let help = "the select list has \(QueryError.count(scope.items.count, "column")), numbered from 1"
+            throw QueryError("unknown-column", "there is no column at position \(digits)", help: help, at: syntax.range)
+        case .string, .parameter:
+            let message = "a string in \(scope.clause.name) is a constant and does not name a column"
+            throw QueryError("syntax", message, help: "write the name without single quotes", at: syntax.range)
+        default: return nil
+        }
+    }
+
+    /// Returns the item that a name means among those that have this name, or nil if there is none.
+    func onlyItem(among positions: [Int], named name: Name, _ scope: Scope) throws(QueryError) -> Int? {
+        let found = positions.preferring { scope.items[$0].name == name.text }
+        guard let first = found.first else { return nil }
+        guard found.dropFirst().contains(where: { scope.items[$0].value != scope.items[first].value }) else {
+            return first
+        }
+        let help =
+            "it names the selected columns \(QueryError.list(found.map { String($0 + 1) })); give them different aliases"
+        throw QueryError("ambiguous-name", "the name '\(name.text)' is ambiguous", help: help, at: name.range)
+    }
+
+    private func addItem(_ syntax: ExpressionSyntax, alias: Name?, _ scope: Scope) throws(QueryError) {
+        guard scope.items.count < SQLLimits.columns else {
+            throw .limitExceeded(SQLLimits.columns, "columns", at: syntax.range)
+        }
+        if case .star(let star) = syntax.kind, alias == nil { return try self.addStar(star, syntax, scope) }
+        let item = try self.item(syntax, named: alias?.text, scope)
+        if let alias { scope.aliases[alias.key, default: []].append(scope.items.count) }
+        scope.items.append(item)
+    }
+
+    private func item(_ syntax: ExpressionSyntax, named name: String?, _ scope: Scope) throws(QueryError) -> SelectItem
+    {
+        let uses = (aggregates: scope.aggregateUses, windows: scope.windowUses)
+        let value = try self.clauseExpression(syntax, scope)
+        return SelectItem(
+            name: name ?? self.outputName(syntax, scope),
+            value: value,
+            syntax: syntax,
+            hasAggregate: scope.aggregateUses > uses.aggregates,
+            hasWindow: scope.windowUses > uses.windows
+        )
+    }
+
+    /// Returns the name of an item without an alias: a column as its table spells it, or else the item's text.
+    private func outputName(_ syntax: ExpressionSyntax, _ scope: Scope) -> String {
+        guard case .column(let names) = syntax.kind, let last = names.last else { return Self.label(syntax) }
+        let found = names.count > 2 ? [] : scope.list.matches(last, of: names.count == 2 ? names[0] : nil)
+        return found.first.map { scope.list.columns[$0].name } ?? last.text
+    }
+
+    /// Returns the text of an expression on one line.
+    static func label(_ syntax: ExpressionSyntax) -> String {
+        let words = syntax.source.prefix(Self.labelBytes).split { $0 <= 0x20 }
+        let text = String(decoding: Array(words.joined(separator: [0x20])), as: UTF8.self)
+        return syntax.source.count > Self.labelBytes ? text.dropLast() + "…" : text
+    }
+
+    private func addStar(_ star: StarSyntax, _ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) {
+        let key = star.table?.key
+        var columns = scope.list.columns.filter { column in
+            key == nil
+                ? column.visibility == .everywhere : column.table?.lowercased() == key && column.visibility != .unlisted
+        }
+        if let table = star.table, columns.isEmpty { throw self.unknownQualifier(table, scope) }
+        guard !columns.isEmpty else {
+            throw QueryError("syntax", "SELECT * needs a FROM clause", help: "name a table or a path", at: syntax.range)
+        }
+        for position in columns.indices { columns[position].visibility = .everywhere }
+        let list = ColumnList(columns)
+        var items: [SelectItem?] = columns.map { column in
+            var value = column.value
+            value.range = self.range(of: syntax)
+            return SelectItem(name: column.name, value: value)
+        }
+        for names in star.excluded {
+            let found = list.matches(names[names.count - 1], of: names.count == 2 ? names[0] : nil)
+            guard !found.isEmpty else { throw .unknown("column", names[names.count - 1], among: columns.map(\.name)) }
+            for position in found { items[position] = nil }
+        }
+        for (name, value) in star.replaced {
+            guard let position = try list.position(of: name) else {
+                throw .unknown("column", name, among: columns.map(\.name))
+            }
+            guard let item = items[position], item.syntax == nil else { throw .duplicate("column", name) }
+            items[position] = try self.item(value, named: item.name, scope)
+        }
+        guard items.contains(where: { $0 != nil }) else {
+            throw QueryError(
+                "column-count",
+                "EXCLUDE removes every column",
+                help: "keep at least one",
+                at: syntax.range
+            )
+        }
+        scope.items += items.compactMap(\.self)
+    }
+}

@@ -1,0 +1,196 @@
+internal import Columns
+internal import Expressions
+internal import QueryPlan
+internal import SQLSyntax
+
+extension Binder {
+    /// The format that each table function reads.
+    private static let readers = [
+        "read_csv": "csv", "read_csv_auto": "csv", "read_json": "json", "read_json_auto": "json", "read_ndjson": "json",
+        "read_ndjson_auto": "json", "read_parquet": "parquet", "parquet_scan": "parquet",
+    ]
+
+    /// Binds one item of `FROM`, which sees the columns of `siblings` only if it is `LATERAL`.
+    func table(_ syntax: FromSyntax, outer: Scope?, siblings: Scope) throws(QueryError) -> Relation {
+        var relation: Relation
+        switch syntax.source {
+        case .joined(let first, let rest): relation = try self.joins(first, rest, outer: outer, siblings: siblings)
+        case .query(let query, let isLateral):
+            relation = self.relation(try self.query(query, outer: isLateral ? siblings : outer), named: nil)
+        case .named(let name): relation = try self.namedTable(name)
+        case .path(let path): relation = try self.file(self.text(of: path), at: syntax.range)
+        case .function(let name, let arguments, let options):
+            relation = try self.tableFunction(name, arguments, options, syntax)
+        }
+        guard let alias = syntax.alias else { return relation }
+        relation.columns.removeAll { $0.visibility == .qualified }
+        try self.checkAliases(syntax.columns, columnCount: relation.columns.count { $0.visibility == .everywhere })
+        for position in relation.columns.indices { relation.columns[position].table = alias.text }
+        for (position, name) in syntax.columns.enumerated() { relation.columns[position].name = name.text }
+        return relation
+    }
+
+    func relation(_ query: BoundQuery, named table: String?) -> Relation {
+        let columns = zip(query.fields, query.plan.columns).map {
+            ScopeColumn(name: $0.name, table: table, value: $1.expression)
+        }
+        return Relation(plan: query.plan, columns: columns)
+    }
+
+    func countTable(at range: Range<Int>) throws(QueryError) {
+        self.tableCount += 1
+        guard self.tableCount <= SQLLimits.tables else { throw .limitExceeded(SQLLimits.tables, "tables", at: range) }
+    }
+
+    private func namedTable(_ name: Name) throws(QueryError) -> Relation {
+        let key = name.key
+        let visible = sequence(first: self.commonTables) { $0?.next }.lazy.compactMap(\.self)
+        if let table = visible.first(where: { $0.key == key }) {
+            try self.countTable(at: name.range)
+            return self.relation(try self.reference(to: table), named: name.text)
+        }
+        guard let entry = self.context.catalog[name.text] else {
+            if name.isQuoted, name.text.contains(where: { $0 == "." || $0 == "/" }) {
+                return try self.file(name.text, at: name.range)
+            }
+            throw self.unknownTable(name, others: visible.map(\.syntax.name.text))
+        }
+        try self.countTable(at: name.range)
+        switch entry {
+        case .view(let view): return self.relation(try self.reference(to: view, at: name.range), named: name.text)
+        case .table(let definition, let contents):
+            return self.relation(try self.rows(of: definition, contents, at: name.range), named: name.text)
+        }
+    }
+
+    func unknownTable(_ name: Name, others: [String] = []) -> QueryError {
+        let help = "to read a file, put its path in single quotes"
+        return .unknown("table", name, among: others + self.context.catalog.entries.map(\.name), otherwise: help)
+    }
+
+    private func rows(
+        of table: TableDefinition,
+        _ contents: (any Table)?,
+        at range: Range<Int>
+    ) throws(QueryError) -> BoundQuery {
+        if let contents { return self.scan(contents) }
+        if let reference = table.external { return try self.scan(reference, at: range) }
+        let columns = table.fields.map { self.makeColumn($0.name, $0.type) }
+        return BoundQuery(plan: LogicalPlan(.values([]), columns: columns), fields: table.fields)
+    }
+
+    func scan(_ table: any Table) -> BoundQuery {
+        let fields = table.fields
+        let columns = fields.map { self.makeColumn($0.name, $0.type) }
+        return BoundQuery(
+            plan: LogicalPlan(.scan(table, fields: Array(fields.indices)), columns: columns),
+            fields: fields
+        )
+    }
+
+    func scan(_ reference: TableReference, at range: Range<Int>) throws(QueryError) -> BoundQuery {
+        if let table = self.externalTables[reference] { return self.scan(table) }
+        do {
+            let table = try self.context.resolver.table(reference)
+            self.externalTables[reference] = table
+            return self.scan(table)
+        } catch {
+            var error = error
+            error.range = error.range ?? range
+            throw error
+        }
+    }
+
+    /// Returns the files of a path as a table that is named after the last part of the path, without its extensions.
+    private func file(_ path: String, at range: Range<Int>) throws(QueryError) -> Relation {
+        try self.countTable(at: range)
+        let stem = path.split(separator: "/").last?.prefix { $0 != "." }
+        return self.relation(try self.scan(TableReference(paths: [path]), at: range), named: stem.map(String.init))
+    }
+
+    private func tableFunction(
+        _ name: Name,
+        _ arguments: [OptionSyntax.Value],
+        _ options: [OptionSyntax],
+        _ syntax: FromSyntax
+    ) throws(QueryError) -> Relation {
+        try self.countTable(at: name.range)
+        if name.key == "generate_series" || name.key == "range" {
+            if let option = options.first {
+                throw .unknown("option", option.name, among: [], otherwise: "pass it by position")
+            }
+            var relation = self.relation(try self.series(name, arguments, at: syntax.range), named: name.key)
+            if let alias = syntax.alias, syntax.columns.isEmpty, alias.key != name.key {
+                // PostgreSQL names the column after the alias, and DuckDB after the function.
+                relation.columns.append(relation.columns[0])
+                relation.columns[0].name = alias.text
+                relation.columns[1].visibility = .unlisted
+            }
+            return relation
+        }
+        guard let format = Self.readers[name.key] else {
+            throw .unknown(
+                "function",
+                name,
+                among: ["read_csv", "read_json", "read_parquet", "generate_series", "range"]
+            )
+        }
+        guard arguments.count == 1 else {
+            let help = "write several paths as ['a', 'b'], and an option as name => value"
+            throw QueryError(
+                "argument-count",
+                "\(name.text) takes one path or list of paths",
+                help: help,
+                at: name.range
+            )
+        }
+        let reference = try self.reference(paths: self.paths(arguments[0], at: name.range), format: format, options)
+        return self.relation(try self.scan(reference, at: syntax.range), named: name.key)
+    }
+
+    private func reference(to shared: SharedQuery) -> BoundQuery {
+        let columns = shared.fields.map { self.makeColumn($0.name, $0.type) }
+        return BoundQuery(plan: LogicalPlan(.shared(shared.plan), columns: columns), fields: shared.fields)
+    }
+
+    private func reference(to table: CommonTables) throws(QueryError) -> BoundQuery {
+        if let shared = table.shared { return self.reference(to: shared) }
+        let visible = self.commonTables
+        self.commonTables = table.next
+        defer { self.commonTables = visible }
+        return try self.renamed(self.query(table.syntax.query, outer: table.outer), to: table.syntax.columns)
+    }
+
+    private func reference(to view: ViewDefinition, at range: Range<Int>) throws(QueryError) -> BoundQuery {
+        let key = view.name.lowercased()
+        if let shared = self.views[key] { return self.reference(to: shared) }
+        let shared = self.makeShared(view.name, try self.query(of: view, at: range), isMaterialised: nil)
+        self.views[key] = shared
+        return self.reference(to: shared)
+    }
+
+    /// Binds the query of a view, which sees no name of the query that refers to it at `range`.
+    func query(of view: ViewDefinition, at range: Range<Int>) throws(QueryError) -> BoundQuery {
+        guard !self.activeViews.contains(view.name.lowercased()) else {
+            let help = "give the new view another name"
+            throw QueryError("recursive-view", "the view '\(view.name)' refers to itself", help: help, at: range)
+        }
+        let saved = (self.commonTables, self.substituteRange)
+        let isFirstOfOtherText = self.substituteRange == nil && view.source != self.source
+        if isFirstOfOtherText { self.substituteRange = range }
+        self.commonTables = nil
+        self.activeViews.append(view.name.lowercased())
+        defer {
+            (self.commonTables, self.substituteRange) = saved
+            self.activeViews.removeLast()
+        }
+        do {
+            return try self.renamed(self.query(view.query, outer: nil), to: view.columns)
+        } catch {
+            guard isFirstOfOtherText else { throw error }
+            var error = error
+            (error.message, error.range) = ("in the view '\(view.name)': \(error.message)", range)
+            throw error
+        }
+    }
+}

@@ -1,0 +1,78 @@
+internal import Columns
+internal import Expressions
+internal import QueryPlan
+
+extension LogicalPlan {
+    func attaching(_ attachments: [Attachment]) -> LogicalPlan {
+        attachments.reduce(self) { plan, attachment in
+            switch attachment {
+            case .subquery(let kind, let subquery): plan.joined(kind, subquery)
+            case .value(let column, let value):
+                plan.projected(plan.columns.map { ($0, $0.expression) } + [(column, value)])
+            }
+        }
+    }
+
+    /// Returns the plan with every expression transformed, except in shared plans, which are never correlated.
+    func rewritten(_ transform: (Expression) -> Expression) -> LogicalPlan {
+        var copy = self
+        copy.operation = self.rewrittenOperation(transform)
+        copy.inputs = self.inputs.map { $0.rewritten(transform) }
+        return copy
+    }
+
+    private func rewrittenOperation(_ transform: (Expression) -> Expression) -> Operation {
+        switch self.operation {
+        case .filter(let condition): .filter(transform(condition))
+        case .project(let values): .project(values.map(transform))
+        case .expand(let rows): .expand(rows.map { $0.map(transform) })
+        case .join(.mark(let column, let test), let condition):
+            .join(.mark(column, test: transform(test)), condition: transform(condition))
+        case .join(let kind, let condition): .join(kind, condition: transform(condition))
+        case .aggregate(let keys, let calls):
+            .aggregate(keys: keys.map(transform), calls: calls.map { $0.mapExpressions(transform) })
+        case .window(let specification): .window(specification.mapExpressions(transform))
+        case .sort(let keys): .sort(keys.map { $0.mapExpression(transform) })
+        default: self.operation
+        }
+    }
+}
+
+extension Attachment {
+    /// The columns that the attachment reads, including those that it defines itself.
+    var referencedIDs: Set<Int> {
+        switch self {
+        case .value(_, let value): return value.columnIDs
+        case .subquery(let kind, let plan):
+            var ids: Set<Int> = []
+            if case .mark(_, let test) = kind { test.addColumnIDs(to: &ids) }
+            _ = plan.rewritten { expression in
+                expression.addColumnIDs(to: &ids)
+                return expression
+            }
+            return ids
+        }
+    }
+}
+
+extension Expression {
+    /// Whether the expression is within the limits, for which it visits no more nodes than they allow.
+    func fits(nodes: Int, levels: Int) -> Bool {
+        var remaining = nodes
+        return self.fits(remaining: &remaining, levels: levels)
+    }
+
+    private func fits(remaining: inout Int, levels: Int) -> Bool {
+        remaining -= 1
+        guard remaining >= 0, levels > 0 else { return false }
+        for argument in self.arguments where !argument.fits(remaining: &remaining, levels: levels - 1) { return false }
+        return true
+    }
+
+    var readsColumns: Bool { self.contains { $0.columnID != nil } }
+
+    static func bigint(_ value: Int) -> Expression { .literal(.int64(Int64(value)), .bigint) }
+
+    /// Returns the equality of two values of one type.
+    func equals(_ other: Expression) -> Expression { Expression(.compare(.equal), [self, other], type: .boolean) }
+}

@@ -1,0 +1,185 @@
+internal import Columns
+internal import Expressions
+internal import QueryPlan
+internal import SQLSyntax
+
+/// A column that a `FROM` clause makes available by name.
+struct ScopeColumn {
+    enum Visibility {
+        case everywhere
+        /// An operand of a `USING` column, which needs the name of its table.
+        case qualified
+        /// A second name of a column, which `*` omits.
+        case unlisted
+    }
+
+    var name: String
+    var table: String?
+    var value: Expression
+    var visibility = Visibility.everywhere
+
+    var qualifiedName: String { self.table.map { "\($0).\(self.name)" } ?? self.name }
+}
+
+/// The columns of a `FROM` clause, indexed by name.
+final class ColumnList {
+    private(set) var columns: [ScopeColumn] = []
+
+    /// The plan columns that the values read.
+    private(set) var ids: Set<Int> = []
+    private(set) var tableKeys: Set<String> = []
+    private var positions: [String: [Int]] = [:]
+
+    init(_ columns: [ScopeColumn] = []) {
+        self.append(columns)
+    }
+
+    func append(_ columns: [ScopeColumn]) {
+        for column in columns {
+            self.positions[column.name.lowercased(), default: []].append(self.columns.count)
+            if let table = column.table, table != self.columns.last?.table { self.tableKeys.insert(table.lowercased()) }
+            column.value.addColumnIDs(to: &self.ids)
+            self.columns.append(column)
+        }
+    }
+
+    /// Returns the positions of the columns that a name can mean, preferring those with exactly its spelling.
+    func matches(_ name: Name, of table: Name? = nil) -> [Int] {
+        var found = self.positions[name.key] ?? []
+        if let table {
+            let key = table.key
+            found = found.filter { self.columns[$0].table?.lowercased() == key }
+            found = found.preferring { self.columns[$0].table == table.text }
+        } else {
+            found = found.filter { self.columns[$0].visibility != .qualified }
+        }
+        return found.preferring { self.columns[$0].name == name.text }
+    }
+
+    /// Returns the position of the column that a name means, or nil if there is none.
+    func position(of name: Name, in table: Name? = nil) throws(QueryError) -> Int? {
+        let found = self.matches(name, of: table)
+        guard found.count > 1 else { return found.first }
+        let candidates = found.map { self.columns[$0].qualifiedName }
+        let advice = Set(candidates).count == found.count ? "write one of" : "add aliases that distinguish"
+        let help = "\(advice) \(QueryError.list(candidates))"
+        throw QueryError("ambiguous-name", "the column '\(name.text)' is ambiguous", help: help, at: name.range)
+    }
+}
+
+extension Array {
+    /// Returns the elements that satisfy the predicate, or all if none does.
+    func preferring(_ predicate: (Element) -> Bool) -> [Element] {
+        guard self.count > 1 else { return self }
+        let preferred = self.filter(predicate)
+        return preferred.isEmpty ? self : preferred
+    }
+}
+
+/// The part of a query that an expression is in, which decides what it may contain.
+struct Clause {
+    let name: String
+    var allowsAggregates = false
+    var allowsWindows = false
+
+    /// Whether the clause follows `GROUP BY`, so that an alias is preferred to a column that cannot be used there.
+    var followsGrouping = false
+
+    static let from = Clause(name: "FROM")
+    static let select = Clause(name: "SELECT", allowsAggregates: true, allowsWindows: true)
+    static let having = Clause(name: "HAVING", allowsAggregates: true, followsGrouping: true)
+
+    static func late(_ name: String) -> Clause {
+        Clause(name: name, allowsAggregates: true, allowsWindows: true, followsGrouping: true)
+    }
+}
+
+/// An operator that supplies a column to an expression, and is added to the plan below the expression's own operator.
+enum Attachment {
+    /// A subquery, which is the right input of a join.
+    case subquery(JoinKind, LogicalPlan)
+    /// A value that is computed once because the expression uses it several times.
+    case value(PlanColumn, Expression)
+}
+
+/// One column of a select list.
+struct SelectItem {
+    let name: String
+    var value: Expression
+
+    /// The expression as it was written, or nil for a column of `*`.
+    var syntax: ExpressionSyntax?
+    var hasAggregate = false
+    var hasWindow = false
+}
+
+/// The names that the expressions of one query can use, and what those expressions need from its plan.
+final class Scope {
+    let list: ColumnList
+    let parent: Scope?
+    let serial: Int
+    var clause: Clause
+
+    /// Whether any name was resolved to one of the columns.
+    var isReferenced = false
+
+    var items: [SelectItem] = []
+
+    /// The positions of the items that have an alias, by its key.
+    var aliases: [String: [Int]] = [:]
+    var namedWindows: [String: WindowSyntax] = [:]
+
+    /// The operators that define columns, by the identifier of the column.
+    var attachments: [Int: Attachment] = [:]
+    var attachedIDs: Set<Int> = []
+    var sharedValues: [Expression: PlanColumn] = [:]
+
+    /// The columns that the keys of `GROUP BY` read, or nil if there is no such clause.
+    var groupedIDs: Set<Int>?
+    var aggregates: [(column: PlanColumn, call: AggregateCall)] = []
+    var aggregateColumns: [AggregateCall: PlanColumn] = [:]
+    var groupingCalls: [(column: PlanColumn, arguments: [Expression])] = []
+    var windows: [(columns: [PlanColumn], specification: WindowSpecification)] = []
+
+    /// The numbers of uses so far, whose change reveals whether an expression contains one.
+    var aggregateUses = 0
+    var windowUses = 0
+
+    init(_ list: ColumnList, parent: Scope?, serial: Int, clause: Clause) {
+        self.list = list
+        self.parent = parent
+        self.serial = serial
+        self.clause = clause
+    }
+
+    /// This scope followed by those of the enclosing queries.
+    var chain: some Sequence<Scope> { sequence(first: self, next: \.parent) }
+
+    /// Returns the attachments that the expressions need and the plan lacks, each after those that it depends on.
+    func takeAttachments(for expressions: [Expression]) -> [Attachment] {
+        guard self.attachedIDs.count < self.attachments.count else { return [] }
+        var ids: Set<Int> = []
+        for expression in expressions { expression.addColumnIDs(to: &ids) }
+        var taken: [Attachment] = []
+        for id in ids.sorted() {
+            guard let attachment = self.attachments[id], !self.attachedIDs.contains(id) else { continue }
+            switch attachment {
+            case .subquery(.mark(_, let value), _), .value(_, let value): taken += self.takeAttachments(for: [value])
+            case .subquery: break
+            }
+            self.attachedIDs.insert(id)
+            taken.append(attachment)
+        }
+        return taken
+    }
+
+    /// Returns the plan with the columns that the expressions need.
+    func prepare(_ plan: LogicalPlan, for expressions: [Expression]) -> LogicalPlan {
+        plan.attaching(self.takeAttachments(for: expressions))
+    }
+
+    func filter(_ plan: LogicalPlan, by condition: Expression?) -> LogicalPlan {
+        guard let condition else { return plan }
+        return self.prepare(plan, for: [condition]).filtered(condition)
+    }
+}

@@ -1,0 +1,169 @@
+internal import Columns
+internal import Expressions
+internal import QueryPlan
+internal import SQLSyntax
+
+/// A table of evenly spaced 64-bit values.
+final class SeriesTable: Table {
+    /// The smallest number of rows in a split other than the last.
+    private static let splitRows: Int64 = 1 << 18
+    private static let splitLimit: Int64 = 4_096
+
+    let summary: String
+    let fields: [Field]
+    let start: Int64
+    let step: Int64
+    let count: Int64
+
+    init(_ name: String, _ type: SQLType, start: Int64, step: Int64, count: Int64) {
+        self.summary = name
+        self.fields = [Field(name, type, isNullable: false)]
+        self.start = start
+        self.step = step
+        self.count = count
+    }
+
+    var statistics: TableStatistics {
+        let (rows, first) = (Double(self.count), Double(self.start))
+        let last = first + Double(self.step) * max(rows - 1, 0)
+        let column = ColumnStatistics(range: min(first, last)...max(first, last), distinctCount: rows)
+        return TableStatistics(rowCount: rows, columns: [column])
+    }
+
+    func splits(for request: ScanRequest) -> [TableSplit] {
+        let rows = max(Self.splitRows, self.count / Self.splitLimit + 1)
+        return stride(from: 0, to: self.count, by: Int(rows)).map { first in
+            let length = min(rows, self.count - first)
+            return TableSplit(resource: self.summary, start: first, end: first + length, weightBytes: length)
+        }
+    }
+
+    func makeReader(for request: ScanRequest) -> any TableReader { SeriesReader(self) }
+}
+
+/// The reader of a ``SeriesTable``, which weighs each row as one byte.
+private final class SeriesReader: TableReader {
+    private let table: SeriesTable
+    private var rows: Range<Int64> = 0..<0
+    private var end: Int64 = 0
+    private(set) var consumedBytes: Int64 = 0
+    let rejectedCount: Int64 = 0
+
+    init(_ table: SeriesTable) {
+        self.table = table
+    }
+
+    func open(_ split: TableSplit) {
+        self.rows = split.start..<split.start
+        self.end = split.end ?? self.table.count
+    }
+
+    func advance() -> Int {
+        let count = max(0, min(Int64(ColumnBatch.rowLimit), self.end - self.rows.upperBound))
+        self.rows = self.rows.upperBound..<self.rows.upperBound + count
+        self.consumedBytes += count
+        return Int(count)
+    }
+
+    func column(_ position: Int, rows: Selection?) -> Column {
+        let column = Column(.int64, count: self.rows.count)
+        let (values, step) = (column.int64s, self.table.step)
+        // The products may wrap, but every value of the series fits in 64 bits.
+        var value = self.table.start &+ self.rows.lowerBound &* step
+        var row = 0
+        while row < column.count {
+            values[row] = value
+            value &+= step
+            row += 1
+        }
+        return rows.map(column.gathered) ?? column
+    }
+
+    func location(ofRow row: Int) -> String? { nil }
+}
+
+extension Binder {
+    /// The number of rows that a series may have.
+    private static let seriesLimit = Int128(1) << 56
+
+    /// Binds `generate_series`, which includes its end, or `range`, which does not.
+    func series(_ name: Name, _ arguments: [OptionSyntax.Value], at range: Range<Int>) throws(QueryError) -> BoundQuery
+    {
+        let values = try self.seriesArguments(name, arguments, at: range)
+        let type = values[0].type
+        guard case .int64(let start) = values[0].literalValue, case .int64(let end) = values[1].literalValue,
+            values[2].literalValue != .null
+        else { return self.scan(SeriesTable(name.key, type, start: 0, step: 1, count: 0)) }
+        var (step, months) = (Int64(0), Int64(0))
+        if case .int64(let value) = values[2].literalValue { step = value }
+        if case .int128(let packed) = values[2].literalValue, case let interval = Interval(packed: packed) {
+            months = Int64(interval.months)
+            let signs = Set([months, Int64(interval.days), interval.microseconds].map { $0.signum() })
+            // The shortest month has two days fewer than the total length assumes.
+            if !signs.isSuperset(of: [-1, 1]) {
+                step = interval.totalMicroseconds - 2 * months * Interval.dayMicroseconds
+            }
+        }
+        guard step != 0 else {
+            let message = "the step of \(name.text) must be either positive or negative"
+            throw QueryError("invalid-argument", message, at: values[2].range ?? range)
+        }
+        let isInclusive = name.key == "generate_series"
+        let distance = (Int128(end) - Int128(start)) * Int128(step.signum()) - (isInclusive ? 0 : 1)
+        let count = distance < 0 ? 0 : distance / Int128(step.magnitude) + 1
+        guard count <= Self.seriesLimit else {
+            throw .limitExceeded(Int(Self.seriesLimit), "rows in a series", at: range)
+        }
+        guard months != 0 else {
+            return self.scan(SeriesTable(name.key, type, start: start, step: step, count: Int64(count)))
+        }
+        let indexes = self.scan(SeriesTable(name.key, .bigint, start: 0, step: 1, count: Int64(count))).plan
+        let range = self.substituteRange ?? range
+        let offset = try Expression.makeArithmetic(.multiply, values[2], indexes.columns[0].expression, at: range)
+        let plan = self.replacingColumns(of: indexes, with: [try .makeArithmetic(.add, values[0], offset, at: range)])
+        let test: Expression.Comparison = isInclusive ? .lessOrEqual : .less
+        let isInside = try Expression.makeComparison(
+            step > 0 ? test : test.mirrored,
+            plan.columns[0].expression,
+            values[1],
+            at: range
+        )
+        return BoundQuery(plan.filtered(isInside), names: [name.key])
+    }
+
+    /// Returns the start, end and step as literals: three integers, or two timestamps and an interval.
+    private func seriesArguments(
+        _ name: Name,
+        _ arguments: [OptionSyntax.Value],
+        at range: Range<Int>
+    ) throws(QueryError) -> [Expression] {
+        let usage =
+            "write \(name.text)(start, end) or \(name.text)(start, end, step); timestamps need an INTERVAL as step"
+        var syntaxes: [ExpressionSyntax] = []
+        var types: [SQLType] = []
+        for argument in arguments {
+            guard case .expression(let syntax) = argument else {
+                throw QueryError(
+                    "invalid-argument",
+                    "the arguments of \(name.text) must be constants",
+                    help: usage,
+                    at: range
+                )
+            }
+            syntaxes.append(syntax)
+            types.append(try self.constant(syntax, as: nil, in: "an argument of \(name.text)").type)
+        }
+        let isTemporal = types.contains { [.date, .timestamp, .timestamptz, .interval].contains($0) }
+        guard isTemporal ? types.count == 3 : (1...3).contains(types.count) else {
+            let message = "\(name.text) cannot take \(QueryError.count(types.count, "argument")) here"
+            throw QueryError("argument-count", message, help: usage, at: range)
+        }
+        var values: [Expression] = types.count == 1 ? [.bigint(0)] : []
+        for (position, syntax) in syntaxes.enumerated() {
+            let instant: SQLType = types.contains(.timestamptz) ? .timestamptz : .timestamp
+            let type = !isTemporal ? .bigint : position == 2 ? .interval : instant
+            values.append(try self.constant(syntax, as: type, in: "an argument of \(name.text)"))
+        }
+        return values.count == 2 ? values + [.bigint(1)] : values
+    }
+}

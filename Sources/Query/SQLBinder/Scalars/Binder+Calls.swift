@@ -1,0 +1,218 @@
+internal import Columns
+internal import Expressions
+internal import QueryPlan
+internal import SQLSyntax
+
+extension Binder {
+    /// The number of arguments of `grouping`, whose result has one bit for each.
+    private static let groupingArgumentLimit = 62
+
+    func call(_ call: CallSyntax, _ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Expression {
+        let name = call.name.key
+        let isAggregate = AggregateFunctions.isAggregate(name)
+        if isAggregate || AggregateFunctions.isWindowFunction(name) {
+            if let window = call.window { return try self.windowCall(call, over: window, syntax, scope) }
+            if isAggregate { return try self.aggregate(call, syntax, scope) }
+            let help = "add OVER (PARTITION BY … ORDER BY …)"
+            throw QueryError(
+                "misplaced-window",
+                "\(name) is a window function and needs OVER",
+                help: help,
+                at: syntax.range
+            )
+        }
+        if name == "grouping" || name == "grouping_id" { return try self.groupingCall(syntax, scope) }
+        let hasStar = syntax.operands.contains { if case .star = $0.kind { true } else { false } }
+        let result = try self.scalarCall(
+            call.name,
+            hasStar ? [] : self.expressions(syntax.operands, scope),
+            syntax,
+            scope
+        )
+        if hasStar { _ = try self.expressions(syntax.operands, scope) }
+        guard call.isDistinct || call.filter != nil || call.window != nil || !call.order.isEmpty || call.ignoresNulls
+        else { return result }
+        let help = "only aggregate and window functions take DISTINCT, ORDER BY, FILTER or OVER"
+        throw QueryError("syntax", "\(name) is a scalar function", help: help, at: syntax.range)
+    }
+
+    private func scalarCall(
+        _ name: Name,
+        _ arguments: [Expression],
+        _ syntax: ExpressionSyntax,
+        _ scope: Scope
+    ) throws(QueryError) -> Expression {
+        var arguments = arguments
+        let range = self.range(of: syntax)
+        if arguments.isEmpty, let time = self.clock(name.key) { return time }
+        if name.key == "at time zone", arguments.count == 1 {
+            let isLocal = arguments[0].type == .timestamp
+            let instant = try Expression.makeImplicitCast(arguments[0], to: .timestamptz)
+            return isLocal ? instant : try self.converted(instant, to: .timestamp, at: range)
+        }
+        if name.key == "nullif", !arguments.isEmpty { arguments[0] = try self.reusable(arguments[0], scope) }
+        do {
+            return try .makeCall(name.key, arguments, at: range)
+        } catch {
+            guard error.code == "unknown-function" else { throw error }
+            var error = error
+            let names = Array(ScalarFunctions.names) + AggregateFunctions.names + ["grouping", "now"]
+            if let nearest = Spelling.nearest(to: name.text, among: names) { error.help = "did you mean '\(nearest)'?" }
+            error.range = name.range
+            throw error
+        }
+    }
+
+    /// Returns the value of a function that reads the clock, or nil for any other function.
+    private func clock(_ name: String) -> Expression? {
+        let now = self.context.nowMicroseconds
+        let length = Interval.dayMicroseconds
+        let time = (now % length + length) % length
+        switch name {
+        case "now", "current_timestamp", "transaction_timestamp", "statement_timestamp":
+            return .literal(.int64(now), .timestamptz)
+        case "localtimestamp": return .literal(.int64(now), .timestamp)
+        case "current_date", "today": return .literal(.int64((now - time) / length), .date)
+        case "current_time", "localtime": return .literal(.int64(time), .time)
+        default: return nil
+        }
+    }
+
+    func useAggregate(at range: Range<Int>, _ scope: Scope) throws(QueryError) {
+        scope.aggregateUses += 1
+        guard !scope.clause.allowsAggregates else { return }
+        let help = scope.clause.name == "WHERE" ? "filter groups with HAVING" : "compute it in a subquery"
+        throw QueryError(
+            "misplaced-aggregate",
+            "an aggregate function is not allowed in \(scope.clause.name)",
+            help: help,
+            at: range
+        )
+    }
+
+    private func aggregate(
+        _ call: CallSyntax,
+        _ syntax: ExpressionSyntax,
+        _ scope: Scope
+    ) throws(QueryError) -> Expression {
+        guard !call.ignoresNulls else {
+            throw .unsupportedSyntax("IGNORE NULLS without OVER", "use FILTER (WHERE … IS NOT NULL)", at: syntax.range)
+        }
+        let clause = scope.clause
+        scope.clause = Clause(name: "the arguments of an aggregate function")
+        let bound = try self.aggregateCall(call, syntax, scope)
+        scope.clause = clause
+        let owner = self.owner(of: bound.expressions, scope)
+        try self.useAggregate(at: syntax.range, owner)
+        if let column = owner.aggregateColumns[bound] { return column.expression }
+        let column = self.makeColumn(Self.label(syntax), bound.type)
+        owner.aggregateColumns[bound] = column
+        owner.aggregates.append((column, bound))
+        return column.expression
+    }
+
+    /// Returns the query that an aggregate belongs to, which is the innermost one whose columns it reads.
+    private func owner(of arguments: [Expression], _ scope: Scope) -> Scope {
+        let ids = arguments.flatMap(\.columnIDs)
+        return scope.chain.first { scope in ids.contains { scope.list.ids.contains($0) || scope.attachments[$0] != nil }
+        } ?? scope
+    }
+
+    /// Binds the arguments and modifiers of an aggregate or window function.
+    func aggregateCall(
+        _ call: CallSyntax,
+        _ syntax: ExpressionSyntax,
+        _ scope: Scope
+    ) throws(QueryError) -> AggregateCall {
+        let (name, range) = (call.name.key, self.range(of: syntax))
+        var arguments: [Expression] = []
+        if !self.isCountOfRows(call, syntax) {
+            for operand in syntax.operands { arguments.append(try self.clauseExpression(operand, scope)) }
+        }
+        var order = try self.sortKeys(call.order, at: syntax.range, scope)
+        if call.isWithinGroup, !["string_agg", "listagg", "array_agg"].contains(name) {
+            arguments = try self.orderedSetArguments(name, arguments, order, at: range)
+            order = []
+        }
+        var made = try AggregateCall.make(name, arguments, at: range)
+        if made == nil { made = try AggregateCall.makeWindowFunction(name, arguments, at: range) }
+        guard var bound = made else { throw .unknown("function", call.name, among: AggregateFunctions.names) }
+        bound.isDistinct = call.isDistinct
+        bound.order = order
+        if let filter = call.filter {
+            bound.filter = try self.boolean(self.clauseExpression(filter, scope), filter, in: "FILTER")
+        }
+        if call.isDistinct, arguments.isEmpty {
+            throw QueryError("syntax", "DISTINCT needs an argument", at: syntax.range)
+        }
+        if call.isDistinct, order.contains(where: { !arguments.contains($0.expression) }) {
+            let message = "with DISTINCT, an aggregate function can be ordered only by its arguments"
+            throw QueryError("invalid-argument", message, help: "remove duplicates in a subquery", at: syntax.range)
+        }
+        return bound
+    }
+
+    private func isCountOfRows(_ call: CallSyntax, _ syntax: ExpressionSyntax) -> Bool {
+        guard call.name.key == "count", syntax.operands.count == 1, case .star(let star) = syntax.operands[0].kind
+        else { return false }
+        return star.table == nil && star.excluded.isEmpty && star.replaced.isEmpty
+    }
+
+    /// Returns the plain arguments of a function that is written with `WITHIN GROUP`.
+    private func orderedSetArguments(
+        _ name: String,
+        _ arguments: [Expression],
+        _ order: [SortKey],
+        at range: Range<Int>
+    ) throws(QueryError) -> [Expression] {
+        let counts = ["mode": 0, "percentile_cont": 1, "percentile_disc": 1]
+        guard counts[name] == arguments.count, order.count == 1 else {
+            let help =
+                "it applies to percentile_cont(fraction), percentile_disc(fraction) and mode(), with one sort key"
+            throw .unsupportedSyntax("this use of WITHIN GROUP", help, at: range)
+        }
+        guard order[0].isDescending else { return [order[0].expression] + arguments }
+        guard name == "percentile_cont" else {
+            throw .unsupportedSyntax(
+                "\(name) in descending order",
+                "sort in ascending order, or negate the key",
+                at: range
+            )
+        }
+        return [order[0].expression, try .makeArithmetic(.subtract, .bigint(1), arguments[0], at: range)]
+    }
+
+    func sortKeys(_ order: [OrderSyntax], at range: Range<Int>, _ scope: Scope) throws(QueryError) -> [SortKey] {
+        var keys: [SortKey] = []
+        for key in order {
+            guard let syntax = key.expression else {
+                throw .unsupportedSyntax("ORDER BY ALL in a call", "list the keys", at: range)
+            }
+            let value = try self.clauseExpression(syntax, scope)
+            keys.append(SortKey(value, isDescending: key.isDescending, areNullsFirst: key.areNullsFirst))
+        }
+        return keys
+    }
+
+    private func groupingCall(_ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Expression {
+        guard (1...Self.groupingArgumentLimit).contains(syntax.operands.count) else {
+            throw QueryError(
+                "argument-count",
+                "grouping takes 1 to \(Self.groupingArgumentLimit) arguments",
+                at: syntax.range
+            )
+        }
+        let clause = scope.clause
+        scope.clause = Clause(name: "the arguments of grouping")
+        let arguments = try self.expressions(syntax.operands, scope)
+        scope.clause = clause
+        let owner = self.owner(of: arguments, scope)
+        try self.useAggregate(at: syntax.range, owner)
+        if let known = owner.groupingCalls.first(where: { $0.arguments == arguments }) {
+            return known.column.expression
+        }
+        let column = self.makeColumn(Self.label(syntax), .bigint)
+        owner.groupingCalls.append((column, arguments))
+        return column.expression
+    }
+}

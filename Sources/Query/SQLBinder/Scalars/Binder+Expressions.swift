@@ -1,0 +1,328 @@
+internal import Columns
+internal import Expressions
+internal import QueryPlan
+internal import SQLSyntax
+
+extension Binder {
+    /// The number of nodes in one expression, which only repeated operands can make larger than the text.
+    private static let nodeLimit = SQLLimits.textBytes
+
+    /// The number of nodes up to which an operand is copied, and beyond which it is computed once in a column.
+    private static let copyLimit = 256
+
+    /// Binds a whole expression of a clause, and checks its size.
+    func clauseExpression(_ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Expression {
+        try self.checked(self.expression(syntax, scope), syntax)
+    }
+
+    func checked(_ expression: Expression, _ syntax: ExpressionSyntax) throws(QueryError) -> Expression {
+        guard expression.fits(nodes: Self.nodeLimit, levels: SQLLimits.nesting) else {
+            throw .nestedTooDeeply(at: syntax.range)
+        }
+        return expression
+    }
+
+    /// Binds an expression without columns to a literal, which is converted implicitly to the type, if one is given.
+    func constant(_ syntax: ExpressionSyntax, as type: SQLType?, in place: String) throws(QueryError) -> Expression {
+        let help = "write a literal or a $name parameter"
+        let error = QueryError("invalid-argument", "\(place) must be a constant", help: help, at: syntax.range)
+        if case .column = syntax.kind { throw error }
+        var value = try self.clauseExpression(syntax, self.makeScope(parent: nil, clause: Clause(name: place)))
+        guard !value.readsColumns, !value.isVolatile else { throw error }
+        do {
+            if let type { value = try .makeImplicitCast(value, to: type) }
+            value = value.folded()
+            // Folding leaves an expression that fails, and evaluating it gives the reason.
+            if value.literalValue == nil {
+                value = .literal(try Evaluator([value]).evaluate(ColumnBatch([], count: 1))[0][0], value.type)
+            }
+        } catch {
+            var error = error
+            error.range = error.range ?? syntax.range
+            throw error
+        }
+        value.range = self.range(of: syntax)
+        return value
+    }
+
+    func expression(_ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Expression {
+        try self.descend(at: syntax.range)
+        defer { self.depth -= 1 }
+        var result: Expression
+        switch syntax.kind {
+        case .null, .boolean, .number, .string, .parameter, .star, .row: result = try self.literal(syntax)
+        case .column(let names): result = try self.column(names, syntax, scope)
+        case .call(let call): result = try self.call(call, syntax, scope)
+        case .subquery, .exists, .quantified: result = try self.subquery(syntax, scope)
+        case .compare, .isSame, .inList: result = try self.comparison(syntax, scope)
+        default: result = try self.operation(syntax, self.expressions(syntax.operands, scope), scope)
+        }
+        if result.range == nil || result.columnID != nil { result.range = self.range(of: syntax) }
+        return result
+    }
+
+    func expressions(_ syntaxes: [ExpressionSyntax], _ scope: Scope) throws(QueryError) -> [Expression] {
+        var values: [Expression] = []
+        for syntax in syntaxes { values.append(try self.expression(syntax, scope)) }
+        return values
+    }
+
+    private func literal(_ syntax: ExpressionSyntax) throws(QueryError) -> Expression {
+        switch syntax.kind {
+        case .null: return .literal(.null, .null)
+        case .boolean(let value): return .literal(.boolean(value), .boolean)
+        case .number(let digits): return try Self.number(digits, at: syntax.range)
+        case .row:
+            let help = "a row can only be compared, as in (a, b) IN (…); otherwise remove the parentheses"
+            throw .unsupportedSyntax("a row as a value", help, at: syntax.range)
+        case .star:
+            let help = "it can only be a whole item of a select list, without an alias, or the argument of count"
+            throw QueryError("syntax", "* is not allowed here", help: help, at: syntax.range)
+        default: return .literal(.text(try self.text(of: syntax)), .text)
+        }
+    }
+
+    /// Returns a number in the narrowest of INTEGER, BIGINT, DECIMAL and DOUBLE that holds it.
+    private static func number(_ text: String, at range: Range<Int>) throws(QueryError) -> Expression {
+        if let value = Int64(text) { return .literal(.int64(value), Int32(exactly: value) == nil ? .bigint : .integer) }
+        let parts = text.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
+        let scale = parts.count > 1 ? parts[1].count : 0
+        let precision = max(1, parts[0].drop { $0 == UInt8(ascii: "-") || $0 == UInt8(ascii: "0") }.count + scale)
+        if precision <= SQLType.precisionLimit, let value = Int128(String(decoding: parts.joined(), as: UTF8.self)) {
+            let type = SQLType.decimal(precision: precision, scale: scale)
+            return .literal(type.storage == .int64 ? .int64(Int64(value)) : .int128(value), type)
+        }
+        guard let value = Double(text), value.isFinite else {
+            throw QueryError(
+                "overflow",
+                "the number is too large for DOUBLE",
+                help: "write 'Infinity'::DOUBLE",
+                at: range
+            )
+        }
+        return .literal(.double(value), .double)
+    }
+
+    /// Returns the text of a string, a parameter or another constant.
+    func text(of syntax: ExpressionSyntax) throws(QueryError) -> String {
+        switch syntax.kind {
+        case .string(let text), .number(let text): return text
+        case .parameter(let name):
+            let parameters = self.context.parameters
+            if let value = parameters[name] { return value }
+            let names = parameters.keys.sorted()
+            if let key = names.first(where: { $0.lowercased() == name.lowercased() }) { return parameters[key] ?? "" }
+            let nearest = Spelling.nearest(to: name, among: names).map { "did you mean $\($0)?" }
+            let message = "the parameter $\(name) has no value"
+            throw QueryError("unknown-parameter", message, help: nearest ?? "pass a value for it", at: syntax.range)
+        default:
+            let value = try self.converted(self.constant(syntax, as: nil, in: "an option"), to: .text, at: syntax.range)
+            guard case .bytes(let bytes) = value.folded().literalValue else {
+                throw QueryError("invalid-argument", "an option cannot be NULL", help: "omit it", at: syntax.range)
+            }
+            return String(decoding: bytes, as: UTF8.self)
+        }
+    }
+
+    func boolean(_ value: Expression, _ syntax: ExpressionSyntax, in place: String) throws(QueryError) -> Expression {
+        if value.type == .boolean { return value }
+        if value.type == .null || (value.type == .text && value.literalValue != nil) {
+            return try self.converted(value, to: .boolean, at: self.range(of: syntax))
+        }
+        let message = "the condition of \(place) must be BOOLEAN, but it is \(value.type)"
+        throw QueryError("type-mismatch", message, help: "compare it with a value", at: syntax.range)
+    }
+
+    /// Applies an operator whose operands are all plain values.
+    private func operation(
+        _ syntax: ExpressionSyntax,
+        _ operands: [Expression],
+        _ scope: Scope
+    ) throws(QueryError) -> Expression {
+        let range = self.range(of: syntax)
+        switch syntax.kind {
+        case .chain(let operators): return try self.chain(operators, operands, syntax)
+        case .isNull: return operands[0].isNullTest
+        case .isTruth(let truth):
+            let value = try self.boolean(operands[0], syntax.operands[0], in: truth ? "IS TRUE" : "IS FALSE")
+            return try .makeIsSame(value, truth ? .always : .never, at: range)
+        case .between(let isSymmetric): return try self.between(operands, isSymmetric: isSymmetric, at: range, scope)
+        case .conditional(let hasSubject): return try self.conditional(operands, hasSubject: hasSubject, syntax, scope)
+        case .cast(let type, let isLenient):
+            return try .makeCast(operands[0], to: type, isLenient: isLenient, at: range)
+        case .element: return try self.element(operands[1], of: operands[0], at: range, scope)
+        default: return try self.logic(syntax, operands)
+        }
+    }
+
+    private func logic(_ syntax: ExpressionSyntax, _ operands: [Expression]) throws(QueryError) -> Expression {
+        let keyword = if case .and = syntax.kind { "AND" } else if case .or = syntax.kind { "OR" } else { "NOT" }
+        var conditions: [Expression] = []
+        for (value, operand) in zip(operands, syntax.operands) {
+            conditions.append(try self.boolean(value, operand, in: keyword))
+        }
+        return keyword == "AND" ? .all(conditions) : keyword == "OR" ? .any(conditions) : conditions[0].negated
+    }
+
+    private func between(
+        _ operands: [Expression],
+        isSymmetric: Bool,
+        at range: Range<Int>,
+        _ scope: Scope
+    ) throws(QueryError) -> Expression {
+        let value = try self.reusable(operands[0], scope)
+        func test(_ lower: Expression, _ upper: Expression) throws(QueryError) -> Expression {
+            .all([
+                try .makeComparison(.greaterOrEqual, value, lower, at: range),
+                try .makeComparison(.lessOrEqual, value, upper, at: range),
+            ])
+        }
+        guard isSymmetric else { return try test(operands[1], operands[2]) }
+        let (first, second) = (try self.reusable(operands[1], scope), try self.reusable(operands[2], scope))
+        return .any([try test(first, second), try test(second, first)])
+    }
+
+    private func conditional(
+        _ operands: [Expression],
+        hasSubject: Bool,
+        _ syntax: ExpressionSyntax,
+        _ scope: Scope
+    ) throws(QueryError) -> Expression {
+        let subject = hasSubject ? try self.reusable(operands[0], scope) : nil
+        var arguments = operands
+        for index in stride(from: hasSubject ? 1 : 0, to: operands.count - 1, by: 2) {
+            let test = syntax.operands[index]
+            if let subject {
+                arguments[index] = try .makeComparison(.equal, subject, operands[index], at: self.range(of: test))
+            } else {
+                arguments[index] = try self.boolean(operands[index], test, in: "WHEN")
+            }
+        }
+        return try .makeConditional(Array(arguments.dropFirst(hasSubject ? 1 : 0)), at: self.range(of: syntax))
+    }
+
+    /// Returns a field of a JSON object, or an element of a JSON array, whose first element has the index 1.
+    func element(
+        _ key: Expression,
+        of value: Expression,
+        at range: Range<Int>,
+        _ scope: Scope
+    ) throws(QueryError) -> Expression {
+        guard value.type == .json else {
+            let message = "only a JSON value has fields and elements, but this one is \(value.type)"
+            throw QueryError("type-mismatch", message, help: "convert text with ::JSON, or use substring", at: range)
+        }
+        guard key.type.isInteger else { return try .makeCall("->", [value, key], at: range) }
+        if case .int64(let index) = key.literalValue {
+            guard index != 0 else {
+                let help = "write [1] for the first element, or use the operator ->, which counts from 0"
+                throw QueryError("invalid-argument", "subscripts count from 1", help: help, at: range)
+            }
+            return try .makeCall("->", [value, .literal(.int64(index > 0 ? index - 1 : index), key.type)], at: range)
+        }
+        let index = try self.reusable(key, scope)
+        let branches: [Expression] = [
+            try .makeComparison(.greater, index, .bigint(0), at: range),
+            try .makeArithmetic(.subtract, index, .bigint(1), at: range),
+            try .makeComparison(.less, index, .bigint(0), at: range), index, .literal(.null, .null),
+        ]
+        return try .makeCall("->", [value, .makeConditional(branches, at: range)], at: range)
+    }
+
+    /// Returns an expression for the value that can be used several times.
+    ///
+    /// Copies of a volatile value would differ, and nested copies of a large one would grow exponentially.
+    func reusable(_ value: Expression, _ scope: Scope) throws(QueryError) -> Expression {
+        let isSmall = value.fits(nodes: Self.copyLimit, levels: SQLLimits.nesting / 2)
+        guard isSmall || value.fits(nodes: Self.nodeLimit, levels: SQLLimits.nesting) else {
+            throw .nestedTooDeeply(at: value.range)
+        }
+        let isVolatile = value.isVolatile
+        if isSmall, !isVolatile { return value }
+        if let column = scope.sharedValues[value] { return column.expression }
+        let column = self.makeColumn("value", value.type)
+        if !isVolatile { scope.sharedValues[value] = column }
+        return try self.attach(.value(column, value), as: column, at: value.range, scope)
+    }
+
+    func attach(
+        _ attachment: Attachment,
+        as column: PlanColumn,
+        at range: Range<Int>?,
+        _ scope: Scope
+    ) throws(QueryError) -> Expression {
+        guard scope.attachments.count < SQLLimits.nesting else { throw .nestedTooDeeply(at: range) }
+        scope.attachments[column.id] = attachment
+        return column.expression
+    }
+}
+
+extension Binder {
+    private func chain(
+        _ operators: [String],
+        _ operands: [Expression],
+        _ syntax: ExpressionSyntax
+    ) throws(QueryError) -> Expression {
+        if operators.count > SQLLimits.chainLength, let regrouped = try self.regroupable(operators, operands) {
+            return try self.balanced(regrouped[...], operators, isInverted: false, at: self.range(of: syntax))
+        }
+        guard operators.count < SQLLimits.nesting else { throw .nestedTooDeeply(at: syntax.range) }
+        var result = operands[0]
+        for (index, symbol) in operators.enumerated() {
+            let end =
+                index == operators.count - 1 ? syntax.range.upperBound : syntax.operands[index + 1].range.upperBound
+            let range = self.substituteRange ?? syntax.range.lowerBound..<end
+            result = try self.apply(symbol, result, operands[index + 1], at: range)
+        }
+        return operators.count > SQLLimits.chainLength ? try self.checked(result, syntax) : result
+    }
+
+    private func apply(
+        _ symbol: String,
+        _ left: Expression,
+        _ right: Expression,
+        at range: Range<Int>
+    ) throws(QueryError) -> Expression {
+        if let arithmetic = Expression.Arithmetic(rawValue: symbol) {
+            return try .makeArithmetic(arithmetic, left, right, at: range)
+        }
+        guard symbol.hasPrefix("!") else { return try .makeCall(symbol, [left, right], at: range) }
+        return try Expression.makeCall(String(symbol.dropFirst()), [left, right], at: range).negated
+    }
+
+    /// Returns the operands of an associative chain in types that allow any grouping, or nil for any other chain.
+    private func regroupable(_ operators: [String], _ operands: [Expression]) throws(QueryError) -> [Expression]? {
+        let (symbols, types) = (Set(operators), Set(operands.map(\.type)).subtracting([.null]))
+        let target: SQLType
+        if symbols == ["||"] {
+            guard !types.contains(.json), !types.contains(.bytea) else { return types.count == 1 ? operands : nil }
+            target = .text
+        } else if symbols.isSubset(of: ["+", "-"]) || symbols == ["*"], types.allSatisfy(\.isNumeric) {
+            // A group of INTEGER operands must not overflow if the running result would be wider.
+            target = types.contains(.double) ? .double : types == [.integer] ? .integer : .bigint
+        } else {
+            return symbols == ["&"] || symbols == ["|"] ? operands : nil
+        }
+        var converted: [Expression] = []
+        for operand in operands {
+            let isKept = operand.type.isDecimal && target == .bigint
+            converted.append(isKept ? operand : try self.converted(operand, to: target, at: operand.range))
+        }
+        return converted
+    }
+
+    /// Combines operands in a balanced tree, in which `a - b + c` may become `a - (b - c)`.
+    private func balanced(
+        _ operands: ArraySlice<Expression>,
+        _ operators: [String],
+        isInverted: Bool,
+        at range: Range<Int>
+    ) throws(QueryError) -> Expression {
+        guard operands.count > 1 else { return operands[operands.startIndex] }
+        let middle = operands.startIndex + operands.count / 2
+        let written = operators[middle - 1]
+        let left = try self.balanced(operands[..<middle], operators, isInverted: isInverted, at: range)
+        let right = try self.balanced(operands[middle...], operators, isInverted: written == "-", at: range)
+        return try self.apply(!isInverted ? written : written == "-" ? "+" : "-", left, right, at: range)
+    }
+}

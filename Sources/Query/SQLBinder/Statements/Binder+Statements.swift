@@ -1,0 +1,273 @@
+package import Columns
+internal import Expressions
+internal import QueryPlan
+package import SQLSyntax
+
+extension BindingContext {
+    /// Checks a statement against the catalog, and returns what to execute.
+    ///
+    /// The ranges in errors and in the plan refer to the text of the statement.
+    package func bind(_ statement: Statement) throws(QueryError) -> BoundStatement {
+        do {
+            return try Binder(self, source: statement.source).statement(statement)
+        } catch {
+            var error = error
+            error.range = error.range ?? statement.range
+            throw error
+        }
+    }
+}
+
+extension Binder {
+    fileprivate func statement(_ statement: Statement) throws(QueryError) -> BoundStatement {
+        switch statement.kind {
+        case .query(let query): return .query(try self.result(query))
+        case .createTable(let creation, let table):
+            return try self.isNeeded(creation, isView: false) ? self.createTable(creation.name, table) : .nothing
+        case .createView(let creation, let columns, let query):
+            guard try self.isNeeded(creation, isView: true) else { return .nothing }
+            let view = ViewDefinition(name: creation.name.text, columns: columns, query: query, source: self.source)
+            _ = try self.query(of: view, at: creation.name.range)
+            return .createView(view)
+        case .createIndex(let table):
+            _ = try self.target(table)
+            return .nothing
+        case .drop(let names, let isView, let isOptional):
+            return try self.drop(names, isView: isView, isOptional: isOptional)
+        case .insert(let table, let columns, let query):
+            return try self.insert(query, into: self.target(table), columns)
+        case .copyFrom(let table, let columns, let path, let options):
+            return try self.copy(from: path, options, into: self.target(table), columns)
+        case .copyTo(let query, let path, let options):
+            let rows = self.withUniqueNames(try self.result(query))
+            return .copy(rows, to: try self.reference(paths: [self.text(of: path)], format: nil, options))
+        case .describe(let query): return .describe(try self.describe(query))
+        case .showTables: return .showTables
+        case .explain(let explained, let isAnalysed):
+            let bound = try self.statement(explained)
+            guard bound.query != nil else {
+                let help = "EXPLAIN applies to queries, INSERT, COPY and CREATE TABLE … AS"
+                throw QueryError("syntax", "this statement has no plan", help: help, at: explained.range)
+            }
+            return .explain(bound, isAnalysed: isAnalysed)
+        }
+    }
+
+    /// Binds the outermost query, in whose result a column of untyped NULLs is text, as in PostgreSQL.
+    private func result(_ syntax: QuerySyntax) throws(QueryError) -> BoundQuery {
+        let query = try self.query(syntax, outer: nil)
+        let values = query.plan.columns.map { $0.type == .null ? .literal(.null, .text) : $0.expression }
+        return BoundQuery(self.replacingColumns(of: query.plan, with: values), names: query.names)
+    }
+
+    /// Appends a number to each repeated name, because the columns of a table or file are identified by name.
+    private func withUniqueNames(_ query: BoundQuery) -> BoundQuery {
+        var (query, taken) = (query, Set(query.names))
+        var suffixes: [String: Int] = [:]
+        for (position, name) in query.names.enumerated() {
+            guard var suffix = suffixes[name] else {
+                suffixes[name] = 1
+                continue
+            }
+            while !taken.insert("\(name)_\(suffix)").inserted { suffix += 1 }
+            query.fields[position].name = "\(name)_\(suffix)"
+            suffixes[name] = suffix + 1
+        }
+        return query
+    }
+
+    /// Returns the fields of a query, which are known to have no NULL only if they are read directly from a table.
+    private func describe(_ syntax: QuerySyntax) throws(QueryError) -> [Field] {
+        var query = try self.result(syntax)
+        guard case .project(let values) = query.plan.operation,
+            case .scan(let table, _) = query.plan.inputs[0].operation
+        else { return query.fields }
+        let required = Set(
+            zip(query.plan.inputs[0].columns, table.fields).filter { !$1.isNullable }.map(\.0.expression)
+        )
+        for (position, value) in values.enumerated() { query.fields[position].isNullable = !required.contains(value) }
+        return query.fields
+    }
+
+    /// Returns whether a `CREATE` statement has an effect, and fails if its name is taken.
+    private func isNeeded(_ creation: CreationSyntax, isView: Bool) throws(QueryError) -> Bool {
+        guard let entry = self.context.catalog[creation.name.text] else { return true }
+        if creation.isOptional { return false }
+        if creation.replaces, entry.isView == isView { return true }
+        let help = entry.isView == isView ? "use CREATE OR REPLACE" : "remove it with DROP \(entry.kind.uppercased())"
+        let message = "the \(entry.kind) '\(entry.name)' already exists"
+        throw QueryError("duplicate-name", message, help: help + ", or choose another name", at: creation.name.range)
+    }
+
+    private func drop(_ names: [Name], isView: Bool, isOptional: Bool) throws(QueryError) -> BoundStatement {
+        var dropped: [String] = []
+        for name in names {
+            guard let entry = self.context.catalog[name.text] else {
+                if isOptional { continue }
+                throw .unknown(
+                    "table",
+                    name,
+                    among: self.context.catalog.entries.map(\.name),
+                    otherwise: "add IF EXISTS"
+                )
+            }
+            guard entry.isView == isView else {
+                let help = "use DROP \(entry.kind.uppercased())"
+                throw QueryError("wrong-object", "'\(entry.name)' is a \(entry.kind)", help: help, at: name.range)
+            }
+            dropped.append(entry.name)
+        }
+        return dropped.isEmpty ? .nothing : .drop(dropped)
+    }
+
+    private func createTable(_ name: Name, _ syntax: TableSyntax) throws(QueryError) -> BoundStatement {
+        if let query = syntax.query {
+            let rows = self.withUniqueNames(try self.renamed(self.result(query), to: syntax.queryColumns))
+            return .createTable(TableDefinition(name: name.text, fields: rows.fields), contents: rows)
+        }
+        guard syntax.columns.count <= SQLLimits.columns else {
+            throw .limitExceeded(SQLLimits.columns, "columns", at: name.range)
+        }
+        var table = TableDefinition(name: name.text, fields: [])
+        var keys: Set<String> = []
+        for (name, type, isNullable) in syntax.columns {
+            guard keys.insert(name.isQuoted ? name.text : name.key).inserted else { throw .duplicate("column", name) }
+            table.fields.append(Field(name.text, type, isNullable: isNullable))
+        }
+        table.primaryKey = try self.positions(of: syntax.primaryKey, in: table)
+        for position in table.primaryKey { table.fields[position].isNullable = false }
+        guard let options = syntax.options else { return .createTable(table, contents: nil) }
+        var reference = try self.reference(paths: [], format: nil, options)
+        guard !reference.paths.isEmpty || reference.connector != nil else {
+            let help = "add path = '…', or remove WITH for a table in memory"
+            throw QueryError(
+                "invalid-argument",
+                "an external table needs a path or a connector",
+                help: help,
+                at: name.range
+            )
+        }
+        // Nothing checks that the rows of a file obey NOT NULL, so the optimiser must not rely on it.
+        if !table.fields.isEmpty { reference.fields = table.fields.map { Field($0.name, $0.type) } }
+        if table.fields.isEmpty { table.fields = reference.fields ?? [] }
+        // The reference outlives the text that the ranges point into.
+        reference.options = reference.options.mapValues { TableOption($0.value) }
+        table.external = reference
+        return .createTable(table, contents: nil)
+    }
+
+    private func positions(of names: [Name], in table: TableDefinition) throws(QueryError) -> [Int] {
+        guard !names.isEmpty else { return [] }
+        let list = ColumnList(table.fields.map { ScopeColumn(name: $0.name, value: .always) })
+        var (positions, seen) = ([Int](), Set<Int>())
+        for name in names {
+            guard let position = try list.position(of: name) else {
+                throw .unknown(
+                    "column",
+                    name,
+                    among: table.fields.map(\.name),
+                    otherwise: "the table declares no columns"
+                )
+            }
+            guard seen.insert(position).inserted else { throw .duplicate("column", name) }
+            positions.append(position)
+        }
+        return positions
+    }
+}
+
+extension Binder {
+    private func target(_ name: Name) throws(QueryError) -> TableDefinition {
+        switch self.context.catalog[name.text] {
+        case .table(let table, _): return table
+        case .view: throw QueryError("wrong-object", "'\(name.text)' is a view", help: "name a table", at: name.range)
+        case nil:
+            let names = self.context.catalog.entries.map(\.name)
+            throw .unknown("table", name, among: names, otherwise: "create it with CREATE TABLE")
+        }
+    }
+
+    private func insert(
+        _ syntax: QuerySyntax,
+        into table: TableDefinition,
+        _ columns: [Name]
+    ) throws(QueryError) -> BoundStatement {
+        let positions = columns.isEmpty ? Array(table.fields.indices) : try self.positions(of: columns, in: table)
+        guard !positions.isEmpty else { return self.insertInferred(try self.result(syntax), into: table) }
+        let rows: BoundQuery
+        if case .values(let values) = syntax.body, syntax.isPlain, values[0].count == positions.count {
+            rows = try self.values(values, types: positions.map { table.fields[$0].type }, outer: nil)
+            try self.checkDepth(of: rows.plan, at: syntax.range)
+        } else {
+            rows = try self.query(syntax, outer: nil)
+        }
+        return try self.assign(rows, to: positions, of: table, at: syntax.range)
+    }
+
+    private func copy(
+        from path: ExpressionSyntax,
+        _ options: [OptionSyntax],
+        into table: TableDefinition,
+        _ columns: [Name]
+    ) throws(QueryError) -> BoundStatement {
+        let positions = columns.isEmpty ? Array(table.fields.indices) : try self.positions(of: columns, in: table)
+        var reference = try self.reference(paths: [self.text(of: path)], format: nil, options)
+        guard !positions.isEmpty else {
+            return self.insertInferred(try self.scan(reference, at: path.range), into: table)
+        }
+        reference.fields = reference.fields ?? positions.map { Field(table.fields[$0].name, table.fields[$0].type) }
+        return try self.assign(self.scan(reference, at: path.range), to: positions, of: table, at: path.range)
+    }
+
+    /// Inserts into an external table that declares no columns, and therefore takes those of the query.
+    private func insertInferred(_ rows: BoundQuery, into table: TableDefinition) -> BoundStatement {
+        var table = table
+        table.fields = self.withUniqueNames(rows).fields
+        return .insert(table, BoundQuery(plan: rows.plan, fields: table.fields))
+    }
+
+    /// Converts rows to those of a table, in which the columns that they do not fill are NULL.
+    private func assign(
+        _ rows: BoundQuery,
+        to positions: [Int],
+        of table: TableDefinition,
+        at range: Range<Int>
+    ) throws(QueryError) -> BoundStatement {
+        guard rows.fields.count == positions.count else {
+            let (given, expected) = (
+                QueryError.count(rows.fields.count, "value"), QueryError.count(positions.count, "column")
+            )
+            let help = "the columns are \(QueryError.list(positions.map { table.fields[$0].name }))"
+            throw QueryError(
+                "column-count",
+                "each row has \(given) for \(expected) of '\(table.name)'",
+                help: help,
+                at: range
+            )
+        }
+        var values = table.fields.map { Expression.literal(.null, $0.type) }
+        for (column, position) in zip(rows.plan.columns, positions) {
+            do {
+                values[position] = try self.converted(column.expression, to: table.fields[position].type, at: range)
+            } catch {
+                var error = error
+                error.message = "in the column '\(table.fields[position].name)': \(error.message)"
+                throw error
+            }
+        }
+        var plan = rows.plan
+        if values != plan.columns.map(\.expression) {
+            plan = LogicalPlan(
+                .project(values),
+                [plan],
+                columns: table.fields.map { self.makeColumn($0.name, $0.type) }
+            )
+        }
+        return .insert(table, BoundQuery(plan, names: table.fields.map(\.name)))
+    }
+}
+
+extension Catalog.Entry {
+    fileprivate var isView: Bool { if case .view = self { true } else { false } }
+    fileprivate var kind: String { self.isView ? "view" : "table" }
+}
