@@ -29,8 +29,7 @@ final class ThreadLauncher: WorkerLauncher {
         onEnd: @escaping @Sendable (ProcessEnd) -> Void
     ) throws(EnvironmentError) -> any LaunchedWorker {
         var prepared = self.prepared
-        prepared.relaysOutput = self.isBlind && worker.place % 2 == 1
-        prepared.relaysDeadLetters = prepared.relaysOutput
+        if self.isBlind, worker.place % 2 == 1 { prepared.relayedSinks = Set(prepared.work.sinks.indices) }
         // The lock is held during the start, so the worker is already listed when its own thread looks it up.
         return try self.started.withLock { [prepared] workers throws(EnvironmentError) in
             let started = try ThreadWorker(worker, manager, prepared, onEnd: onEnd)

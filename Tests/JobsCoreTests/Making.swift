@@ -11,7 +11,10 @@ extension BatchCoordinator {
         configuration.restartLimit = restartLimit
         return BatchCoordinator(
             job: JobID(rawValue: "job-1"),
-            stages: stages.map { StageShape(parallelism: $0.parallelism, readsSplits: $0.readsSplits) },
+            stages: stages.map { stage in
+                let inputs = stage.readsSplits ? [] : [0]
+                return StageShape(parallelism: stage.parallelism, readsSplits: stage.readsSplits, inputs: inputs)
+            },
             configuration: configuration
         )
     }

@@ -181,7 +181,8 @@ struct StoredShuffleTests {
         var coordinator = BatchCoordinator(
             job: JobID(rawValue: "job-1"),
             stages: [
-                StageShape(parallelism: readers, readsSplits: true), StageShape(parallelism: 2, readsSplits: false),
+                StageShape(parallelism: readers, readsSplits: true),
+                StageShape(parallelism: 2, readsSplits: false, inputs: [0]),
             ],
             configuration: configuration
         )

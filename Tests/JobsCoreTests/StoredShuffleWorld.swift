@@ -6,10 +6,11 @@ import Testing
 /// A simulation of workers that store their shuffle output and are occasionally lost, slow or faulty.
 ///
 /// ``BatchCoordinator`` and ``WorkerFleet`` run the job together. The simulation tracks all reads independently, and
-/// checks that every subtask that finishes after the shuffle has received every split once.
+/// checks that every subtask receives each split or subtask of each of its input stages once. By induction over the
+/// stages, every subtask that writes a sink has then seen the output of each split exactly once.
 struct StoredShuffleWorld {
     private enum WorkerCommand {
-        case open(RegionNumber, [SubtaskAttempt], served: [ShuffleOutput.ID])
+        case open(RegionNumber, [SubtaskAttempt], served: [ShuffleOutput.ID], hasExchange: Bool)
         case begin(RegionNumber)
         case assign([SplitID], SubtaskAttempt)
         case noMoreSplits(SubtaskAttempt)
@@ -26,8 +27,9 @@ struct StoredShuffleWorld {
         var hasSplitsEnd = false
         var isStoring = false
 
-        /// Whether a subtask after the shuffle has received all its input.
+        /// Whether a subtask of a stage with inputs has received all of them.
         var hasInput = false
+        var hasStored = false
 
         mutating func take(_ group: [SplitID]) {
             self.open += group
@@ -49,6 +51,11 @@ struct StoredShuffleWorld {
     private(set) var reduceCopyCount = 0
     private(set) var foundCount = 0
     private(set) var rereadCount = 0
+
+    /// The number of outputs that subtasks without splits have stored again.
+    private(set) var recomputedCount = 0
+    private let stages: [StageShape]
+    private let lastConsumers: [Int?]
     private var random: SplitMix64
     private let seed: UInt64
     private let splits: [SplitDescriptor]
@@ -73,15 +80,27 @@ struct StoredShuffleWorld {
     private var readers: [SplitID: Set<SubtaskID>] = [:]
     private var pendingInputs: [BatchCoordinator.Input] = []
     private var isCommitted = false
+    private var producers: Set<SubtaskID> = []
 
-    init(seed: UInt64) {
+    /// The stage of each output that has been stored since all outputs were last removed.
+    private var outputStages: [ShuffleOutput.ID: Int] = [:]
+
+    /// The splits that each finished attempt has read and not stored, since all outputs were last removed.
+    private var results: [SubtaskAttempt: [SplitID]] = [:]
+
+    /// Creates a world with a map and a reduce, or with a random graph of stages.
+    init(seed: UInt64, isGraph: Bool = false) {
         var random = SplitMix64(seed: seed)
-        let stages = [
-            StageShape(parallelism: random.next(in: 1..<6), readsSplits: true),
-            StageShape(parallelism: random.next(in: 1..<5), readsSplits: false),
-        ]
+        let stages =
+            isGraph
+            ? Self.makeGraph(&random)
+            : [
+                StageShape(parallelism: random.next(in: 1..<6), readsSplits: true),
+                StageShape(parallelism: random.next(in: 1..<5), readsSplits: false, inputs: [0]),
+            ]
         var configuration = CoordinationConfiguration()
         configuration.shuffle = .stored
+        configuration.keepsOrderOfSingleReaders = isGraph
         configuration.isRepeatable = random.chance(percent: 80)
         configuration.workerCount = random.next(in: 1..<4)
         configuration.restartLimit = 1_000
@@ -89,27 +108,50 @@ struct StoredShuffleWorld {
         configuration.outputWeightBytes = Int64(random.next(in: 1..<40)) * 1_000_000
         self.coordinator = BatchCoordinator(job: JobID(rawValue: "job-1"), stages: stages, configuration: configuration)
         self.fleet = WorkerFleet(stages: stages, workerCount: configuration.workerCount)
-        let weights = (0..<random.next(in: 0..<40)).map { _ in Int64(random.next(in: 0..<20) * 1_000_000) }
-        // Every position that has a reader may have files that the others lack.
-        let places = Array(0..<min(stages[0].parallelism, configuration.workerCount))
-        let isSplit = random.chance(percent: 50)
-        self.splits = SplitDescriptor.make(weights: weights).map { split in
-            let seeing = places.filter { _ in random.chance(percent: 50) }
-            guard isSplit, !seeing.isEmpty else { return split }
-            return SplitDescriptor(id: split.id, weightBytes: split.weightBytes, places: Set(seeing))
+        var splits: [SplitDescriptor] = []
+        for stage in stages.indices where stages[stage].readsSplits {
+            let count = random.next(in: 0..<(isGraph ? 10 : 40))
+            let weights = (0..<count).map { _ in Int64(random.next(in: 0..<20) * 1_000_000) }
+            // Every position that has a reader may have files that the others lack.
+            let places = Set((0..<stages[stage].parallelism).map { [fleet] in fleet.place(of: .make(stage, $0)) })
+            let isSplit = random.chance(percent: 50)
+            for weight in weights {
+                let seeing = places.sorted().filter { _ in random.chance(percent: 50) }
+                let places = isSplit && !seeing.isEmpty ? Set(seeing) : nil
+                splits.append(
+                    SplitDescriptor(id: .make(splits.count), weightBytes: weight, places: places, stage: stage)
+                )
+            }
         }
+        self.splits = splits
+        self.stages = stages
+        self.lastConsumers = stages.lastConsumers
         self.slowPlace = random.next(in: 0..<6)
         self.random = random
         self.seed = seed
     }
 
+    /// Returns stages with diamonds, shared outputs, side inputs and several sinks.
+    private static func makeGraph(_ random: inout SplitMix64) -> [StageShape] {
+        (0..<random.next(in: 1..<8)).map { stage in
+            let inputs = (0..<stage).filter { random.chance(percent: $0 == stage - 1 ? 70 : 30) }
+            return StageShape(
+                parallelism: random.next(in: 1..<5),
+                readsSplits: random.chance(percent: inputs.isEmpty ? 85 : 35),
+                inputs: inputs
+            )
+        }
+    }
+
     /// Injects faults for a while, then stops them and requires the job to finish.
     mutating func run() {
         self.apply(.splitsEnumerated(self.splits))
-        for _ in 0..<self.random.next(in: 1..<600) where !self.coordinator.state.isTerminal { self.act() }
+        for _ in 0..<self.random.next(in: 1..<300 * self.stages.count) where !self.coordinator.state.isTerminal {
+            self.act()
+        }
         self.isFaulty = false
         var stepCount = 0
-        while !self.coordinator.state.isTerminal, stepCount < 20_000 {
+        while !self.coordinator.state.isTerminal, stepCount < 10_000 * max(self.stages.count, 2) {
             self.act()
             stepCount += 1
         }
@@ -176,8 +218,12 @@ struct StoredShuffleWorld {
 
     private mutating func carryOut(_ order: WorkerCommand, _ worker: WorkerID) {
         switch order {
-        case .open(let run, let attempts, let served):
+        case .open(let run, let attempts, let served, let hasExchange):
             self.workers[worker]?.opened[run] = attempts
+            // A worker stops serving earlier runs when it opens a run with an exchange.
+            for (earlier, senders) in self.senders where hasExchange && senders.contains(worker) {
+                self.brokenRuns.insert(earlier)
+            }
             if !served.isEmpty { self.senders[run, default: []].insert(worker) }
             let found = served.compactMap { id in self.disks[worker.place]?.first { $0.id == id } }
             self.sent[run, default: []] += found
@@ -215,12 +261,44 @@ struct StoredShuffleWorld {
             self.workers[worker]?.subtasks[attempt] = nil
             return self.report(.subtaskCancelled(attempt))
         }
-        let isReader = attempt.subtask.stage.rawValue == 0
-        let report = isReader ? self.read(attempt, &subtask, on: worker) : self.reduce(attempt, &subtask)
+        let report = self.advance(attempt, &subtask, on: worker)
         self.workers[worker]?.subtasks[attempt] = subtask
         guard let report else { return }
-        if case .subtaskFinished = report { self.workers[worker]?.subtasks[attempt] = nil }
+        if case .subtaskFinished = report {
+            self.workers[worker]?.subtasks[attempt] = nil
+            self.results[attempt] = subtask.read
+        }
         self.report(report)
+    }
+
+    private mutating func advance(
+        _ attempt: SubtaskAttempt,
+        _ subtask: inout Subtask,
+        on worker: WorkerID
+    ) -> BatchCoordinator.Input? {
+        guard subtask.hasStarted else {
+            subtask.hasStarted = true
+            return .subtaskStarted(attempt)
+        }
+        let stage = attempt.subtask.stage.rawValue
+        if !self.stages[stage].inputs.isEmpty, !subtask.hasInput { return self.receive(attempt, &subtask) }
+        if self.stages[stage].readsSplits { return self.read(attempt, &subtask, on: worker) }
+        guard self.lastConsumers[stage] != nil, !subtask.hasStored else { return .subtaskFinished(attempt) }
+        subtask.hasStored = true
+        if !self.producers.insert(attempt.subtask).inserted { self.recomputedCount += 1 }
+        return self.store(by: attempt, on: worker) { ShuffleOutput(id: $0, producer: attempt.subtask) }
+    }
+
+    private mutating func store(
+        by attempt: SubtaskAttempt,
+        on worker: WorkerID,
+        _ make: (ShuffleOutput.ID) -> ShuffleOutput
+    ) -> BatchCoordinator.Input {
+        self.lastOutput += 1
+        let output = make(ShuffleOutput.ID(rawValue: self.lastOutput))
+        self.disks[worker.place, default: []].append(output)
+        self.outputStages[output.id] = attempt.subtask.stage.rawValue
+        return .outputStored(output, by: attempt, on: worker)
     }
 
     private mutating func read(
@@ -228,23 +306,17 @@ struct StoredShuffleWorld {
         _ subtask: inout Subtask,
         on worker: WorkerID
     ) -> BatchCoordinator.Input? {
-        if !subtask.hasStarted {
-            subtask.hasStarted = true
-            return .subtaskStarted(attempt)
-        }
         if let split = subtask.open.popLast() {
             subtask.read.append(split)
             if !self.readers[split, default: []].insert(attempt.subtask).inserted { self.rereadCount += 1 }
             return .splitFinished(split, by: attempt)
         }
         if subtask.isStoring {
-            self.lastOutput += 1
-            let output = ShuffleOutput(id: ShuffleOutput.ID(rawValue: self.lastOutput), splits: subtask.read)
-            self.disks[worker.place, default: []].append(output)
+            let splits = subtask.read
             subtask.read = []
             subtask.isStoring = false
             subtask.hasAsked = false
-            return .outputStored(output, by: attempt, on: worker)
+            return self.store(by: attempt, on: worker) { ShuffleOutput(id: $0, splits: splits) }
         }
         if subtask.hasSplitsEnd { return .subtaskFinished(attempt) }
         guard !subtask.hasAsked else { return nil }
@@ -252,25 +324,30 @@ struct StoredShuffleWorld {
         return .splitsRequested(attempt)
     }
 
-    /// Advances a subtask after the shuffle.
-    ///
-    /// Its input ends only if all its senders are still alive.
-    private mutating func reduce(_ attempt: SubtaskAttempt, _ subtask: inout Subtask) -> BatchCoordinator.Input? {
-        guard subtask.hasStarted else {
-            subtask.hasStarted = true
-            return .subtaskStarted(attempt)
-        }
-        guard !subtask.hasInput else { return .subtaskFinished(attempt) }
+    /// Ends the input of a subtask if all its senders are still alive.
+    private mutating func receive(_ attempt: SubtaskAttempt, _ subtask: inout Subtask) -> BatchCoordinator.Input? {
         // An output that can no longer be read is reported, and its run makes no progress.
         guard let run = self.runs[attempt], !self.brokenRuns.contains(run),
             self.senders[run, default: []].allSatisfy({ self.workers[$0] != nil })
         else {
             return nil
         }
-        let splits = (self.sent[run] ?? []).flatMap(\.splits).sorted { $0.rawValue < $1.rawValue }
-        self.check(splits == self.splits.map(\.id), "a subtask after the shuffle gets every split once")
+        let sent = self.sent[run] ?? []
+        let inputs = self.stages[attempt.subtask.stage.rawValue].inputs
+        self.check(sent.allSatisfy { inputs.contains(self.outputStages[$0.id] ?? -1) }, "only current input is sent")
+        for input in inputs {
+            let outputs = sent.filter { self.outputStages[$0.id] == input }
+            let producers = outputs.compactMap(\.producer?.index).sorted()
+            let expected = self.stages[input].readsSplits ? [] : Array(0..<self.stages[input].parallelism)
+            self.check(producers == expected, "a consumer gets the output of every subtask once")
+            self.check(self.covers(outputs.flatMap(\.splits), stage: input), "a consumer gets every split once")
+        }
         subtask.hasInput = true
         return .inputEnded(attempt)
+    }
+
+    private func covers(_ splits: [SplitID], stage: Int) -> Bool {
+        splits.sorted { $0.rawValue < $1.rawValue } == self.splits.filter { $0.stage == stage }.map(\.id)
     }
 
     private mutating func report(_ input: BatchCoordinator.Input) {
@@ -301,15 +378,17 @@ struct StoredShuffleWorld {
                     "no subtask is storing output while outputs are removed"
                 )
                 self.disks = [:]
+                self.outputStages = [:]
+                self.results = [:]
             case .prepareSinks: self.pendingInputs.append(.sinksPrepared)
             case .commitSinks(let attempts): self.commit(attempts)
             case .abortSinks: self.check(false, "a job that may restart is never aborted")
             }
         }
         if !stops.isEmpty { self.apply(.cancel(stops)) }
-        if !starts.isEmpty {
-            let hasConsumers = starts.contains { $0.subtask.stage.rawValue > 0 }
-            self.apply(.start(starts, senders: hasConsumers ? self.coordinator.outputPlaces : []))
+        if let stage = starts.first?.subtask.stage {
+            self.check(starts.allSatisfy { $0.subtask.stage == stage }, "attempts that start together share a stage")
+            self.apply(.start(starts, senders: self.coordinator.senders(to: stage.rawValue)))
         }
     }
 
@@ -319,8 +398,9 @@ struct StoredShuffleWorld {
             case .launch(let worker): self.workers[worker] = Worker()
             case .open(let run, let worker):
                 let attempts = self.fleet.attempts(of: run, on: worker)
-                let served = self.fleet.consumers(of: run).isEmpty ? [] : self.coordinator.outputs(on: worker)
-                self.workers[worker]?.commands.append(.open(run, attempts, served: served))
+                let stage = self.fleet.consumingStage(of: run)
+                let served = stage.map { self.coordinator.outputs(on: worker, for: $0) } ?? []
+                self.workers[worker]?.commands.append(.open(run, attempts, served: served, hasExchange: stage != nil))
             case .begin(let run, let worker): self.workers[worker]?.commands.append(.begin(run))
             case .cancel(let attempts, let worker): self.workers[worker]?.commands.append(.cancel(attempts))
             case .lost(let attempts, let worker): self.apply(.workerLost(worker, attempts, .transient))
@@ -338,9 +418,19 @@ struct StoredShuffleWorld {
         self.check(!self.isCommitted, "sinks are committed once")
         self.isCommitted = true
         let isWriting = self.workers.values.contains { worker in
-            worker.subtasks.keys.contains { $0.subtask.stage.rawValue > 0 }
+            worker.subtasks.keys.contains { self.lastConsumers[$0.subtask.stage.rawValue] == nil }
         }
         self.check(!isWriting, "no subtask writes while sinks are committed")
+        for stage in self.stages.indices {
+            let committed = attempts.filter { $0.subtask.stage.rawValue == stage }
+            let results = committed.compactMap { self.results[$0] }
+            guard self.lastConsumers[stage] == nil else {
+                self.check(committed.isEmpty, "a stage with consumers is not committed")
+                continue
+            }
+            self.check(results.count == self.stages[stage].parallelism, "every subtask of a sink has finished")
+            self.check(self.covers(results.flatMap(\.self), stage: stage), "a sink holds every split once")
+        }
         self.pendingInputs.append(.sinksCommitted)
     }
 

@@ -27,7 +27,7 @@ struct WorkerFleetTests {
     private static let region = RegionNumber(rawValue: 1)
 
     @Test func `subtasks are spread over all workers, stage by stage`() {
-        let fleet = WorkerFleet(stages: [Self.shape(2), Self.shape(4)], workerCount: 3)
+        let fleet = WorkerFleet(stages: [Self.shape(2), Self.consumer(4)], workerCount: 3)
 
         let places = [(0, 2), (1, 4)].map { stage, parallelism in
             (0..<parallelism).map { fleet.place(of: .make(stage, $0)) }
@@ -36,7 +36,7 @@ struct WorkerFleetTests {
     }
 
     @Test func `a run starts when all of its workers have opened their channels`() {
-        var fleet = WorkerFleet(stages: [Self.shape(1), Self.shape(1)], workerCount: 2)
+        var fleet = WorkerFleet(stages: [Self.shape(1), Self.consumer(1)], workerCount: 2)
 
         let started = fleet.step(.start([.make(1, 0), .make(0, 0)], senders: []))
         let halfReady = fleet.step(.ready(Self.first[0]))
@@ -67,7 +67,7 @@ struct WorkerFleetTests {
     }
 
     @Test func `a run that loses a worker before it starts never starts`() {
-        var fleet = WorkerFleet(stages: [Self.shape(1), Self.shape(1)], workerCount: 2)
+        var fleet = WorkerFleet(stages: [Self.shape(1), Self.consumer(1)], workerCount: 2)
         _ = fleet.step(.start([.make(1, 0), .make(0, 0)], senders: []))
         _ = fleet.step(.ready(Self.first[0]))
 
@@ -112,7 +112,7 @@ struct WorkerFleetTests {
     }
 
     @Test func `a worker that only sends takes part in a run, and its loss is reported`() {
-        var fleet = WorkerFleet(stages: [Self.shape(1), Self.shape(1)], workerCount: 2)
+        var fleet = WorkerFleet(stages: [Self.shape(1), Self.consumer(1)], workerCount: 2)
 
         let started = fleet.step(.start([.make(1, 0)], senders: [0]))
         for worker in Self.first { _ = fleet.step(.ready(worker)) }
@@ -127,9 +127,13 @@ struct WorkerFleetTests {
         StageShape(parallelism: parallelism, readsSplits: true)
     }
 
+    private static func consumer(_ parallelism: Int) -> StageShape {
+        StageShape(parallelism: parallelism, readsSplits: false, inputs: [0])
+    }
+
     /// Returns a fleet with a reader on the first worker and its consumer on the second.
     private static func makeRunning() -> WorkerFleet {
-        var fleet = WorkerFleet(stages: [Self.shape(1), Self.shape(1)], workerCount: 2)
+        var fleet = WorkerFleet(stages: [Self.shape(1), Self.consumer(1)], workerCount: 2)
         _ = fleet.step(.start([.make(1, 0), .make(0, 0)], senders: []))
         for worker in Self.first { _ = fleet.step(.ready(worker)) }
         for worker in Self.first { _ = fleet.step(.opened(Self.region, by: worker)) }

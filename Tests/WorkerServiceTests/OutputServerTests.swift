@@ -105,7 +105,8 @@ import WireFormat
                 report: self.report,
                 counters: WorkerCounters(),
                 isCancelled: { false }
-            )
+            ),
+            channels: { _, subtask in [subtask] }
         )
     }
 

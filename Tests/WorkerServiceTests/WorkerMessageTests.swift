@@ -32,7 +32,34 @@ import WireFormat
                 to: Self.attempt,
                 isWatched: true
             ),
-        ] + StreamMessages.commands.map { .stream($0) }
+        ] + StreamMessages.commands.map { .stream($0) } + Self.graphMessages
+
+    private static var graphMessages: [ManagerMessage] {
+        var description = Self.description
+        description.plan = [9, 8]
+        description.sinkTickets = [0: "a", 5: "f"]
+        let plan = ExchangePlan(
+            region: RegionNumber(rawValue: 2),
+            place: 0,
+            stage: 7,
+            consumers: [0: 0],
+            producers: [0],
+            outputs: [1, 2].map { ShuffleOutput.ID(rawValue: $0) },
+            outputStages: [6, 0],
+            addresses: [WorkerAddress(place: 0, host: "::1", port: 1)]
+        )
+        return [.job(description), .open(plan, [Self.attempt])]
+    }
+
+    private static var graphReports: [WorkerMessage] {
+        let output = ShuffleOutput(id: ShuffleOutput.ID(rawValue: 3), producer: Self.attempt.subtask)
+        let pieces = [1, 4].map { sink in
+            var piece = RelayedPiece(partition: 1, attempt: 2, content: .bytes, bytes: [7])
+            piece.sink = sink
+            return WorkerMessage.piece(piece)
+        }
+        return pieces + [.stored(StoredOutput(output, metrics: WorkMetrics()), by: Self.attempt)]
+    }
 
     private static var description: JobDescription {
         var description = JobDescription()
@@ -45,7 +72,7 @@ import WireFormat
         description.parallelism = 3
         description.memoryBytes = 1 << 33
         description.tableBytes = 64
-        description.deadLetterTicket = "d"
+        description.sinkTickets = [1: "d"]
         description.outputDirectory = "/o"
         description.outputKey = "k"
         description.spaceMilliseconds = 60_000
@@ -70,7 +97,7 @@ import WireFormat
             .output(Self.attempt, Self.result), .reading(SplitID(rawValue: 5), from: 1 << 40),
             .piece(RelayedPiece(partition: 1, attempt: 2, content: .csv, bytes: [7, 8])),
             .metrics([SubtaskMetrics(attempt: Self.attempt, metrics: WorkMetrics(inputBytes: 5, rejectedRecords: 6))]),
-        ] + StreamMessages.event.map { .stream($0) }
+        ] + StreamMessages.event.map { .stream($0) } + Self.graphReports
 
     private static let stored = StoredOutput(
         ShuffleOutput(id: ShuffleOutput.ID(rawValue: 1 << 63), splits: [SplitID(rawValue: 4)]),

@@ -67,10 +67,10 @@ package struct WorkerProgram: Sendable {
         _ source: SourceFile
     ) throws -> PreparedJob {
         let planned = PlannedJob(definition, options: PlanOptions(description))
-        let output = try JoinedSink(definition.output, by: description.sinkTicket, self.connectors)
+        let output = try JoinedSink(definition.output, by: description.sinkTickets[0], self.connectors)
         var deadLetters: JoinedSink?
         if case .deadLetter(let call) = definition.onError {
-            deadLetters = try JoinedSink(call, by: description.deadLetterTicket, self.connectors)
+            deadLetters = try JoinedSink(call, by: description.sinkTickets[BatchWork.deadLetterSink], self.connectors)
         }
         let input = try self.connectors.makeSource(definition.input.settings(overwriting: false))
         let text = FailureText(source: source, sight: RecordExcerpt([input]))
@@ -101,8 +101,8 @@ package struct WorkerProgram: Sendable {
             recordBytesLimit: description.recordMemoryBytes,
             failure: { text.failure(of: $0) }
         )
-        prepared.relaysOutput = output.isElsewhere
-        prepared.relaysDeadLetters = deadLetters?.isElsewhere ?? false
+        if output.isElsewhere { prepared.relayedSinks.insert(0) }
+        if deadLetters?.isElsewhere == true { prepared.relayedSinks.insert(BatchWork.deadLetterSink) }
         return prepared
     }
 

@@ -1,4 +1,4 @@
-internal import ConnectorKit
+package import ConnectorKit
 package import JobsCore
 package import Engine
 package import FluentSyntax
@@ -97,7 +97,7 @@ package struct FailureText {
 
 extension JobFailure {
     /// Converts a connector error, deriving the cause from its domain.
-    init(_ error: ConnectorError) {
+    package init(_ error: ConnectorError) {
         let cause: Cause =
             switch error.domain {
             case .user: .userError

@@ -2,7 +2,7 @@ internal import ConnectorKit
 internal import JobsCore
 internal import CoreTypes
 internal import Engine
-internal import JobPlan
+internal import Platform
 internal import WorkerService
 
 /// A batch job's source and sinks, which the coordinating process uses to list splits and to prepare, commit or abort
@@ -10,66 +10,126 @@ internal import WorkerService
 ///
 /// Each operation returns its result as an input for ``BatchCoordinator``.
 struct JobEnds: Sendable {
-    let job: CompiledJob
-    let endpoints: WorkerEndpoints
+    let work: BatchWork
 
     /// The callback that receives non-fatal warnings.
     let note: @Sendable (String) -> Void
 
-    var sight: RecordExcerpt { RecordExcerpt([self.endpoints.source]) }
+    var sight: RecordExcerpt { RecordExcerpt(self.work.mapReduce.map { [$0.endpoints.source] } ?? []) }
+
+    private var inputSummary: String {
+        switch self.work.kind {
+        case .mapReduce(_, let endpoints): endpoints.source.summary
+        case .graph(let job): job.inputSummary
+        }
+    }
+
+    /// The sinks for the job's results, which exclude dead letters.
+    private var resultSinks: [any Sink] { self.work.mapReduce.map { [$0.endpoints.sink] } ?? self.work.sinks }
+    private var outputSummary: String { self.resultSinks.map(\.summary).joined(separator: ", ") }
+
+    /// Returns the settings for the coordinator, given the number of worker processes or nil if there are none.
+    func coordination(_ base: CoordinationConfiguration = .init(), workerCount: Int?) -> CoordinationConfiguration {
+        var coordination = base
+        let isGraph = self.work.graph != nil
+        coordination.shuffle = workerCount != nil || isGraph ? .stored : .pipelined
+        coordination.workerCount = workerCount ?? 1
+        coordination.isRepeatable = self.work.isRepeatable
+        coordination.keepsOrderOfSingleReaders = isGraph
+        // No output can be lost in one process, so a reader completes a single one.
+        if workerCount == nil { coordination.outputWeightBytes = .max }
+        return coordination
+    }
 
     /// The target size of a split, small enough to keep all threads busy to the end and large enough to keep the
     /// overhead low.
     private static let splitBytes: Int64 = 16 << 20
 
-    /// Lists the splits of the source.
+    /// Lists the splits of all stages.
     ///
-    /// `places` returns the workers that can read a split, or nil if all can.
+    /// `places` returns the workers that can read a split of a stage, or nil if all can.
     func listSplits(
-        places: (SplitID) -> Set<Int>? = { _ in nil },
+        places: (SplitID, _ stage: Int) -> Set<Int>? = { _, _ in nil },
         isCancelled: @escaping @Sendable () -> Bool = { false }
     ) -> (splits: ListedSplits, input: BatchCoordinator.Input) {
+        var stages: [(stage: Int, splits: [Split])] = []
         do {
-            let listed = try self.endpoints.source.enumerateSplits(
-                framing: self.job.listingFraming,
-                targetBytes: Self.splitBytes,
-                noting: self.note
-            )
-            let splits = self.job.tableParts == nil ? listed : TableParts.withWholeTables(listed)
-            try (self.endpoints.source as? InferringSource)?.infer(splits, isCancelled: isCancelled, noting: self.note)
-            let descriptors = splits.map { split in
-                SplitDescriptor(id: split.id, weightBytes: max(split.weightBytes, 0), places: places(split.id))
+            for stage in self.work.stages.indices where self.work.stages[stage].readsSplits {
+                stages.append((stage, try self.splits(ofStage: stage, isCancelled: isCancelled)))
             }
-            return (ListedSplits(splits), .splitsEnumerated(descriptors))
         } catch {
-            return (ListedSplits(), .preparationFailed(JobFailure(error)))
+            return (ListedSplits(), .preparationFailed(error))
+        }
+        // A stage without splits still produces one output, which may hold an aggregate over no rows.
+        let placeholders = stages.filter { self.work.graph != nil && $0.splits.isEmpty }.map { stage, _ in
+            let id = SplitID(stage: stage, position: SplitID.placeholderPosition)
+            return Split(id: id, resource: self.work.stages[stage].title, start: 0, end: nil, weightBytes: 0)
+        }
+        var descriptors = placeholders.map { SplitDescriptor(id: $0.id, weightBytes: 0, stage: $0.id.stage) }
+        for (stage, splits) in stages {
+            descriptors += splits.map { split in
+                let weight = max(split.weightBytes, 0)
+                return SplitDescriptor(id: split.id, weightBytes: weight, places: places(split.id, stage), stage: stage)
+            }
+        }
+        return (ListedSplits(stages.flatMap(\.splits), placeholders: placeholders), .splitsEnumerated(descriptors))
+    }
+
+    private func splits(ofStage stage: Int, isCancelled: @escaping @Sendable () -> Bool) throws(JobFailure) -> [Split] {
+        switch self.work.kind {
+        case .graph(let job):
+            guard !isCancelled() else { return [] }
+            return try job.splits(ofStage: stage).enumerated().map { position, split in
+                Split(
+                    id: SplitID(stage: stage, position: position),
+                    resource: split.resource,
+                    start: split.start,
+                    end: split.end,
+                    weightBytes: split.weightBytes
+                )
+            }
+        case .mapReduce(let job, let endpoints):
+            do throws(ConnectorError) {
+                let listed = try endpoints.source.enumerateSplits(
+                    framing: job.listingFraming,
+                    targetBytes: Self.splitBytes,
+                    noting: self.note
+                )
+                let splits = job.tableParts == nil ? listed : TableParts.withWholeTables(listed)
+                try (endpoints.source as? InferringSource)?.infer(splits, isCancelled: isCancelled, noting: self.note)
+                return splits
+            } catch {
+                throw JobFailure(error)
+            }
         }
     }
 
     func prepareSinks(sparing splits: ListedSplits) -> BatchCoordinator.Input {
         do {
-            let resources = splits.resources
-            try self.endpoints.sink.checkSpares(resources)
-            try self.endpoints.deadLetters?.checkSpares(resources)
-            try self.endpoints.sink.prepare()
-            try self.endpoints.deadLetters?.prepare()
+            for sink in self.work.sinks { try sink.checkSpares(splits.resources) }
+            for sink in self.work.sinks { try sink.prepare() }
             return .sinksPrepared
         } catch {
             return .preparationFailed(JobFailure(error))
         }
     }
 
-    /// Commits the output of the given last-stage attempts, and the dead letters of all `outputs`.
+    /// Commits the output of the given attempts to the sinks of their stages, and the dead letters of all `outputs`.
+    ///
+    /// If one sink fails to commit, the coordinator aborts all of them.
     func commitSinks(
         _ outputs: [SubtaskAttempt: SubtaskOutput],
         of attempts: [SubtaskAttempt]
     ) -> BatchCoordinator.Input {
-        let committed = Set(attempts)
-        let ordered = outputs.sorted { $0.key.subtask.index < $1.key.subtask.index }
-        let parts = ordered.filter { committed.contains($0.key) }.flatMap(\.value.parts)
         do {
-            try self.endpoints.deadLetters?.commit(Self.numbered(ordered.flatMap(\.value.deadLetterParts)))
-            try self.endpoints.sink.commit(parts)
+            if let deadLetters = self.work.mapReduce?.endpoints.deadLetters {
+                let ordered = outputs.sorted { $0.key.subtask.index < $1.key.subtask.index }
+                try deadLetters.commit(Self.numbered(ordered.flatMap(\.value.deadLetterParts)))
+            }
+            for (index, sink) in self.resultSinks.enumerated() {
+                let writers = attempts.filter { self.work.stages[$0.subtask.stage.rawValue].sink == index }
+                try sink.commit(writers.flatMap { outputs[$0]?.parts ?? [] })
+            }
             return .sinksCommitted
         } catch {
             return .commitFailed(JobFailure(error))
@@ -88,8 +148,7 @@ struct JobEnds: Sendable {
     }
 
     func abortSinks() -> BatchCoordinator.Input {
-        self.endpoints.sink.abort()
-        self.endpoints.deadLetters?.abort()
+        for sink in self.work.sinks { sink.abort() }
         return .sinksAborted
     }
 
@@ -101,21 +160,22 @@ struct JobEnds: Sendable {
         state: JobState,
         failure: JobFailure?,
         outputs: [SubtaskAttempt: SubtaskOutput],
-        metrics: WorkMetrics,
+        metrics all: BatchMetrics,
         elapsed: Duration
     ) -> JobSummary {
+        let metrics = all.totals
         let ordered = outputs.sorted { $0.key.subtask.index < $1.key.subtask.index }
         var examples = RejectedExamples()
         for record in ordered.flatMap(\.value.rejectedExamples) { examples.add(record) }
         let failure = state == .finished ? nil : failure
-        return JobSummary(
+        var summary = JobSummary(
             id: id,
-            name: self.job.graph.name,
+            name: self.work.name,
             state: state,
             failure: failure?.message ?? "",
             isReaderGone: failure?.cause == .readerGone,
-            input: self.endpoints.source.summary,
-            output: self.endpoints.sink.summary,
+            input: self.inputSummary,
+            output: self.outputSummary,
             inputBytes: metrics.inputBytes,
             inputRecords: metrics.inputRecords,
             mappedPairs: metrics.mappedPairs,
@@ -130,5 +190,48 @@ struct JobEnds: Sendable {
             rejectedExamples: examples.records.map { FailureText.text(of: $0, self.sight) },
             elapsed: elapsed
         )
+        if self.work.graph != nil { summary.operators = BatchMeter().operators(all, of: self.work) }
+        return summary
+    }
+
+    /// Returns the progress of the job, with the status that is displayed while it runs if there is a `meter`.
+    func snapshot(
+        of coordinator: BatchCoordinator,
+        totalBytes: Int64,
+        metrics: BatchMetrics,
+        meter: BatchMeter?,
+        elapsed: Duration
+    ) -> JobSnapshot {
+        let (progress, totals) = (coordinator.progress, metrics.totals)
+        var snapshot = JobSnapshot(
+            id: coordinator.job,
+            name: self.work.name,
+            state: coordinator.state,
+            totalBytes: totalBytes,
+            metrics: totals,
+            progress: progress,
+            elapsed: elapsed
+        )
+        guard let meter else { return snapshot }
+        var status = BatchStatus(job: self.work.name, state: coordinator.state.rawValue)
+        status.input = self.inputSummary
+        status.output = self.outputSummary
+        status.writtenAt = SystemWallClock().millisecondsSince1970
+        status.elapsedMilliseconds = elapsed.milliseconds
+        status.splitCount = Int64(progress.splitCount)
+        status.finishedSplitCount = Int64(progress.finishedSplitCount)
+        status.totalBytes = totalBytes
+        status.inputBytes = totals.inputBytes
+        status.inputRecords = totals.inputRecords
+        status.outputRecords = totals.outputRecords
+        status.inputPerSecond = meter.stages.perSecond(\.inputRecords)
+        status.inputBytesPerSecond = meter.stages.perSecond(\.inputBytes)
+        status.outputPerSecond = meter.stages.perSecond(\.outputRecords)
+        status.spilledBytes = totals.spilledBytes
+        status.rejectedRecords = totals.rejectedRecords
+        status.restartCount = Int64(progress.restartCount)
+        status.operators = meter.operators(metrics, of: self.work)
+        snapshot.batch = status
+        return snapshot
     }
 }

@@ -8,13 +8,15 @@ struct JobSpans {
 
     /// The span of the effect that the job's own thread is performing.
     private var effect: OpenSpan?
+    private let stages: [StageShape]
     private var subtasks: [SubtaskAttempt: OpenSpan] = [:]
     private var workers: [WorkerID: OpenSpan] = [:]
 
     /// Starts the job's span and the span for listing its input.
     ///
     /// Without a parent, no spans are recorded.
-    init(_ job: String = "", under parent: SpanParent? = nil) {
+    init(_ job: String = "", stages: [StageShape] = [], under parent: SpanParent? = nil) {
+        self.stages = stages
         self.job = parent?.begin("job \(job)")
         self.effect = self.job?.begin("list input")
     }
@@ -49,7 +51,7 @@ struct JobSpans {
 
     private mutating func begin(_ attempt: SubtaskAttempt, _ worker: Int?) {
         guard let job, self.subtasks[attempt] == nil else { return }
-        let stage = attempt.subtask.stage.rawValue == 0 ? "map" : "reduce"
+        let stage = self.stages[attempt.subtask.stage.rawValue].title
         let span = job.begin("\(stage) \(attempt.subtask.index)")
         if attempt.attempt > .first { span["weir.attempt"] = .number(Int64(attempt.attempt.rawValue)) }
         if let worker { span["weir.worker"] = .number(Int64(worker)) }

@@ -50,6 +50,9 @@ package struct JobSummary: Sendable {
     package let rejectedExamples: [String]
     package let elapsed: Duration
 
+    /// The final status of each stage of a graph job, or an empty list for other jobs.
+    package var operators: [OperatorStatus] = []
+
     /// The stream-specific metrics, or nil for a batch job.
     package var stream: StreamMetrics?
 
@@ -119,7 +122,7 @@ package struct JobSnapshot: Sendable {
     package let progress: JobProgress
     package let elapsed: Duration
 
-    /// The status of a batch job that runs on worker processes, or nil for other jobs.
+    /// The status of a batch job that is a graph or runs on worker processes, or nil for other jobs.
     package var batch: BatchStatus?
 
     /// The stream-specific metrics, or nil for a batch job.

@@ -8,17 +8,21 @@ struct ListedSplits {
     /// The total size on disk in bytes.
     let totalBytes: Int64
 
-    init(_ splits: [Split] = []) {
-        self.splits = Dictionary(uniqueKeysWithValues: splits.map { ($0.id, $0) })
+    /// The resources that the splits are read from, without consecutive duplicates.
+    let resources: [String]
+
+    /// Creates the list.
+    ///
+    /// `placeholders` are assigned like splits, but stand for no input.
+    init(_ splits: [Split] = [], placeholders: [Split] = []) {
+        self.splits = Dictionary(uniqueKeysWithValues: (splits + placeholders).map { ($0.id, $0) })
+        self.resources = splits.sorted { $0.id.rawValue < $1.id.rawValue }.reduce(into: []) { resources, split in
+            if resources.last != split.resource { resources.append(split.resource) }
+        }
         self.totalBytes = splits.reduce(0) { $0 + $1.weightBytes }
     }
 
     subscript(id: SplitID) -> Split? { self.splits[id] }
 
     var inOrder: [Split] { self.splits.values.sorted { $0.id.rawValue < $1.id.rawValue } }
-
-    /// The resources that the splits are read from, without duplicates.
-    var resources: [String] {
-        self.inOrder.reduce(into: []) { if $0.last != $1.resource { $0.append($1.resource) } }
-    }
 }

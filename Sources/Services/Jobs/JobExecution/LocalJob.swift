@@ -3,7 +3,6 @@ package import JobsCore
 package import CoreTypes
 package import Engine
 package import FluentSyntax
-internal import JobPlan
 internal import Platform
 internal import Synchronization
 package import Telemetry
@@ -19,29 +18,27 @@ package final class LocalJob: Sendable {
         var outputs: [SubtaskAttempt: SubtaskOutput] = [:]
         /// The effects that the job's own thread performs, in order.
         var pending: [BatchCoordinator.Effect] = []
-        var worker: Worker?
-        var hasStarted = false
         var failures: [JobFailure] = []
         var spans = JobSpans()
+        var meter = BatchMeter()
     }
 
     package let id: JobID
-    private let job: CompiledJob
-    private let endpoints: WorkerEndpoints
     private let ends: JobEnds
-    private let source: SourceFile
-    private let threadCount: Int
+
+    /// The program that contains the functions of a map-reduce job, or nil for a graph.
+    private let source: SourceFile?
+    private let worker: LocalWorker
     private let trace: SpanParent?
-    private let counters = WorkerCounters()
     private let state: Mutex<State>
     private let wakeup = Wakeup()
     private let started = SystemMonotonicClock().now
 
-    /// Prepares a run.
+    /// Prepares a run of a map-reduce job, whose stages run concurrently.
     ///
     /// `source` is the program that contains the job's functions, used in error messages. `trace` is the parent of the
     /// job's spans. `note` receives warnings that do not stop the job.
-    package init(
+    package convenience init(
         id: JobID,
         job: CompiledJob,
         endpoints: WorkerEndpoints,
@@ -50,51 +47,52 @@ package final class LocalJob: Sendable {
         trace: SpanParent? = nil,
         note: @escaping @Sendable (String) -> Void = { _ in }
     ) {
+        let ends = JobEnds(work: BatchWork(job, endpoints), note: note)
+        self.init(id: id, ends: ends, source: source, threadCount: threadCount, trace: trace)
+    }
+
+    /// Prepares a run of a graph, whose stages run one at a time and keep the rows of their edges in memory.
+    ///
+    /// `trace` is the parent of the job's spans.
+    package convenience init(id: JobID, graph: any GraphJob, threadCount: Int, trace: SpanParent? = nil) {
+        let ends = JobEnds(work: BatchWork(graph), note: { _ in })
+        self.init(id: id, ends: ends, source: nil, threadCount: threadCount, trace: trace)
+    }
+
+    private init(id: JobID, ends: JobEnds, source: SourceFile?, threadCount: Int, trace: SpanParent?) {
         self.id = id
-        self.job = job
-        self.endpoints = endpoints
-        self.ends = JobEnds(job: job, endpoints: endpoints, note: note)
+        self.ends = ends
         self.source = source
-        self.threadCount = threadCount
+        self.worker = LocalWorker(ends.work, threadCount: threadCount)
         self.trace = trace
-        self.state = Mutex(State(coordinator: BatchCoordinator(job: id, graph: job.graph)))
+        let coordination = ends.coordination(workerCount: nil)
+        self.state = Mutex(
+            State(coordinator: BatchCoordinator(job: id, stages: ends.work.stages, configuration: coordination))
+        )
     }
 
     /// Runs the job to its end.
     package func run() -> JobSummary {
-        // Create the worker before anything can start, so that a cancellation always reaches it.
-        let worker = Worker(
-            job: self.job,
-            endpoints: self.endpoints,
-            attempt: AttemptNumber.first.rawValue,
-            threadCount: self.threadCount,
-            counters: self.counters,
-            report: self
-        )
-        self.state.withLock { state in
-            state.worker = worker
-            state.spans = JobSpans(self.job.graph.name, under: self.trace)
-        }
+        let work = self.ends.work
+        self.state.withLock { $0.spans = JobSpans(work.name, stages: work.stages, under: self.trace) }
         let (splits, input) = self.ends.listSplits(isCancelled: {
             self.state.withLock { $0.coordinator.state.isTerminal }
         })
         self.state.withLock { $0.splits = splits }
         self.report(input)
         while true {
-            let next = self.state.withLock { state -> BatchCoordinator.Effect? in
-                state.pending.isEmpty ? nil : state.pending.removeFirst()
+            let (next, isOver) = self.state.withLock { state in
+                (state.pending.isEmpty ? nil : state.pending.removeFirst(), state.coordinator.state.isTerminal)
             }
             if let effect = next {
                 self.perform(effect)
-            } else if self.state.withLock({ $0.coordinator.state.isTerminal }) {
+            } else if isOver {
                 break
             } else {
                 self.wakeup.wait()
             }
         }
-        self.state.withLock { $0.worker }?.join()
-        // Break the reference cycle with the worker, which reports to this job.
-        self.state.withLock { $0.worker = nil }
+        self.worker.join()
         let summary = self.summary()
         self.state.withLock { $0.spans.end(summary) }
         return summary
@@ -116,32 +114,15 @@ package final class LocalJob: Sendable {
         }
     }
 
-    /// Starts the worker when the first attempt starts.
+    /// Starts the attempts that the worker has opened, or fails them if no thread can be started.
     ///
-    /// The worker creates all subtasks together.
-    ///
-    /// If it was cancelled before it started, it ends them immediately.
-    private func startWorker() {
-        let worker = self.state.withLock { state -> Worker? in
-            defer { state.hasStarted = true }
-            return state.hasStarted ? nil : state.worker
-        }
+    /// An attempt that was cancelled in the meantime ends immediately.
+    private func begin(_ attempts: [SubtaskAttempt]) {
         do {
-            try worker?.start()
+            try self.worker.begin(stage: attempts.reduce(.max) { min($0, $1.subtask.stage.rawValue) })
         } catch {
-            self.failSubtasks("\(error)")
-        }
-    }
-
-    /// Fails every subtask with the given message.
-    ///
-    /// This is used when no thread could be started.
-    private func failSubtasks(_ message: String) {
-        for stage in self.job.graph.stages {
-            for index in 0..<stage.parallelism {
-                let subtask = SubtaskID(stage: stage.index, index: index)
-                let attempt = SubtaskAttempt(subtask: subtask, attempt: .first)
-                self.report(.subtaskFailed(attempt, JobFailure(.permanent, message: message)))
+            for attempt in attempts {
+                self.report(.subtaskFailed(attempt, JobFailure(.permanent, message: "\(error)")))
             }
         }
     }
@@ -153,24 +134,24 @@ package final class LocalJob: Sendable {
             state: state,
             failure: failures.last,
             outputs: outputs,
-            metrics: self.counters.metrics,
+            metrics: BatchMetrics(subtasks: self.worker.metrics),
             elapsed: SystemMonotonicClock().now - self.started
         )
     }
 
     package func snapshot() -> JobSnapshot {
-        let (state, progress, total) = self.state.withLock {
-            ($0.coordinator.state, $0.coordinator.progress, $0.splits.totalBytes)
+        let metrics = BatchMetrics(subtasks: self.worker.metrics)
+        let elapsed = SystemMonotonicClock().now - self.started
+        return self.state.withLock { state in
+            state.meter.take(metrics, at: elapsed.milliseconds)
+            return self.ends.snapshot(
+                of: state.coordinator,
+                totalBytes: state.splits.totalBytes,
+                metrics: metrics,
+                meter: self.ends.work.graph == nil ? nil : state.meter,
+                elapsed: elapsed
+            )
         }
-        return JobSnapshot(
-            id: self.id,
-            name: self.job.graph.name,
-            state: state,
-            totalBytes: total,
-            metrics: self.counters.metrics,
-            progress: progress,
-            elapsed: SystemMonotonicClock().now - self.started
-        )
     }
 }
 
@@ -179,28 +160,29 @@ extension LocalJob: WorkerReport {
     ///
     /// Effects on subtasks are dispatched immediately, and the rest are deferred to the job's thread.
     package func report(_ input: BatchCoordinator.Input) {
-        var starts = false
-        var cancels = false
-        self.state.withLock { state in
+        var starts: [SubtaskAttempt] = []
+        let hasWork = self.state.withLock { state in
             state.spans.note(input)
             for effect in state.coordinator.step(input) {
                 state.spans.note(effect)
                 switch effect {
                 case .stateChanged: break
-                case .start: starts = true
-                case .assign(let splits, let to): state.worker?.post(.assign(splits), to: to.subtask)
-                case .noMoreSplits(let to): state.worker?.post(.noMoreSplits, to: to.subtask)
-                case .store, .removeOutputs:
-                    preconditionFailure("subtasks in one process exchange their output directly")
-                case .cancel: cancels = true
+                case .start(let attempt): starts.append(attempt)
+                case .assign(let splits, let to): self.worker.post(.assign(splits), to: to.subtask)
+                case .noMoreSplits(let to): self.worker.post(.noMoreSplits, to: to.subtask)
+                case .store(let to): self.worker.post(.store, to: to.subtask)
+                case .removeOutputs: preconditionFailure("a job in one process never restarts")
+                case .cancel(let attempt): self.worker.cancel(attempt.subtask)
                 case .failed(let failure): state.failures.append(failure)
                 case .prepareSinks, .commitSinks, .abortSinks: state.pending.append(effect)
                 }
             }
+            // Open under the lock, so that a cancellation always reaches the attempts.
+            if !starts.isEmpty { self.worker.open(starts, report: self) }
+            return !state.pending.isEmpty || state.coordinator.state.isTerminal
         }
-        if starts { self.startWorker() }
-        if cancels { self.state.withLock { $0.worker }?.cancelAll() }
-        self.wakeup.signal()
+        if !starts.isEmpty { self.begin(starts) }
+        if hasWork { self.wakeup.signal() }
     }
 
     package func deliver(_ output: SubtaskOutput, of attempt: SubtaskAttempt) {
@@ -215,7 +197,8 @@ extension LocalJob: WorkerReport {
     }
 
     package func failure(_ error: EngineError) -> JobFailure {
-        var text = FailureText(source: self.source, sight: self.ends.sight)
+        guard let source else { return JobFailure(.permanent, message: "internal error: \(error)") }
+        var text = FailureText(source: source, sight: self.ends.sight)
         if case .evaluation(_, let place) = error, place.isGroup {
             text.misfits = self.state.withLock { $0.outputs.values.flatMap(\.misfits) }
         }

@@ -5,7 +5,7 @@ extension BatchCoordinator {
     ///
     /// Because workers may be slow, reports about an attempt are ignored once it has ended or has been superseded.
     package enum Input: Hashable, Sendable {
-        /// The source has been enumerated.
+        /// The splits of all stages have been enumerated.
         ///
         /// The IDs are distinct, and the list may be empty.
         case splitsEnumerated([SplitDescriptor])
@@ -23,7 +23,8 @@ extension BatchCoordinator {
         case splitFinished(SplitID, by: SubtaskAttempt)
         /// The attempt's worker has stored the output of the splits finished since the previous store.
         ///
-        /// The attempt requests more splits next.
+        /// A reader requests more splits next. Any other attempt stores its whole result once and then finishes, and
+        /// the output is accepted only if it does finish.
         case outputStored(ShuffleOutput, by: SubtaskAttempt, on: WorkerID)
         /// The attempt has received all of its input, so the senders are no longer needed.
         case inputEnded(SubtaskAttempt)
@@ -63,7 +64,7 @@ extension BatchCoordinator {
         /// Start an attempt.
         ///
         /// A subtask that takes part in an exchange gets new, empty channels. With a stored shuffle, the attempt is
-        /// sent its data from all outputs that ``BatchCoordinator/outputs(on:)`` returns.
+        /// sent its data from all outputs that ``BatchCoordinator/outputs(on:for:)`` returns.
         case start(SubtaskAttempt)
         case assign([SplitID], to: SubtaskAttempt)
         case noMoreSplits(SubtaskAttempt)
@@ -75,7 +76,7 @@ extension BatchCoordinator {
         case cancel(SubtaskAttempt)
         /// Make the output of these attempts visible.
         ///
-        /// There is one attempt for each subtask of the last stage, in subtask order.
+        /// There is one attempt for each subtask of the stages without consumers, in stage and subtask order.
         case commitSinks([SubtaskAttempt])
         /// Remove all output.
         ///

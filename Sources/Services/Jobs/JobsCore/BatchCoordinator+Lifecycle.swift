@@ -3,14 +3,22 @@ import CoreTypes
 extension BatchCoordinator {
     mutating func plan(_ splits: [SplitDescriptor], _ effects: inout [Effect]) {
         precondition(self.state == .created, "a source is enumerated once")
-        let places = Set(self.readers.map { self.placement.place(of: self.subtasks[$0].current) })
-        guard splits.allSatisfy({ $0.places?.isDisjoint(with: places) != true }) else {
-            return self.failPreparation(
-                JobFailure(.permanent, message: "part of the input is on nodes where the job has no reader"),
-                &effects
-            )
+        for (stage, splits) in Dictionary(grouping: splits, by: \.stage) {
+            precondition(self.stages[stage].shape.readsSplits, "splits belong to a stage that reads splits")
+            let readers = self.subtasks[self.stages[stage].positions]
+            let places = Set(readers.map { self.placement.place(of: $0.current) })
+            guard splits.allSatisfy({ $0.places?.isDisjoint(with: places) != true }) else {
+                return self.failPreparation(
+                    JobFailure(.permanent, message: "part of the input is on nodes where the job has no reader"),
+                    &effects
+                )
+            }
+            // A pool orders splits by their places first, which makes no difference to a single reader.
+            self.stages[stage].splits =
+                self.stages[stage].isSequential
+                ? SplitPool(splits.map { SplitDescriptor(id: $0.id, weightBytes: $0.weightBytes) }, order: .enumeration)
+                : SplitPool(splits, order: self.configuration.splitOrder)
         }
-        self.splits = SplitPool(splits, order: self.configuration.splitOrder)
         self.change(to: .planned, &effects)
         effects.append(.prepareSinks)
     }
@@ -38,7 +46,8 @@ extension BatchCoordinator {
         switch self.state {
         case .planned:
             self.change(to: .running, &effects)
-            self.schedule(self.storesShuffle ? self.readers : Array(self.subtasks.indices), &effects)
+            guard !self.storesShuffle else { return self.proceed(&effects) }
+            self.schedule(Array(self.subtasks.indices), &effects)
         case .cancelling:
             self.abort(&effects)
         case .created, .running, .restarting, .finishing, .finished, .failing, .failed, .cancelled:
@@ -50,14 +59,15 @@ extension BatchCoordinator {
     mutating func advance(_ effects: inout [Effect]) {
         switch self.state {
         case .running:
-            let isDone = self.subtasks.allSatisfy { execution in
-                execution.state == .finished || (self.storesShuffle && execution.readsSplits)
-            }
+            let isDone = self.stages.indices.allSatisfy { self.stages[$0].storesOutput || self.isComplete($0) }
             guard isDone else { return self.proceed(&effects) }
             guard self.speculative.isEmpty, self.retired.isEmpty else { return }
-            precondition(self.splits.isFinished, "a job finishes when every split was read")
+            precondition(
+                self.stages.allSatisfy { $0.storesOutput || $0.splits.isFinished },
+                "a job finishes when every split was read"
+            )
             self.change(to: .finishing, &effects)
-            effects.append(.commitSinks(self.lastStageAttempts))
+            effects.append(.commitSinks(self.finalAttempts))
         case .restarting:
             guard self.subtasks.allSatisfy({ $0.hasEnded || !self.isRestarting($0) }) else { return }
             self.restart(&effects)
@@ -116,7 +126,9 @@ extension BatchCoordinator {
         effects.append(.stateChanged(state))
     }
 
-    private var lastStageAttempts: [SubtaskAttempt] {
-        self.subtasks.filter { $0.id.stage.rawValue == self.stages.count - 1 }.map(\.current)
+    /// The attempts of the stages without consumers.
+    private var finalAttempts: [SubtaskAttempt] {
+        let consumers = self.shapes.lastConsumers
+        return self.subtasks.filter { consumers[$0.stage] == nil }.map(\.current)
     }
 }

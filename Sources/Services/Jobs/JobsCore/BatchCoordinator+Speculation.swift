@@ -1,29 +1,30 @@
 import CoreTypes
 
-/// Speculative execution of slow subtasks downstream of a stored shuffle.
+/// Speculative execution of slow subtasks that read no splits, in a job with a stored shuffle.
 ///
 /// A speculative attempt runs on another worker and is sent all outputs again. The attempt that finishes first wins.
 /// The other attempt is cancelled and must stop before anything is committed.
 extension BatchCoordinator {
     /// Starts a speculative attempt on an idle worker for a subtask that is taking much longer than the finished
     /// subtasks did.
-    mutating func speculateOnSlowReduces(_ effects: inout [Effect]) {
-        let open = self.subtasks.indices.filter {
-            !self.subtasks[$0].readsSplits && self.subtasks[$0].state != .finished
-        }
+    mutating func speculateOnSlowSubtasks(of stage: Int, _ effects: inout [Effect]) {
+        let (shape, finished) = (self.stages[stage].shape, self.stages[stage].finished)
+        let open = self.stages[stage].positions.filter { self.subtasks[$0].state != .finished }
         // Sending input to a speculative attempt now would divert the senders from subtasks that are still waiting for
         // their input.
         let haveInput = (open.map { self.subtasks[$0] } + self.speculative.values).allSatisfy { execution in
             execution.state == .running && execution.hasInput
         }
-        guard haveInput, self.reduced.count >= open.count, self.splits.isStored, !self.outputs.hasLost else { return }
+        let isAnyReceiving = self.subtasks.contains { $0.isWorking && !$0.hasInput }
+        let isInputStored = shape.inputs.allSatisfy { self.isComplete($0) && !self.outputs.hasLost(of: $0) }
+        guard haveInput, !isAnyReceiving, finished.count >= open.count, isInputStored else { return }
         let taken = Set(
             (open.map { self.subtasks[$0] } + self.speculative.values).map { self.placement.place(of: $0.current) }
         )
-        let usual = Double(self.reduced.milliseconds) / Double(max(self.reduced.count, 1))
+        let usual = Double(finished.milliseconds) / Double(max(finished.count, 1))
         for position in open
         where self.speculative[position] == nil && self.isSlow(self.subtasks[position], usual: usual) {
-            var copy = SubtaskExecution(id: self.subtasks[position].id, readsSplits: false)
+            var copy = SubtaskExecution(id: self.subtasks[position].id, shape: shape)
             copy.attempt = self.subtasks[position].newest.next()
             copy.newest = copy.attempt
             copy.state = .scheduled
@@ -53,6 +54,9 @@ extension BatchCoordinator {
         case .inputEnded(let attempt):
             guard let position = self.copy(attempt) else { return false }
             self.speculative[position]?.hasInput = true
+        case .outputStored(let output, let attempt, let worker):
+            guard let position = self.copy(attempt) else { return false }
+            self.speculative[position]?.result = (output, worker)
         case .subtaskFinished(let attempt):
             if let position = self.copy(attempt) {
                 self.retire(self.subtasks[position], &effects)

@@ -2,22 +2,28 @@ package import CoreTypes
 
 /// Coordination of jobs with a stored shuffle.
 ///
-/// Readers run first and store their outputs on their workers' disks. Once the output of every split is stored, the
-/// downstream subtasks start and are sent all outputs.
+/// A stage stores its outputs on its workers' disks. Once all outputs of its input stages are stored, a stage starts
+/// and is sent those outputs.
 ///
 /// Source: MapReduce stores map output in the same way (Dean, Ghemawat, OSDI 2004, section 3.3). Its backup tasks
 /// correspond to the speculative attempts here.
 extension BatchCoordinator {
     var storesShuffle: Bool { self.stages.count > 1 && self.configuration.shuffle == .stored }
 
-    /// The indices of the subtasks that read splits.
-    var readers: [Int] { self.subtasks.indices.filter { self.subtasks[$0].readsSplits } }
-
-    /// Returns the shuffle outputs on the given worker that must be sent to newly started subtasks.
+    /// Returns the readable outputs on the given worker.
     package func outputs(on worker: WorkerID) -> [ShuffleOutput.ID] { self.outputs.ids(on: worker) }
 
-    /// The indexes of the workers that have stored outputs.
-    package var outputPlaces: [Int] { self.outputs.places }
+    /// Returns the outputs on the given worker that must be sent to newly started subtasks of a stage.
+    package func outputs(on worker: WorkerID, for stage: Int) -> [ShuffleOutput.ID] {
+        let inputs = self.stages[stage].shape.inputs
+        return self.outputs(on: worker).filter { self.stage(of: $0).map(inputs.contains) == true }
+    }
+
+    /// Returns the indexes of the workers that hold input for a stage.
+    package func senders(to stage: Int) -> [Int] { self.outputs.places(of: self.stages[stage].shape.inputs) }
+
+    /// Returns the stage that produced an output, or nil if the job has not accepted the output.
+    package func stage(of output: ShuffleOutput.ID) -> Int? { self.outputs.stage(of: output) }
 
     /// The outputs that the job has accepted so far.
     package var outputIDs: [ShuffleOutput.ID] { self.outputs.ids }
@@ -30,7 +36,7 @@ extension BatchCoordinator {
     /// Responds to a reader that has nothing left to read, or marks it idle if the response has to wait.
     mutating func reply(_ position: Int, _ effects: inout [Effect]) {
         let execution = self.subtasks[position]
-        if !execution.readSplits.isEmpty, self.isOutputDue(execution) {
+        if !execution.readSplits.isEmpty, self.isOutputDue(at: position) {
             return effects.append(.store(execution.current))
         }
         let group = self.takeSplits(for: execution.current)
@@ -38,7 +44,7 @@ extension BatchCoordinator {
             if execution.readSplits.isEmpty { self.subtasks[position].startedAt = self.now }
             self.subtasks[position].openSplits += group
             effects.append(.assign(group, to: execution.current))
-        } else if self.splits.isStored {
+        } else if self.stages[execution.stage].splits.isStored {
             self.subtasks[position].hasSplitsEnd = true
             effects.append(.noMoreSplits(execution.current))
         } else {
@@ -46,13 +52,25 @@ extension BatchCoordinator {
         }
     }
 
-    /// Returns whether any unassigned split can be assigned to the given reader.
-    private func hasSplits(for position: Int) -> Bool {
-        self.splits.waitingCount(at: self.placement.place(of: self.subtasks[position].current)) > 0
+    mutating func replyToIdleReaders(of stage: Int, _ effects: inout [Effect]) {
+        for position in self.stages[stage].positions where self.subtasks[position].isWaitingForSplits {
+            guard self.hasSplits(for: position) || self.stages[stage].splits.isStored else { continue }
+            self.subtasks[position].isIdle = false
+            self.reply(position, &effects)
+        }
     }
 
-    private func isOutputDue(_ execution: SubtaskExecution) -> Bool {
-        self.splits.waitingCount(at: self.placement.place(of: execution.current)) == 0 || execution.original != nil
+    /// Returns whether any unassigned split can be assigned to the given reader.
+    func hasSplits(for position: Int) -> Bool {
+        let place = self.placement.place(of: self.subtasks[position].current)
+        return self.stages[self.subtasks[position].stage].splits.waitingCount(at: place) > 0
+    }
+
+    private func isOutputDue(at position: Int) -> Bool {
+        let execution = self.subtasks[position]
+        guard self.hasSplits(for: position) else { return true }
+        guard !self.stages[execution.stage].isSequential else { return false }
+        return execution.original != nil
             || self.copy(of: execution.id) != nil
             || self.now - execution.startedAt >= self.configuration.outputMilliseconds
             || execution.readWeightBytes >= self.configuration.outputWeightBytes
@@ -60,7 +78,9 @@ extension BatchCoordinator {
 
     /// Returns the position of the reader that speculatively reads the same splits as `subtask`.
     private func copy(of subtask: SubtaskID) -> Int? {
-        self.subtasks.firstIndex { $0.original == subtask && !$0.hasEnded && $0.state != .cancelling }
+        self.subtasks[self.stages[subtask.stage.rawValue].positions].firstIndex {
+            $0.original == subtask && $0.isWorking
+        }
     }
 
     mutating func note(
@@ -71,14 +91,18 @@ extension BatchCoordinator {
     ) {
         guard let position = self.position(of: attempt), self.subtasks[position].state != .cancelling else { return }
         let execution = self.subtasks[position]
+        guard execution.readsSplits else {
+            self.subtasks[position].result = (output, worker)
+            return
+        }
         precondition(
             Set(execution.readSplits) == Set(output.splits),
             "an output holds the splits that were read since the previous output"
         )
-        self.splits.store(output.splits)
-        self.outputs.add(output, on: worker)
-        self.stored.weightBytes += output.splits.reduce(0) { $0 + self.splits.weight(of: $1) }
-        self.stored.milliseconds += self.now - execution.startedAt
+        self.stages[execution.stage].splits.store(output.splits)
+        self.outputs.add(output, of: execution.stage, on: worker)
+        self.stages[execution.stage].stored.weightBytes += execution.readWeightBytes
+        self.stages[execution.stage].stored.milliseconds += self.now - execution.startedAt
         self.subtasks[position].forgetRead()
         self.subtasks[position].original = nil
         // If two readers read the same splits, the slower one is no longer needed.
@@ -97,83 +121,34 @@ extension BatchCoordinator {
         guard self.storesShuffle, self.subtasks[position].readsSplits else { return }
         let execution = self.subtasks[position]
         self.subtasks[position].openSplits = []
+        guard self.stages[execution.stage].storesOutput else {
+            // The results of all splits that the attempt has read are in its own part of the sink.
+            if execution.state != .finished { self.stages[execution.stage].splits.takeBack(from: [execution.id]) }
+            return
+        }
         self.subtasks[position].forgetRead()
         self.subtasks[position].original = nil
         self.subtasks[position].isIdle = false
         guard execution.original == nil, !(execution.openSplits + execution.readSplits).isEmpty else { return }
         if let copy = self.copy(of: execution.id) {
             let other = self.subtasks[copy]
-            self.splits.give(read: other.readSplits, open: other.openSplits, to: other.current)
+            self.stages[execution.stage].splits.give(read: other.readSplits, open: other.openSplits, to: other.current)
             self.subtasks[copy].original = nil
         } else {
-            self.splits.takeBack(from: [execution.id])
+            self.stages[execution.stage].splits.takeBack(from: [execution.id])
         }
     }
 
-    // MARK: Advancing between stages
-
-    /// Assigns waiting splits to readers or, once all splits are stored, starts the downstream subtasks.
-    mutating func proceed(_ effects: inout [Effect]) {
-        guard self.storesShuffle, self.state == .running else { return }
-        // A subtask that starts now may need an output that no subtask needed when it was lost.
-        _ = self.removeLostOutputs()
-        for position in self.readers where self.subtasks[position].isIdle {
-            guard self.hasSplits(for: position) || self.splits.isStored else { continue }
-            self.subtasks[position].isIdle = false
-            self.reply(position, &effects)
-        }
-        guard self.splits.isStored else {
-            let ended = self.readers.filter { self.subtasks[$0].hasEnded && self.hasSplits(for: $0) }
-            // Each worker may have splits that no other worker can read.
-            let places = Dictionary(grouping: ended) { self.placement.place(of: self.subtasks[$0].current) }
-            let needed = places.sorted { $0.key < $1.key }.flatMap { place, readers in
-                readers.prefix(self.splits.waitingCount(at: place))
-            }
-            return self.schedule(needed, &effects)
-        }
-        let areReadersDone = self.readers.allSatisfy { position in
-            self.subtasks[position].hasEnded || self.subtasks[position].state == .cancelling
-        }
-        let waiting = self.subtasks.indices.filter { position in
-            let execution = self.subtasks[position]
-            return !execution.readsSplits && execution.hasEnded && execution.state != .finished
-        }
-        if areReadersDone, !waiting.isEmpty { self.schedule(waiting, &effects) }
-    }
-
-    mutating func noteEndOfInput(of attempt: SubtaskAttempt) {
-        guard self.storesShuffle, let position = self.position(of: attempt) else { return }
+    mutating func noteEndOfInput(of attempt: SubtaskAttempt, _ effects: inout [Effect]) {
         // An attempt that is being cancelled restarts with the others.
-        if self.subtasks[position].state != .cancelling { self.subtasks[position].hasInput = true }
-    }
-
-    /// Resumes after a failure, once all subtasks that must restart have stopped.
-    mutating func restartStored(_ effects: inout [Effect]) {
-        self.change(to: .running, &effects)
-        guard !self.configuration.isRepeatable else { return self.proceed(&effects) }
-        self.outputs.removeAll()
-        self.splits.takeBackAll()
-        effects.append(.removeOutputs)
-        // The results of finished subtasks are discarded too.
-        for position in self.subtasks.indices { self.subtasks[position].state = .cancelled }
-        self.schedule(self.readers, &effects)
+        guard self.storesShuffle, let position = self.position(of: attempt), self.subtasks[position].isWorking else {
+            return
+        }
+        self.subtasks[position].hasInput = true
+        self.proceed(&effects)
     }
 
     // MARK: Losing and finding outputs
-
-    /// Reschedules the splits of lost outputs if a subtask still needs those outputs.
-    ///
-    /// Returns true if any split was rescheduled.
-    mutating func removeLostOutputs() -> Bool {
-        let isWanted = self.subtasks.contains { execution in
-            !execution.readsSplits && execution.state != .finished
-                && (execution.hasEnded || execution.state == .cancelling || !execution.hasInput)
-        }
-        guard isWanted else { return false }
-        let splits = self.outputs.removeLost()
-        self.splits.lose(splits)
-        return !splits.isEmpty
-    }
 
     mutating func lose(_ output: ShuffleOutput.ID, _ failure: JobFailure, _ effects: inout [Effect]) {
         self.outputs.lose(output)
@@ -185,11 +160,27 @@ extension BatchCoordinator {
     mutating func find(_ outputs: [ShuffleOutput], on worker: WorkerID, _ effects: inout [Effect]) {
         guard self.storesShuffle, self.configuration.isRepeatable else { return }
         for output in outputs where !self.outputs.revive(output.id, on: worker) {
-            guard !output.splits.isEmpty, self.splits.areWaiting(output.splits) else { continue }
-            self.splits.store(output.splits)
-            self.outputs.add(output, on: worker)
+            if let stage = self.adopt(output) { self.outputs.add(output, of: stage, on: worker) }
         }
         self.advance(&effects)
+    }
+
+    /// Marks the work of a found output as done and returns its stage, or returns nil if that work is not waiting.
+    private mutating func adopt(_ output: ShuffleOutput) -> Int? {
+        guard let producer = output.producer else {
+            let stage = self.stages.firstIndex { $0.storesOutput && $0.splits.areWaiting(output.splits) }
+            guard let stage, !output.splits.isEmpty else { return nil }
+            self.stages[stage].splits.store(output.splits)
+            return stage
+        }
+        guard self.isMember(producer) else { return nil }
+        let position = self.position(of: producer)
+        let execution = self.subtasks[position]
+        guard self.stages[execution.stage].storesOutput, !execution.readsSplits,
+            execution.state == .failed || execution.state == .cancelled
+        else { return nil }
+        self.subtasks[position].state = .finished
+        return execution.stage
     }
 
     // MARK: Slow readers
@@ -197,27 +188,30 @@ extension BatchCoordinator {
     mutating func advanceTime(to now: Int64, _ effects: inout [Effect]) {
         self.now = max(now, self.now)
         guard self.storesShuffle, self.configuration.isRepeatable, self.state == .running else { return }
-        self.speculateOnSlowReaders(&effects)
-        self.speculateOnSlowReduces(&effects)
+        for stage in self.activeStages {
+            if self.stages[stage].storesSplits { self.speculateOnSlowReaders(of: stage, &effects) }
+            if !self.stages[stage].shape.readsSplits { self.speculateOnSlowSubtasks(of: stage, &effects) }
+        }
     }
 
     /// Lets idle readers speculatively read the splits of slow readers.
-    private mutating func speculateOnSlowReaders(_ effects: inout [Effect]) {
-        let copied = Set(self.subtasks.compactMap(\.original))
-        var slow = self.readers.filter { position in
+    private mutating func speculateOnSlowReaders(of stage: Int, _ effects: inout [Effect]) {
+        let readers = self.stages[stage].positions
+        let copied = Set(self.subtasks[readers].compactMap(\.original))
+        var slow = readers.filter { position in
             let execution = self.subtasks[position]
             return execution.state == .running && execution.original == nil && !copied.contains(execution.id)
                 && self.isSlow(execution)
         }
         guard !slow.isEmpty else { return }
         slow.sort { (self.subtasks[$0].startedAt, $0) < (self.subtasks[$1].startedAt, $1) }
-        for position in self.readers where self.subtasks[position].isIdle {
+        for position in readers where self.subtasks[position].isWaitingForSplits {
             // The cause of a slow subtask may affect its whole worker.
             let place = self.placement.place(of: self.subtasks[position].current)
             let other = slow.firstIndex { position in
                 let execution = self.subtasks[position]
                 return self.placement.place(of: execution.current) != place
-                    && self.splits.areReadable(execution.readSplits + execution.openSplits, at: place)
+                    && self.stages[stage].splits.areReadable(execution.readSplits + execution.openSplits, at: place)
             }
             if let other { self.copy(slow.remove(at: other), by: position, &effects) }
         }
@@ -226,9 +220,10 @@ extension BatchCoordinator {
     private func isSlow(_ execution: SubtaskExecution) -> Bool {
         let splits = execution.readSplits + execution.openSplits
         // Until an output has been stored, there is no baseline to compare with.
-        guard !splits.isEmpty, self.stored.weightBytes > 0 else { return false }
-        let weight = splits.reduce(0) { $0 + self.splits.weight(of: $1) }
-        let usual = Double(weight) / Double(self.stored.weightBytes) * Double(self.stored.milliseconds)
+        let stage = self.stages[execution.stage]
+        guard !splits.isEmpty, stage.stored.weightBytes > 0 else { return false }
+        let weight = splits.reduce(0) { $0 + stage.splits.weight(of: $1) }
+        let usual = Double(weight) / Double(stage.stored.weightBytes) * Double(stage.stored.milliseconds)
         return self.isSlow(execution, usual: usual)
     }
 

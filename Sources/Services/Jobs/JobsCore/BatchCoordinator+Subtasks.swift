@@ -15,23 +15,15 @@ extension BatchCoordinator {
         switch report {
         case .subtaskStarted(let attempt), .subtaskFailed(let attempt, _): self.isMember(attempt.subtask)
         case .splitsRequested(let attempt):
-            self.isMember(attempt.subtask) && self.stages[attempt.subtask.stage.rawValue].readsSplits
+            self.isMember(attempt.subtask) && self.shape(of: attempt).readsSplits
                 && self.holds(attempt) { ($0.openSplits.isEmpty && !$0.isIdle) || $0.state == .cancelling }
         case .splitFinished(let split, let attempt):
             // An attempt that is being cancelled may have lost its splits to another attempt.
             self.holds(attempt) { $0.openSplits.contains(split) || $0.state == .cancelling }
         case .outputStored(let output, let attempt, _):
-            self.holds(attempt) { execution in
-                execution.state == .cancelling
-                    || (execution.openSplits.isEmpty && !execution.readSplits.isEmpty
-                        && Set(execution.readSplits) == Set(output.splits))
-            }
-        case .inputEnded(let attempt): self.isMember(attempt.subtask) && attempt.subtask.stage.rawValue > 0
-        case .subtaskFinished(let attempt):
-            self.holds(attempt) { execution in
-                !execution.readsSplits || execution.state == .cancelling
-                    || (execution.hasSplitsEnd && execution.openSplits.isEmpty && execution.readSplits.isEmpty)
-            }
+            self.holds(attempt) { $0.state == .cancelling || self.expects(output, from: $0) }
+        case .inputEnded(let attempt): self.isMember(attempt.subtask) && !self.shape(of: attempt).inputs.isEmpty
+        case .subtaskFinished(let attempt): self.holds(attempt) { $0.state == .cancelling || self.isDone($0) }
         case .subtaskCancelled(let attempt): self.holds(attempt) { $0.state == .cancelling }
         case .outputLost: self.storesShuffle
         case .splitsEnumerated, .preparationFailed, .sinksPrepared, .workerLost, .outputsFound, .timePassed,
@@ -40,9 +32,21 @@ extension BatchCoordinator {
         }
     }
 
-    private func isMember(_ subtask: SubtaskID) -> Bool {
-        let stage = subtask.stage.rawValue
-        return self.stages.indices.contains(stage) && (0..<self.stages[stage].parallelism).contains(subtask.index)
+    private func shape(of attempt: SubtaskAttempt) -> StageShape { self.stages[attempt.subtask.stage.rawValue].shape }
+
+    private func expects(_ output: ShuffleOutput, from execution: SubtaskExecution) -> Bool {
+        guard self.stages[execution.stage].storesOutput else { return false }
+        guard execution.readsSplits else { return output.producer == execution.id && execution.result == nil }
+        return execution.openSplits.isEmpty && !execution.readSplits.isEmpty
+            && Set(execution.readSplits) == Set(output.splits)
+    }
+
+    /// Returns whether an attempt has done everything that must precede its end.
+    private func isDone(_ execution: SubtaskExecution) -> Bool {
+        guard execution.readsSplits else {
+            return !self.stages[execution.stage].storesOutput || execution.result != nil
+        }
+        return execution.hasSplitsEnd && execution.openSplits.isEmpty && execution.readSplits.isEmpty
     }
 
     /// Whether `condition` holds for an attempt.
@@ -50,6 +54,9 @@ extension BatchCoordinator {
     /// It is treated as true for a stale attempt.
     private func holds(_ attempt: SubtaskAttempt, _ condition: (SubtaskExecution) -> Bool) -> Bool {
         guard self.isMember(attempt.subtask) else { return false }
+        if let copy = self.speculative[self.position(of: attempt.subtask)], copy.current == attempt {
+            return condition(copy)
+        }
         return self.position(of: attempt).map { condition(self.subtasks[$0]) } ?? true
     }
 
@@ -62,7 +69,7 @@ extension BatchCoordinator {
     mutating func handOut(to attempt: SubtaskAttempt, _ effects: inout [Effect]) {
         guard let position = self.position(of: attempt), self.subtasks[position].state != .cancelling else { return }
         precondition(self.subtasks[position].readsSplits, "only subtasks at a source ask for splits")
-        if self.storesShuffle { return self.reply(position, &effects) }
+        if self.stages[self.subtasks[position].stage].storesOutput { return self.reply(position, &effects) }
         let group = self.takeSplits(for: attempt)
         self.subtasks[position].openSplits += group
         self.subtasks[position].hasSplitsEnd = group.isEmpty
@@ -70,10 +77,11 @@ extension BatchCoordinator {
     }
 
     mutating func takeSplits(for attempt: SubtaskAttempt) -> [SplitID] {
-        self.splits.take(
+        let (place, readerCount) = (self.placement.place(of: attempt), self.shape(of: attempt).parallelism)
+        return self.stages[attempt.subtask.stage.rawValue].splits.take(
             for: attempt,
-            at: self.placement.place(of: attempt),
-            readerCount: self.stages[attempt.subtask.stage.rawValue].parallelism,
+            at: place,
+            readerCount: readerCount,
             configuration: self.configuration
         )
     }
@@ -82,11 +90,14 @@ extension BatchCoordinator {
         guard let position = self.position(of: attempt), self.subtasks[position].openSplits.contains(split) else {
             return
         }
+        let stage = self.subtasks[position].stage
         // A split that is read speculatively is attributed to the original attempt.
-        if self.subtasks[position].original == nil { guard self.splits.finish(split, by: attempt) else { return } }
+        if self.subtasks[position].original == nil {
+            guard self.stages[stage].splits.finish(split, by: attempt) else { return }
+        }
         self.subtasks[position].openSplits.removeAll { $0 == split }
-        if self.storesShuffle {
-            self.subtasks[position].noteEnd(of: split, weightBytes: self.splits.weight(of: split))
+        if self.stages[stage].storesOutput {
+            self.subtasks[position].noteEnd(of: split, weightBytes: self.stages[stage].splits.weight(of: split))
         }
     }
 
@@ -94,17 +105,16 @@ extension BatchCoordinator {
         guard let position = self.position(of: attempt) else { return }
         let execution = self.subtasks[position]
         // A cancelled attempt may stop early and still report that it finished. Its output is discarded.
-        if execution.readsSplits, execution.state != .cancelling {
-            precondition(
-                execution.hasSplitsEnd && execution.openSplits.isEmpty,
-                "a reader finishes when nothing is left to read"
-            )
-        }
+        precondition(
+            execution.state == .cancelling || self.isDone(execution),
+            "a subtask finishes when nothing is left to read or to store"
+        )
         // Outputs that were lost in the meantime are recomputed, and so is this subtask.
         let isVoid = self.storesShuffle && execution.state == .cancelling
         if !execution.readsSplits, !isVoid {
-            self.reduced.count += 1
-            self.reduced.milliseconds += self.now - execution.startedAt
+            self.stages[execution.stage].finished.count += 1
+            self.stages[execution.stage].finished.milliseconds += self.now - execution.startedAt
+            if let result = execution.result { self.outputs.add(result.output, of: execution.stage, on: result.worker) }
             self.retireCopy(at: position, &effects)
         }
         self.end(attempt, as: isVoid ? .cancelled : .finished, &effects)
@@ -153,8 +163,7 @@ extension BatchCoordinator {
     /// Returns whether the given subtask must restart when another subtask fails.
     func isRestarting(_ execution: SubtaskExecution) -> Bool {
         guard self.stages.count > 1 else { return false }
-        return !self.storesShuffle || !self.configuration.isRepeatable
-            || (!execution.readsSplits && !execution.hasInput)
+        return !self.storesShuffle || !self.configuration.isRepeatable || !execution.hasInput
     }
 
     private mutating func failJob(_ failure: JobFailure, _ effects: inout [Effect]) {
@@ -208,8 +217,12 @@ extension BatchCoordinator {
         var places = positions.compactMap { self.subtasks[$0].openSplits.first }.map { WorkPlace.split($0) }
         // Downstream subtasks do work of their own only after all input is read. Until then, the readers are the
         // suspects.
-        if places.isEmpty, self.splits.isFinished {
-            places = positions.filter { !self.subtasks[$0].readsSplits }.map { .subtask(self.subtasks[$0].id) }
+        if places.isEmpty {
+            let suspects = positions.map { self.subtasks[$0] }.filter { execution in
+                !execution.readsSplits
+                    && self.stages[execution.stage].shape.inputs.allSatisfy { self.stages[$0].splits.isFinished }
+            }
+            places = suspects.map { .subtask($0.id) }
         }
         for place in places { self.lossCounts[place, default: 0] += 1 }
         return places.filter { (self.lossCounts[$0] ?? 0) >= self.configuration.lossLimit }
@@ -223,7 +236,7 @@ extension BatchCoordinator {
 
     /// Cancels an attempt, unless it has ended or is already being cancelled.
     mutating func cancelSubtask(at position: Int, _ effects: inout [Effect]) {
-        guard !self.subtasks[position].hasEnded, self.subtasks[position].state != .cancelling else { return }
+        guard self.subtasks[position].isWorking else { return }
         self.subtasks[position].state = .cancelling
         effects.append(.cancel(self.subtasks[position].current))
     }
@@ -236,7 +249,8 @@ extension BatchCoordinator {
         guard !self.storesShuffle else { return self.restartStored(&effects) }
         let isWhole = self.stages.count > 1
         let positions = self.subtasks.indices.filter { isWhole || self.subtasks[$0].state == .failed }
-        self.splits.takeBack(from: Set(positions.map { self.subtasks[$0].id }))
+        let restarted = Set(positions.map { self.subtasks[$0].id })
+        for stage in self.stages.indices { self.stages[stage].splits.takeBack(from: restarted) }
         self.change(to: .running, &effects)
         self.schedule(positions, &effects)
     }
@@ -250,7 +264,10 @@ extension BatchCoordinator {
             return stages.0 == stages.1 ? left < right : stages.0 > stages.1
         }
         for position in ordered {
-            self.subtasks[position].begin()
+            let stage = self.subtasks[position].stage
+            self.stages[stage].hasStarted = true
+            if !self.activeStages.contains(stage) { self.activeStages = (self.activeStages + [stage]).sorted() }
+            self.subtasks[position].begin(in: self.stages[stage].shape)
             effects.append(.start(self.subtasks[position].current))
         }
     }
@@ -258,8 +275,8 @@ extension BatchCoordinator {
 
 extension SubtaskExecution {
     /// Advances to the next attempt, which inherits no state from earlier ones.
-    fileprivate mutating func begin() {
-        var next = SubtaskExecution(id: self.id, readsSplits: self.readsSplits)
+    fileprivate mutating func begin(in shape: StageShape) {
+        var next = SubtaskExecution(id: self.id, shape: shape)
         next.attempt = self.state == nil ? self.attempt : self.newest.next()
         next.newest = next.attempt
         next.state = .scheduled

@@ -21,14 +21,16 @@ package struct BatchCoordinator: Sendable {
     /// The failure that ended the job or caused its last restart.
     package internal(set) var failure: JobFailure?
 
-    let stages: [StageShape]
+    var stages: [StageExecution]
+
+    /// The stages that may have attempts that have not ended, in ascending order.
+    var activeStages: [Int] = []
 
     /// The assignment of attempts to workers.
     let placement: WorkerPlacement
 
     /// The subtasks, ordered by stage and then by index.
     var subtasks: [SubtaskExecution]
-    var splits: SplitPool
     var restartCount = 0
 
     /// Whether `abortSinks` has been emitted.
@@ -40,7 +42,7 @@ package struct BatchCoordinator: Sendable {
     /// The outputs of a stored shuffle.
     var outputs = OutputTable()
 
-    /// The speculative attempts of slow downstream subtasks, by subtask position.
+    /// The speculative attempts of slow subtasks that read no splits, by subtask position.
     ///
     /// The attempt that finishes first wins.
     var speculative: [Int: SubtaskExecution] = [:]
@@ -50,12 +52,6 @@ package struct BatchCoordinator: Sendable {
 
     /// The last reported time, in milliseconds since the job started.
     var now: Int64 = 0
-
-    /// The total size of the splits whose output has been stored so far, and the total time spent processing them.
-    var stored = (weightBytes: Int64(0), milliseconds: Int64(0))
-
-    /// The number of downstream subtasks that have finished, and the total time that they took.
-    var reduced = (count: Int64(0), milliseconds: Int64(0))
 
     package init(
         job: JobID,
@@ -70,16 +66,22 @@ package struct BatchCoordinator: Sendable {
             "the group limits must be positive"
         )
         self.job = job
-        self.stages = stages
         self.placement = WorkerPlacement(stages: stages, workerCount: max(1, configuration.workerCount))
         self.configuration = configuration
-        self.splits = SplitPool([], order: configuration.splitOrder)
-        self.subtasks = stages.enumerated().flatMap { position, stage in
-            (0..<stage.parallelism).map { index in
-                SubtaskExecution(
-                    id: SubtaskID(stage: StageIndex(rawValue: position), index: index),
-                    readsSplits: stage.readsSplits
+        self.stages = []
+        self.subtasks = []
+        for (stage, lastConsumer) in stages.lastConsumers.enumerated() {
+            let shape = stages[stage]
+            self.stages.append(
+                StageExecution(
+                    shape: shape,
+                    positions: self.subtasks.count..<self.subtasks.count + shape.parallelism,
+                    storesOutput: lastConsumer != nil && configuration.shuffle == .stored,
+                    isSequential: shape.parallelism == 1 && configuration.keepsOrderOfSingleReaders
                 )
+            )
+            self.subtasks += (0..<shape.parallelism).map { index in
+                SubtaskExecution(id: SubtaskID(stage: StageIndex(rawValue: stage), index: index), shape: shape)
             }
         }
     }
@@ -105,7 +107,7 @@ package struct BatchCoordinator: Sendable {
         case .splitsRequested(let attempt): self.handOut(to: attempt, &effects)
         case .splitFinished(let split, let attempt): self.noteEnd(of: split, by: attempt)
         case .outputStored(let output, let attempt, let worker): self.note(output, by: attempt, on: worker, &effects)
-        case .inputEnded(let attempt): self.noteEndOfInput(of: attempt)
+        case .inputEnded(let attempt): self.noteEndOfInput(of: attempt, &effects)
         case .subtaskFinished(let attempt): self.finish(attempt, &effects)
         case .subtaskFailed(let attempt, let failure): self.fail(attempt, failure, &effects)
         case .subtaskCancelled(let attempt): self.end(attempt, as: .cancelled, &effects)
@@ -123,12 +125,12 @@ package struct BatchCoordinator: Sendable {
 
     package var progress: JobProgress {
         JobProgress(
-            splitCount: self.splits.count,
-            finishedSplitCount: self.splits.finishedCount,
-            weightBytes: self.splits.weightBytes,
-            finishedWeightBytes: self.splits.finishedWeightBytes,
-            stages: self.stages.indices.map { stage in
-                let members = self.subtasks.filter { $0.id.stage.rawValue == stage }
+            splitCount: self.stages.reduce(0) { $0 + $1.splits.count },
+            finishedSplitCount: self.stages.reduce(0) { $0 + $1.splits.finishedCount },
+            weightBytes: self.stages.reduce(0) { $0 + $1.splits.weightBytes },
+            finishedWeightBytes: self.stages.reduce(0) { $0 + $1.splits.finishedWeightBytes },
+            stages: self.stages.map { stage in
+                let members = self.subtasks[stage.positions]
                 return JobProgress.StageProgress(
                     subtaskCount: members.count,
                     runningCount: members.count { $0.state == .running },
@@ -138,6 +140,9 @@ package struct BatchCoordinator: Sendable {
             restartCount: self.restartCount
         )
     }
+
+    /// The shapes of the job's stages.
+    package var shapes: [StageShape] { self.stages.map(\.shape) }
 
     /// Returns the newest attempt of a subtask and its state, or nil before the job runs.
     package func attempt(of subtask: SubtaskID) -> (attempt: SubtaskAttempt, state: AttemptState)? {
@@ -151,18 +156,18 @@ package struct BatchCoordinator: Sendable {
         let position = self.position(of: attempt.subtask)
         let executions = [self.subtasks[position], self.speculative[position]].compactMap(\.self)
         return executions.contains { execution in
-            execution.current == attempt
-                && (execution.state == .finished || (!execution.hasEnded && execution.state != .cancelling))
+            execution.current == attempt && (execution.state == .finished || execution.isWorking)
         }
     }
 
     func position(of subtask: SubtaskID) -> Int {
+        precondition(self.isMember(subtask), "only subtasks of the job report to it")
+        return self.stages[subtask.stage.rawValue].positions.lowerBound + subtask.index
+    }
+
+    func isMember(_ subtask: SubtaskID) -> Bool {
         let stage = subtask.stage.rawValue
-        precondition(
-            self.stages.indices.contains(stage) && (0..<self.stages[stage].parallelism).contains(subtask.index),
-            "only subtasks of the job report to it"
-        )
-        return self.stages[..<stage].reduce(subtask.index) { $0 + $1.parallelism }
+        return self.stages.indices.contains(stage) && (0..<self.stages[stage].positions.count).contains(subtask.index)
     }
 }
 
@@ -204,11 +209,15 @@ struct SubtaskExecution: Sendable {
     var original: SubtaskID?
 
     /// Whether the attempt has received all of its input.
-    var hasInput = false
+    var hasInput: Bool
 
-    init(id: SubtaskID, readsSplits: Bool) {
+    /// The result that an attempt without splits has stored, which is accepted when the attempt finishes.
+    var result: (output: ShuffleOutput, worker: WorkerID)?
+
+    init(id: SubtaskID, shape: StageShape) {
         self.id = id
-        self.readsSplits = readsSplits
+        self.readsSplits = shape.readsSplits
+        self.hasInput = shape.inputs.isEmpty
     }
 
     mutating func noteEnd(of split: SplitID, weightBytes: Int64) {
@@ -224,4 +233,9 @@ struct SubtaskExecution: Sendable {
 
     var current: SubtaskAttempt { SubtaskAttempt(subtask: self.id, attempt: self.attempt) }
     var hasEnded: Bool { self.state?.hasEnded ?? true }
+    var stage: Int { self.id.stage.rawValue }
+
+    /// Whether the attempt has been scheduled, has not ended and is not being cancelled.
+    var isWorking: Bool { !self.hasEnded && self.state != .cancelling }
+    var isWaitingForSplits: Bool { self.isIdle && self.isWorking }
 }

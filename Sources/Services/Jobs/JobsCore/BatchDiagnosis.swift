@@ -31,15 +31,18 @@ package struct BatchDiagnosis: Hashable, Sendable {
             return
         }
         var found: [Verdict] = []
-        // Skip the map: its splits are assigned freely, whereas keys are bound to a subtask.
-        for known in status.operators.dropFirst() {
+        // Skip the readers: their splits are assigned freely, whereas keys are bound to a subtask.
+        for known in status.operators.dropFirst() where known.readsSplits != true {
             guard let uneven = known.uneven, let count = known.subtaskCount else { continue }
             found.append(
                 .uneven(operator: known.name, subtask: uneven.subtask, count: count, percent: uneven.percent)
             )
         }
         // If there are fewer splits than subtasks, some subtasks are idle anyway.
-        if let map = status.operators.first, map.busyPercent < Self.busyLimit,
+        // The stages of a graph run one at a time, so the busiest one is the current one.
+        let isGraph = status.operators.first?.inputs != nil
+        let current = isGraph ? status.operators.max { $0.busyPercent < $1.busyPercent } : status.operators.first
+        if let map = current, map.readsSplits != false, map.busyPercent < Self.busyLimit,
             status.elapsedMilliseconds >= Self.warmingMilliseconds,
             status.splitCount - status.finishedSplitCount >= map.subtaskCount ?? .max
         {

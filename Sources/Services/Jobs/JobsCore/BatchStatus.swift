@@ -38,7 +38,7 @@ package struct BatchStatus: Hashable, Sendable, Codable {
     /// The number of subtask restarts caused by lost workers.
     package var restartCount: Int64 = 0
 
-    /// The operators, starting with the map.
+    /// The status of each stage, in stage order.
     package var operators: [OperatorStatus] = []
 
     package init(job: String, state: String) {

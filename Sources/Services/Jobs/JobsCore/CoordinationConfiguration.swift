@@ -29,9 +29,12 @@ package struct CoordinationConfiguration: Hashable, Sendable {
 
     package var splitOrder = SplitOrder.largestFirst
 
+    /// Whether the only reader of a stage gets its splits in enumeration order and stores them as a single output.
+    package var keepsOrderOfSingleReaders = false
+
     package var shuffle = Shuffle.pipelined
 
-    /// Whether the map is deterministic and has no side effects.
+    /// Whether the stages that store output are deterministic and have no side effects.
     ///
     /// If not, all subtasks restart when one fails, even with a stored shuffle.
     package var isRepeatable = true
@@ -54,11 +57,11 @@ package struct CoordinationConfiguration: Hashable, Sendable {
 
     package init() {}
 
-    /// The way in which records are transferred from the map to the downstream subtasks.
+    /// The way in which records are transferred from a stage to its consumers.
     package enum Shuffle: String, Hashable, Sendable {
         /// Records are sent as they are produced.
         ///
-        /// Both stages run concurrently and restart together.
+        /// All stages run concurrently and restart together.
         case pipelined
         /// Records are stored where they are produced, and sent once all are available.
         ///

@@ -21,6 +21,19 @@ package struct OperatorStatus: Hashable, Sendable, Codable {
     package internal(set) var subtaskCount: Int64?
     package internal(set) var subtasks: [SubtaskStatus]?
 
+    /// The indexes of the operators whose output this one consumes.
+    ///
+    /// This field and the following ones are reported only for the stages of a batch graph, such as a SQL query.
+    package var inputs: [Int]?
+    package var readsSplits: Bool?
+
+    /// The number of records that were emitted for later stages or written to a sink.
+    package var outputRecords: Int64?
+
+    /// The total busy time of the subtasks.
+    package var busyMicroseconds: Int64?
+    package var spilledBytes: Int64?
+
     package init(
         name: String,
         records: Int64,

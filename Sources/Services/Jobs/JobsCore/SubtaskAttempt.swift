@@ -27,12 +27,16 @@ package struct SplitDescriptor: Hashable, Sendable {
     /// Each listed worker runs a reader.
     package let places: Set<Int>?
 
-    package init(id: SplitID, weightBytes: Int64, places: Set<Int>? = nil) {
+    /// The index of the stage that reads the split.
+    package let stage: Int
+
+    package init(id: SplitID, weightBytes: Int64, places: Set<Int>? = nil, stage: Int = 0) {
         precondition(weightBytes >= 0, "the weight of a split must not be negative")
         precondition(places?.isEmpty != true, "at least one worker must be able to read a split")
         self.id = id
         self.weightBytes = weightBytes
         self.places = places
+        self.stage = stage
     }
 }
 

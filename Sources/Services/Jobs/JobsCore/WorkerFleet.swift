@@ -37,25 +37,29 @@ package struct RegionNumber: RawRepresentable, Hashable, Comparable, Sendable {
 
 /// The assignment of a job's subtasks to its workers.
 package struct WorkerPlacement: Sendable {
-    private let parallelisms: [Int]
+    /// The number of subtasks before each stage, and whether the stage reads splits.
+    private var stages: [(offset: Int, readsSplits: Bool)] = []
     private let workerCount: Int
 
     /// Creates a placement for `workerCount` workers, which must be at least 1.
     package init(stages: [StageShape], workerCount: Int) {
         precondition(workerCount >= 1, "a job needs at least one worker")
-        self.parallelisms = stages.map(\.parallelism)
         self.workerCount = workerCount
+        var offset = 0
+        for stage in stages {
+            self.stages.append((offset, stage.readsSplits))
+            offset += stage.parallelism
+        }
     }
 
     /// Returns the index of the worker that runs an attempt.
     ///
     /// Adjacent subtasks run on different workers, and each stage continues with the workers that the previous stage
-    /// left idle. Downstream of a shuffle, the next attempt runs on another worker if there is one.
+    /// left idle. In a stage without splits, the next attempt runs on another worker if there is one.
     package func place(of attempt: SubtaskAttempt) -> Int {
-        let subtask = attempt.subtask
-        let before = self.parallelisms[..<subtask.stage.rawValue].reduce(0, +)
-        let shift = subtask.stage.rawValue > 0 ? attempt.attempt.rawValue - 1 : 0
-        return (before + subtask.index + shift) % self.workerCount
+        let stage = self.stages[attempt.subtask.stage.rawValue]
+        let shift = stage.readsSplits ? 0 : attempt.attempt.rawValue - 1
+        return (stage.offset + attempt.subtask.index + shift) % self.workerCount
     }
 }
 
@@ -82,14 +86,15 @@ extension WorkerID {
 /// A pure state machine that tracks which worker processes a job needs and which attempts each of them runs.
 ///
 /// Attempts that start together form a region. All workers of a region open their ends of the exchange before any of
-/// them starts, so no record is sent to a worker that does not expect it. A region with only readers has no exchange,
+/// them starts, so no record is sent to a worker that does not expect it. A stage without inputs has no exchange,
 /// so the loss of one worker does not affect the others.
 ///
 /// - Important: Perform effects in array order.
 package struct WorkerFleet: Sendable {
     package enum Input: Hashable, Sendable {
-        /// The attempts that one step of ``BatchCoordinator`` starts, and the indexes of the workers that only send
-        /// records to them.
+        /// Attempts that start together, and the indexes of the workers that send stored records to them.
+        ///
+        /// At most one of their stages has inputs.
         case start([SubtaskAttempt], senders: [Int])
         /// The worker has been launched and can run subtasks.
         case ready(WorkerID)
@@ -137,7 +142,9 @@ package struct WorkerFleet: Sendable {
         }
 
         let number: RegionNumber
-        let hasExchange: Bool
+
+        /// The stage whose subtasks receive records, or nil if the region has no exchange.
+        let consumingStage: Int?
         var attempts: [Int: [SubtaskAttempt]]
         var phase = Phase.waiting
         var opened: Set<Int> = []
@@ -161,6 +168,7 @@ package struct WorkerFleet: Sendable {
         }
     }
 
+    private let stages: [StageShape]
     private let placement: WorkerPlacement
     private var members: [Member]
     private var regions: [Region] = []
@@ -170,6 +178,7 @@ package struct WorkerFleet: Sendable {
     ///
     /// `workerCount` must be at least 1.
     package init(stages: [StageShape], workerCount: Int) {
+        self.stages = stages
         self.placement = WorkerPlacement(stages: stages, workerCount: workerCount)
         self.members = Array(repeating: Member(), count: workerCount)
     }
@@ -177,10 +186,16 @@ package struct WorkerFleet: Sendable {
     /// Returns the index of the worker that runs an attempt.
     package func place(of attempt: SubtaskAttempt) -> Int { self.placement.place(of: attempt) }
 
+    /// Returns the stage whose subtasks receive records in a region, or nil if the region has no exchange.
+    package func consumingStage(of region: RegionNumber) -> Int? {
+        self.regions.first { $0.number == region }?.consumingStage
+    }
+
     /// Returns the worker index of each subtask that receives records in a region, keyed by subtask index.
     package func consumers(of region: RegionNumber) -> [Int: Int] {
         let region = self.regions.first { $0.number == region }
-        let attempts = region?.attempts.values.flatMap(\.self).filter { $0.subtask.stage.rawValue > 0 } ?? []
+        let all = region?.attempts.values.flatMap(\.self) ?? []
+        let attempts = all.filter { $0.subtask.stage.rawValue == region?.consumingStage }
         return Dictionary(attempts.map { ($0.subtask.index, self.place(of: $0)) }) { $1 }
     }
 
@@ -239,7 +254,7 @@ package struct WorkerFleet: Sendable {
         for place in senders where grouped[place] == nil { grouped[place] = [] }
         let region = Region(
             number: RegionNumber(rawValue: self.regionCount),
-            hasExchange: attempts.contains { $0.subtask.stage.rawValue > 0 },
+            consumingStage: attempts.map(\.subtask.stage.rawValue).first { !self.stages[$0].inputs.isEmpty },
             attempts: grouped
         )
         self.regions.append(region)
@@ -274,7 +289,7 @@ package struct WorkerFleet: Sendable {
         for index in self.regions.indices {
             guard let attempts = self.regions[index].attempts.removeValue(forKey: worker.place) else { continue }
             lost += attempts
-            if self.regions[index].hasExchange { self.regions[index].isComplete = false }
+            if self.regions[index].consumingStage != nil { self.regions[index].isComplete = false }
         }
         self.regions.removeAll(where: \.isEmpty)
         // Advance first, so that a worker that is stopped because of the loss already knows the attempts that it is

@@ -83,9 +83,9 @@ extension DistributedJob {
         let isRight = self.state.withLock { $0.take(message, from: worker) }
         switch message {
         case .refused(let reason): self.drop(worker, because: "cannot run the job: \(reason)", cause: .permanent)
-        case .note(let text) where self.job.warnings?.accept(note: text) == true: break
+        case .note(let text) where self.ends.work.mapReduce?.job.warnings?.accept(note: text) == true: break
         case .note(let text): self.ends.note("worker \(worker.place): \(text)")
-        case .output(_, let result): self.complete(result, of: worker)
+        case .output(let attempt, let result): self.complete(result, of: attempt, on: worker)
         default: break
         }
         if !isRight { self.drop(worker, because: "sent an inconsistent report", cause: .permanent) }
@@ -94,12 +94,8 @@ extension DistributedJob {
 
     /// Stores output that a worker cannot write itself.
     private func keep(_ piece: RelayedPiece, from worker: WorkerID) {
-        guard let sink = piece.areDeadLetters ? self.deadLetters : self.output else {
-            return self.drop(
-                worker,
-                because: "sent dead letters, but the job has no dead letter sink",
-                cause: .permanent
-            )
+        guard let sink = self.sinks.dropFirst(piece.sink).first else {
+            return self.drop(worker, because: "sent output for a sink that the job does not have", cause: .permanent)
         }
         do {
             guard try sink.take(piece), self.state.withLock({ $0.unseen.insert(sink.summary).inserted }) else { return }
@@ -110,10 +106,11 @@ extension DistributedJob {
     }
 
     /// Closes the output parts of an attempt that has ended.
-    private func complete(_ result: SubtaskResult, of worker: WorkerID) {
+    private func complete(_ result: SubtaskResult, of attempt: SubtaskAttempt, on worker: WorkerID) {
+        let sink = self.ends.work.stages.dropFirst(attempt.subtask.stage.rawValue).first?.sink
         do {
-            try self.output.finish(result.parts)
-            try self.deadLetters?.finish(result.deadLetterParts)
+            if let sink { try self.sinks[sink].finish(result.parts) }
+            try self.sinks.dropFirst(BatchWork.deadLetterSink).first?.finish(result.deadLetterParts)
         } catch {
             self.drop(worker, because: "sent output that cannot be stored: \(error)", cause: .permanent)
         }

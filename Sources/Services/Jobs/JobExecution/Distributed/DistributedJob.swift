@@ -3,7 +3,6 @@ package import JobsCore
 package import CoreTypes
 package import Engine
 internal import Environment
-internal import JobPlan
 internal import Platform
 package import SecureChannels
 internal import Synchronization
@@ -39,6 +38,8 @@ package final class DistributedJob: Sendable {
         package var keepsOutput: @Sendable () -> Bool = { false }
 
         /// Returns the indices of the workers that can read a listed split, or nil if all can.
+        ///
+        /// The ID of a graph's split consists of its stage and position.
         package var places: @Sendable (SplitID) -> Set<Int>? = { _ in nil }
 
         /// Returns false if another run has superseded this one.
@@ -60,21 +61,19 @@ package final class DistributedJob: Sendable {
     }
 
     package let id: JobID
-    let job: CompiledJob
     let ends: JobEnds
     let settings: Settings
     let launcher: any WorkerLauncher
     private let trace: SpanParent?
 
-    /// The job's sink, which also accepts output from workers that cannot write to it themselves.
-    let output: GatheredSink
-    let deadLetters: GatheredSink?
+    /// The job's sinks, which also accept output from workers that cannot write to them themselves.
+    let sinks: [GatheredSink]
     private let description: JobDescription
     let state: Mutex<DistributedJobState>
     let wakeup = Wakeup()
     private let started = SystemMonotonicClock().now
 
-    /// Prepares a run.
+    /// Prepares a run of a map-reduce job.
     ///
     /// - Parameters:
     ///   - id: The identifier of the run.
@@ -85,7 +84,7 @@ package final class DistributedJob: Sendable {
     ///   - launcher: Starts the workers.
     ///   - trace: The parent of the job's spans.
     ///   - note: Receives warnings that do not stop the job.
-    package init(
+    package convenience init(
         id: JobID,
         job: CompiledJob,
         endpoints: WorkerEndpoints,
@@ -95,39 +94,73 @@ package final class DistributedJob: Sendable {
         trace: SpanParent? = nil,
         note: @escaping @Sendable (String) -> Void = { _ in }
     ) {
-        self.id = id
-        self.job = job
-        self.output = GatheredSink(endpoints.sink, store: endpoints.spill)
-        self.deadLetters = endpoints.deadLetters.map { GatheredSink($0, store: endpoints.spill) }
-        let endpoints = WorkerEndpoints(
-            source: endpoints.source,
-            sink: self.output,
-            deadLetters: self.deadLetters,
-            spill: endpoints.spill
+        self.init(
+            id: id,
+            ends: JobEnds(work: BatchWork(job, endpoints), note: note),
+            spill: endpoints.spill,
+            description: description,
+            settings: settings,
+            launcher: launcher,
+            trace: trace
         )
-        self.ends = JobEnds(job: job, endpoints: endpoints, note: note)
+    }
+
+    /// Prepares a run of a graph, which the workers also build from `description`.
+    ///
+    /// `spill` buffers the output of sinks that only this process can write. The other parameters are the same as for a
+    /// map-reduce job. Stored outputs are reused only within the run, because another run may plan different stages or
+    /// divide rows differently.
+    package convenience init(
+        id: JobID,
+        graph: any GraphJob,
+        spill: any SpillStore,
+        description: JobDescription,
+        settings: Settings,
+        launcher: any WorkerLauncher,
+        trace: SpanParent? = nil,
+        note: @escaping @Sendable (String) -> Void = { _ in }
+    ) {
+        var (description, settings) = (description, settings)
+        let entropy = SystemEntropy()
+        description.outputKey = "\(entropy.next())-\(entropy.next())"
+        settings.keepsOutput = { false }
+        self.init(
+            id: id,
+            ends: JobEnds(work: BatchWork(graph), note: note),
+            spill: spill,
+            description: description,
+            settings: settings,
+            launcher: launcher,
+            trace: trace
+        )
+    }
+
+    private init(
+        id: JobID,
+        ends: JobEnds,
+        spill: any SpillStore,
+        description: JobDescription,
+        settings: Settings,
+        launcher: any WorkerLauncher,
+        trace: SpanParent?
+    ) {
+        self.id = id
+        self.sinks = ends.work.sinks.map { GatheredSink($0, store: spill) }
+        self.ends = JobEnds(work: ends.work.writing(to: self.sinks), note: ends.note)
         self.description = description
         self.settings = settings
         self.launcher = launcher
         self.trace = trace
-        var coordination = settings.coordination
-        coordination.shuffle = .stored
-        coordination.workerCount = settings.workerCount
-        // Dead letters are written separately from the output, so those of a lost reader are lost with it.
-        coordination.isRepeatable = job.isRepeatable && endpoints.deadLetters == nil
-        self.state = Mutex(
-            DistributedJobState(
-                coordinator: BatchCoordinator(job: id, graph: job.graph, configuration: coordination),
-                fleet: WorkerFleet(stages: job.graph.stageShapes, workerCount: settings.workerCount)
-            )
-        )
+        let coordination = ends.coordination(settings.coordination, workerCount: settings.workerCount)
+        self.state = Mutex(DistributedJobState(job: id, stages: ends.work.stages, coordination: coordination))
     }
 
     /// Runs the job to its end.
     package func run() -> JobSummary {
-        self.state.withLock { $0.spans = JobSpans(self.job.graph.name, under: self.trace) }
+        let work = self.ends.work
+        self.state.withLock { $0.spans = JobSpans(work.name, stages: work.stages, under: self.trace) }
         let (splits, input) = self.ends.listSplits(
-            places: self.settings.places,
+            places: { split, _ in self.settings.places(split) },
             isCancelled: { self.state.withLock { $0.coordinator.state.isTerminal } }
         )
         self.state.withLock { $0.splits = splits }
@@ -147,7 +180,7 @@ package final class DistributedJob: Sendable {
                 guard now - checkedAt >= Self.tickMilliseconds else { continue }
                 checkedAt = now
                 self.state.withLock { state in
-                    state.sample(self.parallelisms, at: now)
+                    state.meter.take(state.currentMetrics, at: now)
                     state.step(.timePassed(now))
                 }
                 self.launcher.retryPlacement()
@@ -186,7 +219,8 @@ package final class DistributedJob: Sendable {
             self.state.withLock { $0.removeOutputs() }
             self.step(self.ends.commitSinks(self.state.withLock { $0.outputs }, of: attempts))
         case .abortSinks:
-            let isWanted = self.settings.keepsOutput() || self.state.withLock { $0.isReplaced }
+            let isWanted =
+                self.settings.keepsOutput() || self.state.withLock { $0.isReplaced && self.ends.work.graph == nil }
             if !isWanted { self.state.withLock { $0.removeOutputs() } }
             self.step(self.ends.abortSinks())
         case .notify(let text): self.ends.note(text)
@@ -199,9 +233,8 @@ package final class DistributedJob: Sendable {
         let input = self.ends.prepareSinks(sparing: splits)
         guard input == .sinksPrepared else { return input }
         var description = self.description
-        description.sinkTicket = self.output.ticket
-        description.deadLetterTicket = self.deadLetters?.ticket
-        (self.ends.endpoints.source as? InferringSource)?.share(in: &description)
+        for (index, sink) in self.sinks.enumerated() { description.sinkTickets[index] = sink.ticket }
+        (self.ends.work.mapReduce?.endpoints.source as? InferringSource)?.share(in: &description)
         description.outputKey = description.outputKey(reading: splits.inOrder)
         do {
             description.outputDirectory = try self.makeOutputDirectory()
@@ -216,7 +249,7 @@ package final class DistributedJob: Sendable {
     ///
     /// Returns an empty string if the workers use their own directories.
     private func makeOutputDirectory() throws(EnvironmentError) -> String {
-        guard let directory = self.settings.outputDirectory, self.job.graph.stages.count > 1 else { return "" }
+        guard let directory = self.settings.outputDirectory, self.ends.work.stages.count > 1 else { return "" }
         let space = LocalScratchSpace()
         space.removeLeftovers(in: directory)
         let scratch = try space.makeDirectory(in: directory)
@@ -231,7 +264,7 @@ package final class DistributedJob: Sendable {
                 state: state.coordinator.state,
                 failure: state.failures.last,
                 outputs: state.outputs,
-                metrics: state.totals,
+                metrics: state.currentMetrics,
                 elapsed: SystemMonotonicClock().now - self.started
             )
         }
@@ -239,19 +272,13 @@ package final class DistributedJob: Sendable {
 
     package func snapshot() -> JobSnapshot {
         self.state.withLock { state in
-            let totals = state.totals
-            let elapsed = SystemMonotonicClock().now - self.started
-            var snapshot = JobSnapshot(
-                id: self.id,
-                name: self.job.graph.name,
-                state: state.coordinator.state,
+            self.ends.snapshot(
+                of: state.coordinator,
                 totalBytes: state.splits.totalBytes,
-                metrics: totals,
-                progress: state.coordinator.progress,
-                elapsed: elapsed
+                metrics: state.currentMetrics,
+                meter: state.meter,
+                elapsed: SystemMonotonicClock().now - self.started
             )
-            snapshot.batch = self.status(state, totals, elapsed: elapsed)
-            return snapshot
         }
     }
 }

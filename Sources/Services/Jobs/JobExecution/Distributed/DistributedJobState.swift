@@ -74,15 +74,14 @@ struct DistributedJobState {
     var dropReasons: [WorkerID: String] = [:]
     private(set) var endedWorkers: Set<WorkerID> = []
     var spans = JobSpans()
-    var meter = StageMeter()
-    var loads = SubtaskLoads()
+    var meter = BatchMeter()
 
     /// The directory in which workers on this machine store shuffle output.
     var scratch: (any ScratchDirectory)?
 
-    init(coordinator: BatchCoordinator, fleet: WorkerFleet) {
-        self.coordinator = coordinator
-        self.fleet = fleet
+    init(job: JobID, stages: [StageShape], coordination: CoordinationConfiguration) {
+        self.coordinator = BatchCoordinator(job: job, stages: stages, configuration: coordination)
+        self.fleet = WorkerFleet(stages: stages, workerCount: coordination.workerCount)
     }
 
     /// Applies an input to the coordinator and performs its effects.
@@ -115,9 +114,9 @@ struct DistributedJobState {
         }
         if self.coordinator.state == .running || self.coordinator.state == .restarting { self.forgetFailed(input) }
         if !stops.isEmpty { self.perform(self.fleet.step(.cancel(stops))) }
-        if !starts.isEmpty {
-            let hasConsumers = starts.contains { $0.subtask.stage.rawValue > 0 }
-            self.perform(self.fleet.step(.start(starts, senders: hasConsumers ? self.coordinator.outputPlaces : [])))
+        // The attempts that one step starts belong to one stage.
+        if let stage = starts.first?.subtask.stage.rawValue {
+            self.perform(self.fleet.step(.start(starts, senders: self.coordinator.senders(to: stage))))
         }
     }
 
@@ -138,7 +137,7 @@ struct DistributedJobState {
 
     /// Records that a worker has stored shuffle output on its disk.
     ///
-    /// `attempt` is the map attempt that just produced the output, or nil if an earlier worker produced it.
+    /// `attempt` is the attempt that just produced the output, or nil if an earlier worker produced it.
     mutating func keep(_ stored: StoredOutput, of attempt: SubtaskAttempt?) {
         self.outputMetrics[stored.output.id] = stored.metrics
         guard let attempt else { return }
@@ -146,9 +145,25 @@ struct DistributedJobState {
         self.metrics[attempt] = nil
     }
 
-    /// The total metrics of all work that has not been lost or superseded.
-    var totals: WorkMetrics {
-        WorkMetrics.sum(of: self.coordinator.outputIDs.compactMap { self.outputMetrics[$0] } + self.metrics.values)
+    /// The metrics of all work that has not been lost or superseded.
+    var currentMetrics: BatchMetrics {
+        var found: [SubtaskID: [WorkMetrics]] = [:]
+        var reused: [Int: [WorkMetrics]] = [:]
+        for id in self.coordinator.outputIDs {
+            guard let metrics = self.outputMetrics[id], let stage = self.coordinator.stage(of: id) else { continue }
+            if let producer = self.outputProducers[id] {
+                found[producer, default: []].append(metrics)
+            } else {
+                reused[stage, default: []].append(metrics)
+            }
+        }
+        for (attempt, metrics) in self.metrics { found[attempt.subtask, default: []].append(metrics) }
+        let subtasks = self.coordinator.shapes.enumerated().map { stage, shape in
+            (0..<shape.parallelism).map { index in
+                WorkMetrics.sum(of: found[SubtaskID(stage: StageIndex(rawValue: stage), index: index)] ?? [])
+            }
+        }
+        return BatchMetrics(subtasks: subtasks, reused: reused)
     }
 
     /// Applies an input to the worker fleet and performs its effects.
@@ -187,17 +202,22 @@ struct DistributedJobState {
     }
 
     private func plan(of run: RegionNumber, for worker: WorkerID) -> ExchangePlan {
-        let places = self.fleet.places(of: run)
-        let consumers = self.fleet.consumers(of: run)
+        let addresses = self.fleet.places(of: run).compactMap { place in
+            self.fleet.worker(at: place).flatMap { self.listener?.address(of: $0) }
+        }
+        guard let stage = self.fleet.consumingStage(of: run) else {
+            return ExchangePlan(region: run, place: worker.place, consumers: [:], producers: [], addresses: addresses)
+        }
+        let outputs = self.coordinator.outputs(on: worker, for: stage)
         return ExchangePlan(
             region: run,
             place: worker.place,
-            consumers: consumers,
-            producers: consumers.isEmpty ? [] : self.coordinator.outputPlaces,
-            outputs: consumers.isEmpty ? [] : self.coordinator.outputs(on: worker),
-            addresses: places.compactMap { place in
-                self.fleet.worker(at: place).flatMap { self.listener?.address(of: $0) }
-            }
+            stage: stage,
+            consumers: self.fleet.consumers(of: run),
+            producers: self.coordinator.senders(to: stage),
+            outputs: outputs,
+            outputStages: outputs.compactMap { self.coordinator.stage(of: $0) },
+            addresses: addresses
         )
     }
 
@@ -222,7 +242,8 @@ struct DistributedJobState {
             guard let split = self.splits[id] else { return "split \(id.rawValue)" }
             if let offset = self.offsets[id] { return "\(split.resource), in the records starting at byte \(offset)" }
             return split.end.map { "\(split.resource), bytes \(split.start) to \($0)" } ?? split.resource
-        case .subtask(let subtask): return "reduce subtask \(subtask.index)"
+        case .subtask(let subtask):
+            return "\(self.coordinator.shapes[subtask.stage.rawValue].title) subtask \(subtask.index)"
         }
     }
 }

@@ -3,7 +3,6 @@ package import JobsCore
 internal import CoreTypes
 package import Engine
 internal import Environment
-internal import JobPlan
 internal import Platform
 internal import Synchronization
 package import WorkerService
@@ -43,8 +42,6 @@ package final class SimulatedJob {
         case order, report, step
     }
 
-    private let job: CompiledJob
-    private let endpoints: WorkerEndpoints
     private let ends: JobEnds
     private let settings: Settings
     private let prepare: (WorkerID) -> PreparedJob
@@ -65,7 +62,7 @@ package final class SimulatedJob {
     /// The number of steps after which the run is assumed to be stuck because of a defect.
     private static let stepLimit = 2_000_000_000
 
-    /// Creates a simulation.
+    /// Creates a simulation of a map-reduce job.
     ///
     /// - Parameters:
     ///   - job: The job to run.
@@ -73,37 +70,50 @@ package final class SimulatedJob {
     ///   - settings: The seed and the limits of the simulation.
     ///   - prepare: Creates the job that a worker runs. Workers with the same index share a disk.
     ///   - wipe: Erases the disk of the workers with a given index.
-    package init(
+    package convenience init(
         _ job: CompiledJob,
         endpoints: WorkerEndpoints,
         settings: Settings,
         prepare: @escaping (WorkerID) -> PreparedJob,
         wipe: @escaping (WorkerID) -> Void
     ) {
-        self.job = job
-        self.endpoints = endpoints
-        self.ends = JobEnds(job: job, endpoints: endpoints, note: { _ in })
+        self.init(BatchWork(job, endpoints), settings: settings, prepare: prepare, wipe: wipe)
+    }
+
+    /// Creates a simulation of a graph, with the same parameters as for a map-reduce job.
+    ///
+    /// No output is relayed, so the workers' jobs must write to the sinks of `graph`.
+    package convenience init(
+        graph: any GraphJob,
+        settings: Settings,
+        prepare: @escaping (WorkerID) -> PreparedJob,
+        wipe: @escaping (WorkerID) -> Void
+    ) {
+        self.init(BatchWork(graph), settings: settings, prepare: prepare, wipe: wipe)
+    }
+
+    private init(
+        _ work: BatchWork,
+        settings: Settings,
+        prepare: @escaping (WorkerID) -> PreparedJob,
+        wipe: @escaping (WorkerID) -> Void
+    ) {
+        self.ends = JobEnds(work: work, note: { _ in })
         self.settings = settings
         self.prepare = prepare
         self.wipe = wipe
         var random = SplitMix64(seed: settings.seed)
         self.slowPlace = random.next(in: 0..<settings.workerCount)
-        var coordination = CoordinationConfiguration()
-        coordination.shuffle = .stored
-        coordination.workerCount = settings.workerCount
-        coordination.isRepeatable = job.isRepeatable && endpoints.deadLetters == nil
+        var coordination = self.ends.coordination(workerCount: settings.workerCount)
         // Simulated losses are unrelated to the records being read, so they must not fail the job.
         coordination.restartLimit = .max
         coordination.lossLimit = .max
         coordination.outputWeightBytes = Int64(1) << random.next(in: 10..<26)
         self.random = random
         self.state = DistributedJobState(
-            coordinator: BatchCoordinator(
-                job: JobID(rawValue: "simulated"),
-                graph: job.graph,
-                configuration: coordination
-            ),
-            fleet: WorkerFleet(stages: job.graph.stageShapes, workerCount: settings.workerCount)
+            job: JobID(rawValue: "simulated"),
+            stages: work.stages,
+            coordination: coordination
         )
         self.state.listener = self.links
     }
@@ -125,9 +135,13 @@ package final class SimulatedJob {
     /// As on nodes with local files, some workers may be unable to read some splits.
     private func enumerate() {
         let isSplit = self.random.chance(percent: 50)
-        let readers = min(self.settings.workerCount, self.job.graph.stages[0].parallelism)
-        let (splits, input) = self.ends.listSplits { _ in
-            let seeing = (0..<readers).filter { _ in self.random.chance(percent: 50) }
+        let readers = self.ends.work.stages.enumerated().map { stage, shape in
+            let subtasks = (0..<shape.parallelism).map { SubtaskID(stage: StageIndex(rawValue: stage), index: $0) }
+            return Set(subtasks.map { self.state.fleet.place(of: SubtaskAttempt(subtask: $0, attempt: .first)) })
+                .sorted()
+        }
+        let (splits, input) = self.ends.listSplits { _, stage in
+            let seeing = readers[stage].filter { _ in self.random.chance(percent: 50) }
             return isSplit && !seeing.isEmpty ? Set(seeing) : nil
         }
         self.state.splits = splits
@@ -192,7 +206,7 @@ package final class SimulatedJob {
             state: self.state.coordinator.state,
             failure: self.state.failures.last,
             outputs: self.state.outputs,
-            metrics: self.state.totals,
+            metrics: self.state.currentMetrics,
             elapsed: .milliseconds(self.now)
         )
         var outcome = Outcome(summary: summary)

@@ -31,7 +31,8 @@ package protocol GraphJob: Sendable {
 
     /// The sinks, which are all committed at the end of the job or all aborted.
     ///
-    /// In a worker process, these are the sinks that were joined with the tickets of the job description.
+    /// Stages that write the same sink must use different partitions. In a worker process, these are the sinks
+    /// that were joined with the tickets of the job description.
     var sinks: [any Sink] { get }
 
     /// Lists the splits of a stage that reads splits.
@@ -130,6 +131,9 @@ package struct StageContext {
 }
 
 /// The subtasks of a stage that start together in one process, which can share state such as a hash table.
+///
+/// One of them may fail or be cancelled while the others continue. State that it has left incomplete must then be
+/// completed by another task, or make that task fail with a transient failure.
 package final class StageGroup: Sendable {
     /// The indexes of the subtasks, in ascending order.
     package let subtasks: [Int]

@@ -7,14 +7,16 @@ internal import JobPlan
 internal import Platform
 internal import Synchronization
 
-/// A worker that runs the subtasks of one job on a set of threads, in round-robin order within each thread.
+/// A worker that runs the subtasks of one region on a set of threads, in round-robin order within each thread.
 ///
 /// ## Order of calls
 /// Call `start` once, then `join` once. `post` and `cancelAll` may be called from any thread in between.
 package final class Worker: Sendable {
-    private let job: CompiledJob
-    private let endpoints: WorkerEndpoints
-    private let source: any Source
+    private let work: BatchWork
+
+    /// The source that a map reads, or nil if the job is a graph.
+    private let source: (any Source)?
+    private let group: StageGroup
     private let counters: @Sendable (SubtaskAttempt) -> WorkerCounters
     private let report: any WorkerReport
     private let threads: SubtaskThreads
@@ -29,41 +31,21 @@ package final class Worker: Sendable {
     /// The inboxes of this worker's downstream subtasks, by subtask index.
     let inboxes: [Int: Inbox]
 
-    /// Creates a worker that runs all subtasks of one attempt of a job.
-    ///
-    /// `threadCount` must be at least 1.
-    package convenience init(
-        job: CompiledJob,
-        endpoints: WorkerEndpoints,
-        attempt: Int,
-        threadCount: Int,
-        counters: WorkerCounters,
-        report: any WorkerReport
-    ) {
-        self.init(
-            job: job,
-            endpoints: endpoints,
-            share: WorkerShare(allOf: job, attempt: AttemptNumber(rawValue: attempt)),
-            threads: SubtaskThreads(count: threadCount, name: Self.threadName),
-            counters: { _ in counters },
-            report: report
-        )
-    }
-
     static let threadName = "weir-work"
 
     /// Creates a worker for the subtasks assigned to this process, without starting them.
     init(
-        job: CompiledJob,
-        endpoints: WorkerEndpoints,
+        work: BatchWork,
         share: WorkerShare,
         threads: SubtaskThreads,
         counters: @escaping @Sendable (SubtaskAttempt) -> WorkerCounters,
         report: any WorkerReport
     ) {
-        self.job = job
-        self.endpoints = endpoints
-        self.source = job.tableParts.map { DividedTables(endpoints.source, $0) } ?? job.recordSource(endpoints.source)
+        self.work = work
+        self.source = work.mapReduce.map { job, endpoints in
+            job.tableParts.map { DividedTables(endpoints.source, $0) } ?? job.recordSource(endpoints.source)
+        }
+        self.group = StageGroup(subtasks: share.attempts.map(\.subtask.index).sorted())
         self.share = share
         self.counters = counters
         self.report = report
@@ -73,13 +55,13 @@ package final class Worker: Sendable {
         var members: [[SubtaskAttempt]] = threads.wakeups.map { _ in [] }
         var mailboxes: [SubtaskID: Mailbox] = [:]
         var inboxes: [Int: Inbox] = [:]
-        let waiting = Self.waitingBatches(job)
+        let waiting = Self.waitingBatches(work, share)
         for (stage, attempts) in stages {
             for (position, attempt) in attempts.enumerated() {
                 let thread = position % members.count
                 members[thread].append(attempt)
                 mailboxes[attempt.subtask] = Mailbox(wakeup: threads.wakeups[thread])
-                guard stage.rawValue > 0 else { continue }
+                guard stage.rawValue == share.consumingStage else { continue }
                 inboxes[attempt.subtask.index] = Inbox(
                     producerCount: share.producerCount(threadCount: members.count) + share.remoteProducerCount,
                     countLimit: waiting,
@@ -93,18 +75,21 @@ package final class Worker: Sendable {
         self.inboxes = inboxes
     }
 
-    /// Returns the number of batches that may be queued for each reduce subtask, based on the exchange's memory budget.
-    private static func waitingBatches(_ job: CompiledJob) -> Int {
-        let subtasks = Int64(job.graph.stages.last?.parallelism ?? 1)
-        let bytes = job.graph.memory.exchangeBytes / max(subtasks, 1)
+    /// Returns the share of the exchange's memory budget that each consuming subtask may use.
+    private static func exchangeBytes(_ work: BatchWork, _ share: WorkerShare) -> Int64 {
+        work.exchangeBytes / Int64(share.consumingStage.map { work.stages[$0].parallelism } ?? 1)
+    }
+
+    /// Returns the number of batches that may be queued for each consuming subtask.
+    private static func waitingBatches(_ work: BatchWork, _ share: WorkerShare) -> Int {
+        let bytes = self.exchangeBytes(work, share)
         return Int(min(max(bytes / Int64(2 * CompiledJob.batchBytes), 2), 64))
     }
 
     /// Returns the number of bytes that may be in flight from each remote process to each local subtask, based on the
     /// exchange's memory budget.
     func windowBytes(producerCount: Int) -> Int {
-        let subtasks = Int64(self.job.graph.stages.last?.parallelism ?? 1)
-        let bytes = self.job.graph.memory.exchangeBytes / max(2 * subtasks * Int64(producerCount), 1)
+        let bytes = Self.exchangeBytes(self.work, self.share) / Int64(max(2 * producerCount, 1))
         return Int(min(max(bytes, Int64(2 * CompiledJob.batchBytes)), Int64(32 * CompiledJob.batchBytes)))
     }
 
@@ -150,7 +135,10 @@ package final class Worker: Sendable {
         var counters: WorkerCounters?
     }
 
-    private func runThread(_ thread: Int) {
+    func hasSubtasks(on thread: Int) -> Bool { !self.members[thread].isEmpty }
+
+    /// Runs the subtasks of a thread until all have ended.
+    func runThread(_ thread: Int) {
         self.threads.run(
             self.makeSubtasks(of: thread),
             thread: thread,
@@ -179,7 +167,10 @@ package final class Worker: Sendable {
         let outcome = member.subtask.step()
         let nanoseconds = self.clock.nanoseconds - start
         if outcome != .waiting {
-            counters.addBusy(nanoseconds: nanoseconds, isReader: attempt.subtask.stage.rawValue == 0)
+            counters.addBusy(
+                nanoseconds: nanoseconds,
+                isReader: self.work.stages[attempt.subtask.stage.rawValue].readsSplits
+            )
         }
         return outcome
     }
@@ -203,7 +194,7 @@ package final class Worker: Sendable {
                     )
                 )
             } catch {
-                self.report.report(.subtaskFailed(attempt, self.report.failure(error)))
+                self.report.report(.subtaskFailed(attempt, error))
             }
         }
         if let server = self.makeServer(thread: thread) { members.append(Member(subtask: server)) }
@@ -215,19 +206,7 @@ package final class Worker: Sendable {
     /// It is large enough to keep the kernels busy and small enough for the L2 cache.
     private static let blockBytes = 256 << 10
 
-    private func readTables() throws(EngineError) -> [LookupTable] {
-        do {
-            return try self.endpoints.tables?.read() ?? []
-        } catch {
-            throw .connector(error)
-        }
-    }
-
-    private func makeSubtask(
-        _ attempt: SubtaskAttempt,
-        thread: Int
-    ) throws(EngineError) -> any Subtask {
-        let index = attempt.subtask.index
+    private func makeSubtask(_ attempt: SubtaskAttempt, thread: Int) throws(JobFailure) -> any Subtask {
         guard let mailbox = self.mailboxes[attempt.subtask] else {
             preconditionFailure("every subtask of a share has a mailbox")
         }
@@ -238,18 +217,68 @@ package final class Worker: Sendable {
             counters: self.counters(attempt),
             isCancelled: { [isCancelled = self.threads.isCancelledNow] in isCancelled() || mailbox.isCancelled }
         )
-        let tables = try self.readTables()
+        switch self.work.kind {
+        case .graph(let job): return try self.makeSubtask(attempt, of: job, wiring)
+        case .mapReduce(let job, let endpoints):
+            do {
+                return try self.makeSubtask(attempt, of: job, endpoints, wiring)
+            } catch {
+                throw self.report.failure(error)
+            }
+        }
+    }
+
+    private func makeSubtask(
+        _ attempt: SubtaskAttempt,
+        of job: any GraphJob,
+        _ wiring: SubtaskWiring
+    ) throws(JobFailure) -> any Subtask {
+        let stage = attempt.subtask.stage.rawValue
+        let store = self.work.lastConsumers[stage] == nil ? nil : self.share.store
+        let output = store.map { store in
+            ChannelWriter(store, batchBytesLimit: self.share.batchBytesLimit, isCancelled: wiring.isCancelled)
+        }
+        let context = StageContext(
+            isCancelled: wiring.isCancelled,
+            sink: self.work.stages[stage].sink.map { self.work.sinks[$0] },
+            storesEdges: self.share.store != nil,
+            output: output,
+            group: self.group,
+            counters: wiring.counters
+        )
+        return GraphSubtask(
+            attempt,
+            task: try job.makeTask(attempt, context: context),
+            of: self.work,
+            edges: (self.inboxes[attempt.subtask.index], output),
+            wiring: wiring
+        )
+    }
+
+    private func makeSubtask(
+        _ attempt: SubtaskAttempt,
+        of job: CompiledJob,
+        _ endpoints: WorkerEndpoints,
+        _ wiring: SubtaskWiring
+    ) throws(EngineError) -> any Subtask {
+        let index = attempt.subtask.index
+        let tables: [LookupTable]
+        do {
+            tables = try endpoints.tables?.read() ?? []
+        } catch {
+            throw .connector(error)
+        }
         guard let inbox = self.inboxes[index], attempt.subtask.stage.rawValue > 0 else {
             return MapSubtask(
                 attempt: attempt,
-                stage: try self.job.makeMapStage(
+                stage: try job.makeMapStage(
                     subtask: index,
                     attempt: attempt.attempt.rawValue,
-                    sink: self.endpoints.sink,
-                    deadLetters: self.endpoints.deadLetters,
+                    sink: endpoints.sink,
+                    deadLetters: endpoints.deadLetters,
                     tables: tables
                 ),
-                input: (self.source, self.job.framing, SourceBlock(capacity: Self.blockBytes)),
+                input: (self.source ?? endpoints.source, job.framing, SourceBlock(capacity: Self.blockBytes)),
                 targets: self.share.store == nil ? self.targets.map(\.target) : [],
                 store: self.share.store,
                 wiring: wiring
@@ -257,12 +286,12 @@ package final class Worker: Sendable {
         }
         return ReduceSubtask(
             attempt: attempt,
-            stage: self.job.makeReduceStage(
+            stage: job.makeReduceStage(
                 subtask: index,
                 attempt: attempt.attempt.rawValue,
-                sink: self.endpoints.sink,
-                deadLetters: self.endpoints.deadLetters,
-                store: self.endpoints.spill,
+                sink: endpoints.sink,
+                deadLetters: endpoints.deadLetters,
+                store: endpoints.spill,
                 tables: tables
             ),
             inbox: inbox,
@@ -281,7 +310,7 @@ extension Worker {
     /// Returns a server for a thread's share of the stored output, or nil if that share is empty.
     private func makeServer(thread: Int) -> OutputServer? {
         let outputs = self.share.served.enumerated().filter { $0.offset % self.members.count == thread }.map(\.element)
-        guard !outputs.isEmpty, let store = self.share.store else { return nil }
+        guard !outputs.isEmpty, let store = self.share.store, let stage = self.share.consumingStage else { return nil }
         let wiring = SubtaskWiring(
             mailbox: Mailbox(wakeup: self.threads.wakeups[thread]),
             wakeup: self.threads.wakeups[thread],
@@ -291,7 +320,10 @@ extension Worker {
         )
         let targets = self.targets
         let turn = targets.isEmpty ? 0 : (self.share.place + thread) % targets.count
-        return OutputServer(outputs, of: store, to: targets, turn: turn, wiring: wiring)
+        return OutputServer(outputs.map(\.id), of: store, to: targets, turn: turn, wiring: wiring) { output, index in
+            let subtask = SubtaskID(stage: StageIndex(rawValue: stage), index: index)
+            return self.work.channels(for: subtask, from: outputs[output].stage)
+        }
     }
 }
 
@@ -305,11 +337,17 @@ struct WorkerShare {
     /// The number of other processes that send records to this one.
     var remoteProducerCount = 0
 
-    /// The store for the readers' output, or nil if the consumers run concurrently.
+    /// The stage whose subtasks receive batches, or nil if the region has no exchange.
+    var consumingStage: Int?
+
+    /// The size of the largest batch that other workers accept.
+    var batchBytesLimit = Int.max
+
+    /// The store for the subtasks' output, or nil if the job runs in one process or has nothing to store.
     var store: OutputStore?
 
-    /// The stored outputs to send to the downstream subtasks.
-    var served: [ShuffleOutput.ID] = []
+    /// The stored outputs to send to the consuming subtasks, with the stages that produced them.
+    var served: [(id: ShuffleOutput.ID, stage: Int)] = []
 
     /// Whether subtasks measure their busy time.
     var isTimed = false
@@ -317,7 +355,7 @@ struct WorkerShare {
     /// The index of the worker within its job.
     var place = 0
 
-    /// Returns the number of local producers: the readers, or one server of stored output per thread.
+    /// Returns the number of local producers: the readers of a pipelined map, or one server of stored output per thread.
     func producerCount(threadCount: Int) -> Int {
         let readerCount = self.attempts.count { $0.subtask.stage.rawValue == 0 }
         return readerCount + min(self.served.count, threadCount)
@@ -329,23 +367,15 @@ struct WorkerShare {
 
     /// Creates the assignment for one worker of a multi-process job.
     ///
-    /// `store` receives the readers' output if the shuffle is stored.
+    /// `store` receives the subtasks' output if the shuffle is stored.
     init(_ attempts: [SubtaskAttempt], _ plan: ExchangePlan, storing store: OutputStore?) {
         self.init(attempts)
         self.place = plan.place
         self.isTimed = true
         self.store = store
-        self.served = plan.outputs
+        self.consumingStage = plan.consumers.isEmpty ? nil : plan.stage
+        self.served = zip(plan.outputs, plan.outputStages).map { ($0, $1) }
         self.remoteProducerCount = plan.remoteProducers.count
-    }
-
-    /// Creates an assignment of all of a job's subtasks to a single process.
-    init(allOf job: CompiledJob, attempt: AttemptNumber) {
-        self.attempts = job.graph.stages.flatMap { stage in
-            (0..<stage.parallelism).map { index in
-                SubtaskAttempt(subtask: SubtaskID(stage: stage.index, index: index), attempt: attempt)
-            }
-        }
     }
 }
 

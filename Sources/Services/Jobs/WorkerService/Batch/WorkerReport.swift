@@ -14,12 +14,13 @@ package protocol WorkerReport: AnyObject, Sendable {
     /// This is reported in advance because a record may crash the process.
     func willRead(_ split: SplitID, from offset: Int64, by attempt: SubtaskAttempt)
 
-    /// Delivers the output of a subtask of the last stage, before the subtask reports that it has finished.
+    /// Delivers the output of a subtask, before the subtask reports that it has finished.
     func deliver(_ output: SubtaskOutput, of attempt: SubtaskAttempt)
 
-    /// Reports that a reader has written a shuffle output to this worker's disk.
+    /// Reports that a subtask has written a shuffle output to this worker's disk or, if the job runs in one process,
+    /// has completed an output in memory.
     ///
-    /// The output covers the splits finished since the reader's previous output.
+    /// The output of a reader covers the splits finished since its previous output.
     func store(_ output: StoredOutput, of attempt: SubtaskAttempt)
 
     /// Reports that an output on this worker's disk cannot be read.
@@ -36,13 +37,14 @@ extension WorkerReport {
     /// Does nothing, because a coordinator in the same process crashes with its subtasks.
     package func willRead(_ split: SplitID, from offset: Int64, by attempt: SubtaskAttempt) {}
 
-    /// Traps if called, because subtasks in a single process pass their output to each other directly.
+    /// Reports the output to a coordinator in the same process, which needs only its identity.
     package func store(_ output: StoredOutput, of attempt: SubtaskAttempt) {
-        preconditionFailure("only worker processes store the output of readers")
+        self.report(.outputStored(output.output, by: attempt, on: WorkerID(place: 0, incarnation: 1)))
     }
 
+    /// Traps if called, because outputs in a single process stay in memory.
     package func lose(_ output: ShuffleOutput.ID, _ failure: JobFailure) {
-        preconditionFailure("only worker processes store the output of readers")
+        preconditionFailure("only worker processes read stored outputs")
     }
 }
 

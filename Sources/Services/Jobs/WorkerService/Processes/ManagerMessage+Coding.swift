@@ -8,16 +8,19 @@ extension ManagerMessage {
     private enum Tag: UInt8 {
         case job = 1
         case open, begin, assign, noMoreSplits, cancel, stream, store, removeOutputs
+
+        // These extend `job` and `open` with the fields that only graph jobs use.
+        case graphJob, openStage
     }
 
     package var bytes: [UInt8] {
         var writer = MessageWriter()
         switch self {
         case .job(let description):
-            writer.write(Tag.job.rawValue)
+            writer.write((description.hasGraphFields ? Tag.graphJob : .job).rawValue)
             description.write(to: &writer)
         case .open(let plan, let attempts):
-            writer.write(Tag.open.rawValue)
+            writer.write((plan.hasGraphFields ? Tag.openStage : .open).rawValue)
             plan.write(to: &writer)
             writer.write(attempts) { attempt, writer in attempt.write(to: &writer) }
         case .begin(let region):
@@ -47,11 +50,12 @@ extension ManagerMessage {
 
     package init(_ bytes: [UInt8]) throws(MessageError) {
         var reader = MessageReader(bytes)
-        switch Tag(rawValue: try reader.read()) {
-        case .job: self = .job(try JobDescription(from: &reader))
-        case .open:
+        let tag = Tag(rawValue: try reader.read())
+        switch tag {
+        case .job, .graphJob: self = .job(try JobDescription(from: &reader, hasGraphFields: tag == .graphJob))
+        case .open, .openStage:
             self = .open(
-                try ExchangePlan(from: &reader),
+                try ExchangePlan(from: &reader, hasGraphFields: tag == .openStage),
                 try reader.readArray { reader throws(MessageError) in try SubtaskAttempt(from: &reader) }
             )
         case .begin: self = .begin(RegionNumber(rawValue: try reader.readCount()))
@@ -99,6 +103,15 @@ extension JobDescription {
     /// The number of hexadecimal digits in a key (128 bits).
     private static let outputKeyCount = 32
 
+    /// The number of sinks whose tickets are part of every description.
+    private static let basicSinkCount = 2
+
+    private var furtherTickets: [(key: Int, value: String)] {
+        self.sinkTickets.filter { $0.key >= Self.basicSinkCount }.sorted { $0.key < $1.key }
+    }
+
+    fileprivate var hasGraphFields: Bool { !self.plan.isEmpty || !self.furtherTickets.isEmpty }
+
     fileprivate func write(to writer: inout MessageWriter) {
         writer.write(self.sourceName)
         writer.write(self.source)
@@ -123,8 +136,15 @@ extension JobDescription {
         writer.write(self.outputDirectory)
         writer.write(self.outputKey)
         writer.write(self.spaceMilliseconds)
-        writer.write(self.sinkTicket) { ticket, writer in writer.write(ticket) }
-        writer.write(self.deadLetterTicket) { ticket, writer in writer.write(ticket) }
+        for sink in 0..<Self.basicSinkCount {
+            writer.write(self.sinkTickets[sink]) { ticket, writer in writer.write(ticket) }
+        }
+        guard self.hasGraphFields else { return }
+        writer.write(self.plan)
+        writer.write(self.furtherTickets) { ticket, writer in
+            writer.write(Int64(ticket.key))
+            writer.write(ticket.value)
+        }
     }
 
     /// The upper limit for thread and subtask counts.
@@ -132,7 +152,7 @@ extension JobDescription {
     /// No machine can use this many. The limit is needed because threads and subtasks are allocated up front.
     private static let countLimit = 65_536
 
-    fileprivate init(from reader: inout MessageReader) throws(MessageError) {
+    fileprivate init(from reader: inout MessageReader, hasGraphFields: Bool) throws(MessageError) {
         self.init()
         self.sourceName = try reader.readText()
         self.source = try reader.readBytes()
@@ -157,8 +177,15 @@ extension JobDescription {
         self.outputDirectory = try reader.readText()
         self.outputKey = try reader.readText()
         self.spaceMilliseconds = Int64(try reader.readCount())
-        self.sinkTicket = try reader.readOptional { reader throws(MessageError) in try reader.readText() }
-        self.deadLetterTicket = try reader.readOptional { reader throws(MessageError) in try reader.readText() }
+        for sink in 0..<Self.basicSinkCount {
+            self.sinkTickets[sink] = try reader.readOptional { reader throws(MessageError) in try reader.readText() }
+        }
+        guard hasGraphFields else { return }
+        self.plan = try reader.readBytes()
+        let tickets = try reader.readArray { reader throws(MessageError) in
+            (try reader.readCount(), try reader.readText())
+        }
+        self.sinkTickets.merge(tickets) { $1 }
     }
 
     private static func readPositive(from reader: inout MessageReader) throws(MessageError) -> Int {
@@ -169,6 +196,8 @@ extension JobDescription {
 }
 
 extension ExchangePlan {
+    fileprivate var hasGraphFields: Bool { self.stage != 1 || self.outputStages.contains { $0 != 0 } }
+
     fileprivate func write(to writer: inout MessageWriter) {
         writer.write(Int64(self.region.rawValue))
         writer.write(Int64(self.place))
@@ -179,20 +208,31 @@ extension ExchangePlan {
         writer.write(self.producers) { place, writer in writer.write(Int64(place)) }
         writer.write(self.outputs) { output, writer in writer.write(output.rawValue) }
         writer.write(self.addresses) { address, writer in address.write(to: &writer) }
+        guard self.hasGraphFields else { return }
+        writer.write(Int64(self.stage))
+        for stage in self.outputStages { writer.write(Int64(stage)) }
     }
 
-    fileprivate init(from reader: inout MessageReader) throws(MessageError) {
+    fileprivate init(from reader: inout MessageReader, hasGraphFields: Bool) throws(MessageError) {
+        let region = RegionNumber(rawValue: try reader.readCount(limit: Int(UInt32.max)))
+        let place = try reader.readCount(limit: Int(UInt32.max))
+        let consumers = try reader.readArray { reader throws(MessageError) in
+            (try reader.readCount(), try reader.readCount())
+        }
+        let producers = try reader.readArray { reader throws(MessageError) in try reader.readCount() }
+        let outputs = try reader.readArray { reader throws(MessageError) in
+            ShuffleOutput.ID(rawValue: try reader.read())
+        }
+        let addresses = try reader.readArray { reader throws(MessageError) in try WorkerAddress(from: &reader) }
         self.init(
-            region: RegionNumber(rawValue: try reader.readCount(limit: Int(UInt32.max))),
-            place: try reader.readCount(limit: Int(UInt32.max)),
-            consumers: Dictionary(
-                try reader.readArray { reader throws(MessageError) in (try reader.readCount(), try reader.readCount()) }
-            ) { $1 },
-            producers: try reader.readArray { reader throws(MessageError) in try reader.readCount() },
-            outputs: try reader.readArray { reader throws(MessageError) in
-                ShuffleOutput.ID(rawValue: try reader.read())
-            },
-            addresses: try reader.readArray { reader throws(MessageError) in try WorkerAddress(from: &reader) }
+            region: region,
+            place: place,
+            stage: hasGraphFields ? try reader.readCount() : 1,
+            consumers: Dictionary(consumers) { $1 },
+            producers: producers,
+            outputs: outputs,
+            outputStages: hasGraphFields ? try outputs.map { _ throws(MessageError) in try reader.readCount() } : nil,
+            addresses: addresses
         )
         let known = Set(self.addresses.map(\.place))
         guard self.consumers.values.allSatisfy({ known.contains($0) }) else {

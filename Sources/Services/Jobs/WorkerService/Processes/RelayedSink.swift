@@ -7,8 +7,8 @@ package struct RelayedPiece: Hashable, Sendable {
     package let content: SinkContent
     package let bytes: [UInt8]
 
-    /// Whether the records belong to the job's dead-letter sink.
-    package var areDeadLetters = false
+    /// The index of the job's sink to which the records belong.
+    package var sink = 0
 
     private static let tokenPrefix = "relayed "
 

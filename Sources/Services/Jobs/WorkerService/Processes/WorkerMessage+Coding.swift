@@ -4,14 +4,18 @@ internal import CoreTypes
 package import WireFormat
 
 extension WorkerMessage {
-    /// The protocol version, which increases with every change to a message.
+    /// The protocol version, which increases with every change to a message that existing jobs use.
     ///
-    /// Both sides must have the same version.
+    /// Both sides must have the same version. The messages that only graph jobs use have their own tags instead, so
+    /// that other jobs keep running while a cluster is upgraded.
     static let version: UInt16 = 8
 
     private enum Tag: UInt8 {
         case join = 1
         case ready, refused, opened, report, output, metrics, note, piece, reading, stream, stored, lost
+
+        /// A `piece` whose sink index does not fit in a flag.
+        case indexedPiece
     }
 
     package var bytes: [UInt8] {
@@ -61,7 +65,7 @@ extension WorkerMessage {
             writer.write(Int64(split.rawValue))
             writer.write(offset)
         case .piece(let piece):
-            writer.write(Tag.piece.rawValue)
+            writer.write((piece.isIndexed ? Tag.indexedPiece : .piece).rawValue)
             piece.write(to: &writer)
         case .note(let text):
             writer.write(Tag.note.rawValue)
@@ -97,7 +101,8 @@ extension WorkerMessage {
         case .note: self = .note(try reader.readText())
         case .stream: self = .stream(try StreamWorkerEvent(from: &reader))
         case .reading: self = .reading(SplitID(rawValue: try reader.readCount()), from: try reader.read())
-        case .piece: self = .piece(try RelayedPiece(from: &reader))
+        case .piece: self = .piece(try RelayedPiece(from: &reader, isIndexed: false))
+        case .indexedPiece: self = .piece(try RelayedPiece(from: &reader, isIndexed: true))
         case nil: throw .invalid("the kind of message", offset: 0)
         }
         try reader.end()
@@ -176,21 +181,23 @@ extension JobFailure {
 }
 
 extension RelayedPiece {
+    fileprivate var isIndexed: Bool { self.sink > 1 }
+
     fileprivate func write(to writer: inout MessageWriter) {
         writer.write(Int64(self.partition))
         writer.write(Int64(self.attempt))
         writer.write(self.content.rawValue)
         writer.write(self.bytes)
-        writer.write(self.areDeadLetters)
+        if self.isIndexed { writer.write(Int64(self.sink)) } else { writer.write(self.sink == 1) }
     }
 
-    fileprivate init(from reader: inout MessageReader) throws(MessageError) {
+    fileprivate init(from reader: inout MessageReader, isIndexed: Bool) throws(MessageError) {
         let (partition, attempt) = (try reader.readCount(), try reader.readCount())
         guard let content = SinkContent(rawValue: try reader.readText()) else {
             throw .invalid("the record format", offset: reader.position)
         }
         self.init(partition: partition, attempt: attempt, content: content, bytes: try reader.readBytes())
-        self.areDeadLetters = try reader.readFlag()
+        self.sink = try isIndexed ? reader.readCount() : (reader.readFlag() ? 1 : 0)
     }
 }
 

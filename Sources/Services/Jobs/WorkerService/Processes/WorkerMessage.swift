@@ -45,10 +45,15 @@ package struct JobDescription: Hashable, Sendable {
     /// The timeout for readers to wait for space on a full disk.
     package var spaceMilliseconds: Int64 = 0
 
-    /// The ticket that links the workers' sinks to the sink that commits the output, or nil if only the manager can
-    /// write it.
-    package var sinkTicket: String?
-    package var deadLetterTicket: String?
+    /// The tickets that link the workers' sinks to the sinks that commit the output, by the index of the sink.
+    ///
+    /// A sink that only the manager can write has none.
+    package var sinkTickets: [Int: String] = [:]
+
+    /// The information that a worker needs to build the same ``GraphJob`` as the manager, in a format of the job's own.
+    ///
+    /// It is empty for other jobs.
+    package var plan: [UInt8] = []
 
     package init() {}
 }

@@ -2,7 +2,6 @@ internal import ConnectorKit
 internal import CoreTypes
 internal import Engine
 internal import Environment
-internal import JobPlan
 internal import JobsCore
 internal import Platform
 internal import Synchronization
@@ -119,21 +118,25 @@ extension WorkerRegions {
         _ attempts: [SubtaskAttempt],
         by host: Host
     ) throws(ExchangeError) where Host.Links == Links {
-        let stages = self.prepared.job.graph.stages
+        let (work, stages) = (self.prepared.work, self.prepared.work.stages)
         let isKnown = attempts.allSatisfy { attempt in
             stages.indices.contains(attempt.subtask.stage.rawValue)
                 && attempt.subtask.index < stages[attempt.subtask.stage.rawValue].parallelism
         }
-        let consumerCount = stages.count > 1 ? stages[1].parallelism : 0
-        guard isKnown, plan.consumers.keys.allSatisfy({ $0 < consumerCount }) else { throw .unknownRegion(plan.region) }
+        let consumer = stages.indices.contains(plan.stage) ? stages[plan.stage] : nil
+        let isExchangeKnown =
+            plan.consumers.keys.allSatisfy { $0 < consumer?.parallelism ?? 0 }
+            && plan.outputStages.allSatisfy { consumer?.inputs.contains($0) == true }
+        guard isKnown, isExchangeKnown else { throw .unknownRegion(plan.region) }
         if !plan.consumers.isEmpty { self.closeRuns() }
-        var share = WorkerShare(attempts, plan, storing: consumerCount > 0 ? self.prepared.outputs : nil)
+        let stores = stages.count > 1 || work.graph != nil
+        var share = WorkerShare(attempts, plan, storing: stores ? self.prepared.outputs : nil)
+        share.batchBytesLimit = self.prepared.batchBytesLimit
         let producerCount = share.producerCount(threadCount: self.threadCount)
         let routes = plan.remoteConsumers.map { Links.Route(channel: $0, producerCount: producerCount) }
         share.routes = routes.map { ($0.channel, $0) }
         let worker = Worker(
-            job: self.prepared.job,
-            endpoints: self.prepared.endpoints,
+            work: work,
             share: share,
             threads: SubtaskThreads(count: self.threadCount, name: Worker.threadName, isPinned: false),
             counters: { self.counters(of: $0) },

@@ -12,21 +12,19 @@ internal import WireFormat
 
 /// A compiled batch job with the resources that a worker process needs to run it.
 package struct PreparedJob: Sendable {
-    package let job: CompiledJob
-    package fileprivate(set) var endpoints: WorkerEndpoints
+    package fileprivate(set) var work: BatchWork
 
-    /// The store for the output that readers produce for downstream subtasks.
+    /// The store for the output that subtasks produce for later stages.
     package let outputs: OutputStore
     package let threadCount: Int
 
     /// The maximum size of a record, including its key.
     package let recordBytesLimit: Int
 
-    /// Whether the output must be relayed to the job's manager because this process cannot write it.
+    /// The indexes of the sinks that this process cannot write, and whose output it relays to the job's manager.
     ///
-    /// `relaysDeadLetters` is the same for dead letters.
-    package var relaysOutput = false
-    package var relaysDeadLetters = false
+    /// Sinks without a ticket are always relayed.
+    package var relayedSinks: Set<Int> = []
 
     /// A function that converts an engine error into a human-readable failure.
     package let failure: @Sendable (EngineError) -> JobFailure
@@ -39,13 +37,27 @@ package struct PreparedJob: Sendable {
         recordBytesLimit: Int,
         failure: @escaping @Sendable (EngineError) -> JobFailure
     ) {
-        self.job = job
-        self.endpoints = endpoints
+        self.work = BatchWork(job, endpoints)
         self.outputs = outputs
         self.threadCount = threadCount
         self.recordBytesLimit = recordBytesLimit
         self.failure = failure
     }
+
+    package init(graph: any GraphJob, outputs: OutputStore, threadCount: Int, recordBytesLimit: Int) {
+        self.work = BatchWork(graph)
+        self.outputs = outputs
+        self.threadCount = threadCount
+        self.recordBytesLimit = recordBytesLimit
+        // The tasks of a graph report failures that are already readable.
+        self.failure = { JobFailure(.permanent, message: "internal error: \($0)") }
+    }
+
+    /// The maximum batch size, which is large enough for a batch with a single record of maximum size.
+    var batchBytesLimit: Int { 2 * max(CompiledJob.batchBytes, self.recordBytesLimit) }
+
+    /// Returns the outputs that earlier workers of the job have left on this worker's disk.
+    func findOutputs() -> [StoredOutput] { self.work.stages.count > 1 ? self.outputs.find() : [] }
 }
 
 /// The work that a worker process has prepared from a job description.
@@ -185,7 +197,7 @@ package final class WorkerSession: Sendable {
     private var batchBytesLimit: Int {
         let (regions, member) = self.state.withLock { ($0.regions, $0.member) }
         if let member { return member.batchBytesLimit }
-        return regions.map { 2 * max(CompiledJob.batchBytes, $0.prepared.recordBytesLimit) } ?? 0
+        return regions?.prepared.batchBytesLimit ?? 0
     }
 
     private func makeInput(port: Int) -> MessageAssembler {
@@ -210,10 +222,13 @@ package final class WorkerSession: Sendable {
             var found: [StoredOutput] = []
             switch try prepare(description) {
             case .job(var prepared):
-                prepared.job.warnings?.forward { [weak self] in self?.send(.note($0)) }
-                if description.sinkTicket == nil { prepared.relaysOutput = true }
-                prepared.endpoints = self.relaying(prepared)
-                found = prepared.job.graph.stages.count > 1 ? prepared.outputs.find() : []
+                prepared.work.mapReduce?.job.warnings?.forward { [weak self] in self?.send(.note($0)) }
+                let sinks = prepared.work.sinks.enumerated().map { [relayed = prepared.relayedSinks] index, sink in
+                    relayed.contains(index) || description.sinkTickets[index] == nil
+                        ? self.relayed(sink, at: index) : sink
+                }
+                prepared.work = prepared.work.writing(to: sinks)
+                found = prepared.findOutputs()
                 self.state.withLock { [prepared] state in
                     guard let link = state.link else { preconditionFailure("a job description arrives over the link") }
                     state.regions = WorkerRegions(prepared, threadCount: prepared.threadCount, manager: link)
@@ -238,25 +253,11 @@ package final class WorkerSession: Sendable {
         }
     }
 
-    /// Returns the job's endpoints, replacing each sink that this process cannot write to with a relay to the job's
-    /// manager.
-    private func relaying(_ prepared: PreparedJob) -> WorkerEndpoints {
-        let (sink, deadLetters) = (prepared.endpoints.sink, prepared.endpoints.deadLetters)
-        var endpoints = WorkerEndpoints(
-            source: prepared.endpoints.source,
-            sink: prepared.relaysOutput ? self.relayed(sink) : sink,
-            deadLetters: prepared.relaysDeadLetters
-                ? deadLetters.map { self.relayed($0, isForDeadLetters: true) } : deadLetters,
-            spill: prepared.endpoints.spill
-        )
-        endpoints.tables = prepared.endpoints.tables
-        return endpoints
-    }
-
-    private func relayed(_ sink: any Sink, isForDeadLetters: Bool = false) -> any Sink {
+    /// Returns a relay to the job's manager, which replaces a sink that this process cannot write to.
+    private func relayed(_ sink: any Sink, at index: Int) -> any Sink {
         RelayedSink(summary: sink.summary) { piece throws(ConnectorError) in
             var piece = piece
-            piece.areDeadLetters = isForDeadLetters
+            piece.sink = index
             let link = self.state.withLock { $0.link }
             guard link?.sendAndWait(WorkerMessage.piece(piece).bytes) != true else { return }
             throw ConnectorError(.external, retry: .never, "cannot reach the job's manager; it may have ended")

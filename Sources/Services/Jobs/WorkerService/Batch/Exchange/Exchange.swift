@@ -12,26 +12,35 @@ package struct ExchangePlan: Hashable, Sendable {
     /// The index of the worker that receives this plan.
     package let place: Int
 
+    /// The stage whose subtasks receive records, which is meaningful only if there are `consumers`.
+    package let stage: Int
+
     /// The worker index of each subtask that receives records, keyed by subtask index.
     ///
-    /// Empty if the region has only readers.
+    /// Empty if the region's stage has no inputs.
     package let consumers: [Int: Int]
 
     /// The indexes of the workers that send records.
     package let producers: [Int]
 
     /// The stored shuffle outputs that this worker must send.
+    ///
+    /// `outputStages` holds the stage that produced each of them.
     package let outputs: [ShuffleOutput.ID]
+    package let outputStages: [Int]
 
     /// The addresses on which the workers of the region listen.
     package let addresses: [WorkerAddress]
 
+    /// Creates a plan, by default for the exchange between a map and its reduce.
     package init(
         region: RegionNumber,
         place: Int,
+        stage: Int = 1,
         consumers: [Int: Int],
         producers: [Int],
         outputs: [ShuffleOutput.ID] = [],
+        outputStages: [Int]? = nil,
         addresses: [WorkerAddress]
     ) {
         self.region = region
@@ -39,6 +48,9 @@ package struct ExchangePlan: Hashable, Sendable {
         self.consumers = consumers
         self.producers = producers
         self.outputs = outputs
+        self.stage = stage
+        self.outputStages = outputStages ?? outputs.map { _ in 0 }
+        precondition(self.outputStages.count == outputs.count, "each output has a stage")
         self.addresses = addresses
     }
 

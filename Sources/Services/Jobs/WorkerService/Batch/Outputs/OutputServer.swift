@@ -29,6 +29,7 @@ final class OutputServer: Subtask {
 
     private let outputs: [ShuffleOutput.ID]
     private let store: OutputStore
+    private let channels: (_ output: Int, _ subtask: Int) -> [Int]
     private var routes: [Route]
     private var reader: ShuffleFileReader?
     private let wakeup: Wakeup
@@ -52,16 +53,19 @@ final class OutputServer: Subtask {
     /// - Parameters:
     ///   - outputs: The outputs to send.
     ///   - store: The store that holds them.
-    ///   - targets: The destinations, by channel.
+    ///   - targets: The destinations, by the index of the receiving subtask.
     ///   - turn: The channel to serve first. Servers that start at different channels fill different inboxes.
     ///   - wiring: The connections to the worker.
+    ///   - channels: Returns the channels of the file that a subtask receives from the output at an index.
     init(
         _ outputs: [ShuffleOutput.ID],
         of store: OutputStore,
         to targets: [(channel: Int, target: any BatchTarget)],
         turn: Int,
-        wiring: SubtaskWiring
+        wiring: SubtaskWiring,
+        channels: @escaping (_ output: Int, _ subtask: Int) -> [Int]
     ) {
+        self.channels = channels
         self.outputs = outputs
         self.store = store
         self.routes = targets.map { Route(channel: $0.channel, target: $0.target) }
@@ -119,7 +123,9 @@ final class OutputServer: Subtask {
 
     private func open(_ output: ShuffleOutput.ID, on route: Int) -> Bool {
         do throws(SpillError) {
-            self.routes[route].blocks = try self.store.file(of: output).blocks(of: self.routes[route].channel)[...]
+            let file = try self.store.file(of: output)
+            let channels = self.channels(self.routes[route].next - 1, self.routes[route].channel)
+            self.routes[route].blocks = channels.flatMap { file.blocks(of: $0) }[...]
             return true
         } catch {
             self.fail(output, error)

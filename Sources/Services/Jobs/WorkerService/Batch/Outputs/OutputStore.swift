@@ -6,7 +6,7 @@ internal import Storage
 internal import Synchronization
 internal import WireFormat
 
-/// A directory that holds the shuffle outputs stored by a job's readers.
+/// A directory that holds the shuffle outputs stored by a job's subtasks.
 ///
 /// One worker writes an output, and later workers on the same node can find it.
 ///

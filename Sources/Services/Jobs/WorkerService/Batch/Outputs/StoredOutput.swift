@@ -2,7 +2,7 @@ package import JobsCore
 internal import CoreTypes
 internal import WireFormat
 
-/// An output that a reader has stored, with the metrics of the work that produced it.
+/// An output that a subtask has stored, with the metrics of the work that produced it.
 package struct StoredOutput: Hashable, Sendable {
     package let output: ShuffleOutput
     package let metrics: WorkMetrics
@@ -17,13 +17,24 @@ extension StoredOutput {
     func write(to writer: inout MessageWriter) {
         writer.write(self.output.id.rawValue)
         writer.write(self.output.splits) { split, writer in writer.write(Int64(split.rawValue)) }
+        if self.output.splits.isEmpty {
+            writer.write(self.output.producer) { producer, writer in
+                writer.write(UInt32(producer.stage.rawValue))
+                writer.write(UInt32(producer.index))
+            }
+        }
         self.metrics.write(to: &writer)
     }
 
     init(from reader: inout MessageReader) throws(MessageError) {
         let id = ShuffleOutput.ID(rawValue: try reader.read())
         let splits = try reader.readArray { reader throws(MessageError) in SplitID(rawValue: try reader.readCount()) }
-        self.init(ShuffleOutput(id: id, splits: splits), metrics: try WorkMetrics(from: &reader))
+        var output = ShuffleOutput(id: id, splits: splits)
+        if splits.isEmpty, try reader.readFlag() {
+            let stage = StageIndex(rawValue: Int(try reader.read(UInt32.self)))
+            output = ShuffleOutput(id: id, producer: SubtaskID(stage: stage, index: Int(try reader.read(UInt32.self))))
+        }
+        self.init(output, metrics: try WorkMetrics(from: &reader))
     }
 }
 

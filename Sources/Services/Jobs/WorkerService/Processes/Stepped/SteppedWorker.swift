@@ -1,7 +1,5 @@
 package import JobsCore
-internal import Engine
 internal import Environment
-internal import JobPlan
 
 /// A simulated worker without threads, connections or a clock, which the caller advances step by step.
 ///
@@ -25,8 +23,7 @@ package final class SteppedWorker {
     package init(_ id: WorkerID, _ prepared: PreparedJob) {
         self.id = id
         self.regions = WorkerRegions(prepared, threadCount: 1, manager: self.event)
-        let found = prepared.job.graph.stages.count > 1 ? prepared.outputs.find() : []
-        self.event.send(.ready(found))
+        self.event.send(.ready(prepared.findOutputs()))
     }
 
     /// Removes and returns the oldest message for the job's manager.

@@ -1,0 +1,86 @@
+package import ConnectorKit
+internal import CoreTypes
+package import Engine
+internal import JobPlan
+package import JobsCore
+
+/// A batch job of either kind, with the sinks that this process uses for it.
+package struct BatchWork: Sendable {
+    package enum Kind: Sendable {
+        /// A map and an optional reduce, whose sinks are the output and then the dead letters, if there are any.
+        case mapReduce(CompiledJob, WorkerEndpoints)
+        case graph(any GraphJob)
+    }
+
+    package private(set) var kind: Kind
+    package let name: String
+    package let stages: [StageShape]
+    package private(set) var sinks: [any Sink]
+
+    /// Whether a lost output can be computed again without restarting the whole job.
+    package let isRepeatable: Bool
+
+    /// The index of the last consumer of each stage, or nil for a stage without consumers.
+    let lastConsumers: [Int?]
+    let exchangeBytes: Int64
+
+    /// The index of the dead letter sink of a map-reduce job.
+    package static let deadLetterSink = 1
+
+    package init(_ job: CompiledJob, _ endpoints: WorkerEndpoints) {
+        self.kind = .mapReduce(job, endpoints)
+        self.name = job.graph.name
+        self.stages = job.graph.stageShapes
+        self.sinks = [endpoints.sink, endpoints.deadLetters].compactMap(\.self)
+        // Dead letters are written separately from the output, so those of a lost reader are lost with it.
+        self.isRepeatable = job.isRepeatable && endpoints.deadLetters == nil
+        self.lastConsumers = self.stages.lastConsumers
+        self.exchangeBytes = job.graph.memory.exchangeBytes
+    }
+
+    package init(_ job: any GraphJob) {
+        self.kind = .graph(job)
+        self.name = job.name
+        self.stages = job.stages
+        self.sinks = job.sinks
+        self.isRepeatable = job.isRepeatable
+        self.lastConsumers = self.stages.lastConsumers
+        self.exchangeBytes = job.exchangeBytes
+        precondition(
+            self.stages.compactMap(\.sink).allSatisfy(self.sinks.indices.contains),
+            "a stage writes one of the job's sinks"
+        )
+    }
+
+    /// The job if it is a graph, otherwise nil.
+    package var graph: (any GraphJob)? {
+        if case .graph(let job) = self.kind { job } else { nil }
+    }
+
+    /// The job and its endpoints if it is a map-reduce job, otherwise nil.
+    package var mapReduce: (job: CompiledJob, endpoints: WorkerEndpoints)? {
+        if case .mapReduce(let job, let endpoints) = self.kind { (job, endpoints) } else { nil }
+    }
+
+    /// Returns a copy that writes to other sinks, which correspond to ``sinks`` by index.
+    package func writing(to sinks: [any Sink]) -> BatchWork {
+        precondition(sinks.count == self.sinks.count, "each sink has one replacement")
+        var work = self
+        work.sinks = sinks
+        guard case .mapReduce(let job, let old) = self.kind else { return work }
+        var endpoints = WorkerEndpoints(
+            source: old.source,
+            sink: sinks[0],
+            deadLetters: sinks.dropFirst(Self.deadLetterSink).first,
+            spill: old.spill
+        )
+        endpoints.tables = old.tables
+        work.kind = .mapReduce(job, endpoints)
+        return work
+    }
+
+    /// Returns the channels that a subtask receives from the stored outputs of an input stage.
+    func channels(for subtask: SubtaskID, from producer: Int) -> [Int] {
+        self.graph?.channels(for: subtask, from: producer) ?? [subtask.index]
+    }
+}
