@@ -112,11 +112,10 @@ private struct AggregateSignature {
         case "json_agg": self.call(self.arguments, .json)
         case "median": self.preserving([try self.interpolated() ?? self.arguments[0]])
         case "quantile_cont":
-            if let value = try self.interpolated() {
-                self.preserving([value, try self.fraction()])
-            } else {
+            guard let value = try self.interpolated() else {
                 throw self.mismatch(0, expected: "a number, a date, a time or an interval")
             }
+            self.preserving([value, try self.fraction()])
         case "quantile_disc": self.preserving([self.arguments[0], try self.fraction()])
         default: self.preserving(self.arguments)
         }

@@ -1,0 +1,68 @@
+internal import Columns
+internal import Expressions
+
+/// All states of a layout for every group of a table.
+final class GroupStates {
+    private let layout: AggregateLayout
+
+    /// The accumulator of each state, or nil for a holistic state, which has a collector instead.
+    private let accumulators: [(any Accumulator)?]
+    private var collectors: [Int: ValueCollector] = [:]
+
+    init(_ layout: AggregateLayout, context: OperatorContext) {
+        self.layout = layout
+        self.accumulators = layout.states.map { $0.makeAccumulator() }
+        let holistic = layout.states.indices.filter { layout.states[$0].isHolistic }
+        for index in holistic {
+            let allowanceBytes = context.memory.operatorBytes / (2 * holistic.count)
+            self.collectors[index] = ValueCollector(layout.states[index], allowanceBytes: allowanceBytes, context)
+        }
+    }
+
+    /// The memory that grows with the number of groups.
+    var byteCount: Int {
+        self.accumulators.reduce(0) { $0 + ($1?.byteCount ?? 0) }
+            + self.collectors.values.reduce(0) { $0 + $1.byteCount }
+    }
+
+    /// Merges each row of states into its group, as ``Accumulator/merge(_:into:groupCount:)`` does.
+    func merge(_ states: [Column], into groups: Selection?, groupCount: Int) throws(QueryError) {
+        for (index, accumulator) in self.accumulators.enumerated() {
+            let columns = Array(states[self.layout.columns[index]])
+            if let accumulator {
+                try accumulator.merge(columns, into: groups, groupCount: groupCount)
+            } else {
+                try self.collectors[index]?.add(columns, to: groups, groupCount: groupCount)
+            }
+        }
+    }
+
+    /// Returns the merged states of consecutive groups, for a layout without holistic states.
+    func states(of groups: Range<Int>) -> [Column] { self.accumulators.flatMap { $0?.states(of: groups) ?? [] } }
+
+    /// Ends the input, and returns the results of the calls for the groups in order.
+    func results(groupCount: Int) throws(QueryError) -> BatchSequence {
+        var readers: [Int: HolisticReader] = [:]
+        for (index, call) in self.layout.calls.enumerated() {
+            readers[index] = try self.collectors[self.layout.inputs[index][0]]?.makeReader(for: call)
+        }
+        var start = 0
+        return { () throws(QueryError) in
+            guard start < groupCount else { return nil }
+            let longest = start..<min(start + ColumnBatch.rowLimit, groupCount)
+            let groups = self.collectors.values.reduce(longest) { $1.fittingPrefix(of: $0) }
+            start = groups.upperBound
+            let states = self.accumulators.map { $0?.states(of: groups) ?? [] }
+            var columns: [Column] = []
+            for (index, call) in self.layout.calls.enumerated() {
+                if let reader = readers[index] {
+                    columns.append(try reader.results(of: groups))
+                } else {
+                    let inputs = self.layout.inputs[index].flatMap { states[$0] }
+                    columns.append(try call.result(from: inputs).droppingUnusedNulls)
+                }
+            }
+            return ColumnBatch(columns, count: groups.count)
+        }
+    }
+}

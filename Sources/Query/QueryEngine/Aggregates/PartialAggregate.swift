@@ -1,0 +1,84 @@
+package import Columns
+internal import Expressions
+package import QueryPlan
+
+/// The first phase of a grouping, which merges the rows that fall into a small table and outputs keys with states.
+package final class PartialAggregate: BatchConsumer {
+    /// The size beyond which a table is too slow to be worth filling before the final phase.
+    private static let tableBytesLimit = 16 << 20
+
+    /// The number of groups at which a table is abandoned if almost every row has started a group.
+    private static let trialGroupCount = 32 << 10
+
+    /// The number of rows that skip the table after it has failed to reduce them, for each row that it received.
+    private static let bypassFactor = 16
+
+    private let layout: AggregateLayout
+    private let keyStorages: [Storage]
+    private let keys: Evaluator
+    private let rowStates: StateEvaluator
+    private let context: OperatorContext
+    private let next: any BatchConsumer
+    private let isHolistic: Bool
+    private var table: any GroupTable
+    private var states: GroupStates
+
+    /// The number of rows in the current table.
+    private var rowCount = 0
+    private var bypassCount = 0
+
+    package init(_ step: AggregateStep, _ context: OperatorContext, _ next: any BatchConsumer) throws(QueryError) {
+        self.layout = AggregateLayout(step.calls)
+        self.keyStorages = step.keys.map(\.type.storage)
+        self.keys = try Evaluator(step.keys)
+        self.rowStates = try StateEvaluator(self.layout)
+        self.context = context
+        self.next = next
+        self.isHolistic = self.layout.states.contains(where: \.isHolistic)
+        self.table = makeGroupTable(self.keyStorages)
+        self.states = GroupStates(self.layout, context: context)
+    }
+
+    package var isSatisfied: Bool { self.next.isSatisfied }
+
+    package func consume(_ batch: ColumnBatch) throws(QueryError) {
+        let keys = ColumnBatch(try self.keys.evaluate(batch), count: batch.count)
+        guard self.bypassCount <= 0, !self.isHolistic else {
+            self.bypassCount -= batch.count
+            let states = try self.rowStates.evaluate(batch)
+            return try self.next.consume(ColumnBatch(keys.columns + states.columns, count: batch.count))
+        }
+        let states = try self.rowStates.evaluateNarrow(batch)
+        let wasOnTrial = self.table.count < Self.trialGroupCount
+        let groups = self.table.groups(of: keys)
+        try self.states.merge(states.columns, into: groups, groupCount: self.table.count)
+        self.rowCount += batch.count
+        let share = Double(self.table.count) / Double(self.rowCount)
+        let failsTrial = wasOnTrial && self.table.count >= Self.trialGroupCount && share > 0.97
+        // The table may double with the next batch.
+        let limitBytes = min(self.context.memory.operatorBytes / 2, Self.tableBytesLimit)
+        guard failsTrial || (groups != nil && self.table.byteCount + self.states.byteCount > limitBytes) else { return }
+        if share > 0.8 { self.bypassCount = Self.bypassFactor * self.rowCount }
+        try self.emit()
+    }
+
+    package func flush() throws(QueryError) {
+        try self.emit()
+        self.bypassCount = 0
+        try self.next.flush()
+    }
+
+    private func emit() throws(QueryError) {
+        guard self.rowCount > 0 else { return }
+        let keys = self.table.keys
+        for start in stride(from: 0, to: keys.count, by: ColumnBatch.rowLimit) {
+            let groups = start..<min(start + ColumnBatch.rowLimit, keys.count)
+            try self.next.consume(
+                ColumnBatch(keys[groups].columns + self.states.states(of: groups), count: groups.count)
+            )
+        }
+        self.table = makeGroupTable(self.keyStorages)
+        self.states = GroupStates(self.layout, context: self.context)
+        self.rowCount = 0
+    }
+}

@@ -1,0 +1,53 @@
+internal import Columns
+
+/// Comparisons of keys as grouping makes them: NULL equals only NULL, both zeros are equal, and so are all NaNs.
+enum RowComparison {
+    /// Sets the flag at each position of the selections at which the selected values differ.
+    static func markDifferences(
+        _ left: Column,
+        _ leftRows: Selection,
+        _ right: Column,
+        _ rightRows: Selection,
+        in flags: Cells<UInt8>
+    ) {
+        let (these, those, count) = (leftRows.rows, rightRows.rows, leftRows.count)
+        func mark<Element>(_ left: Cells<Element>, _ right: Cells<Element>, _ areEqual: (Element, Element) -> Bool) {
+            for index in 0..<count {
+                flags[index] |= areEqual(left[Int(these[index])], right[Int(those[index])]) ? 0 : 1
+            }
+        }
+        switch left.storage {
+        case .byte: mark(left.flags, right.flags, ==)
+        case .int64: mark(left.int64s, right.int64s, ==)
+        case .int128: mark(left.int128s, right.int128s, ==)
+        case .double: mark(left.doubles, right.doubles) { $0 == $1 || ($0.isNaN && $1.isNaN) }
+        case .bytes: mark(left.texts, right.texts) { $0.equals($1) }
+        }
+        guard left.nulls != nil || right.nulls != nil else { return }
+        let (leftNulls, rightNulls) = (left.nullFlags, right.nullFlags)
+        for index in 0..<count {
+            flags[index] |= (leftNulls?[Int(these[index])] ?? 0) ^ (rightNulls?[Int(those[index])] ?? 0)
+        }
+    }
+}
+
+/// A detector of the rows of a sequence whose keys differ from those of the row before.
+struct KeyChanges {
+    private var last: [Column]?
+
+    /// Returns a boolean column that is true for each such row, and for the first row of the sequence.
+    mutating func next(_ keys: ColumnBatch) -> Column {
+        let changes = Column(.byte, count: keys.count, values: Buffer(byteCount: keys.count, isZeroed: true))
+        let (first, rows, earlier) = (
+            Selection(range: 0..<1), Selection(range: 0..<keys.count), Selection(range: -1..<keys.count - 1)
+        )
+        earlier.rows[0] = 0
+        for (index, key) in keys.columns.enumerated() {
+            RowComparison.markDifferences(key, rows, key, earlier, in: changes.flags)
+            if let last = self.last { RowComparison.markDifferences(key, first, last[index], first, in: changes.flags) }
+        }
+        if self.last == nil { changes.flags[0] = 1 }
+        self.last = keys[keys.count - 1..<keys.count].columns
+        return changes
+    }
+}

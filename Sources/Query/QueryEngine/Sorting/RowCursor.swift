@@ -1,0 +1,136 @@
+internal import Columns
+
+/// A reader of rows by their position in a sequence of batches, which holds one batch and only moves forwards.
+final class RowCursor {
+    private let storages: [Storage]
+    private let context: OperatorContext
+    private let next: BatchSequence
+    private(set) var batch = ColumnBatch([], count: 0)
+
+    /// The position of the first row of ``batch``.
+    private(set) var base = 0
+
+    init(_ storages: [Storage], _ context: OperatorContext, _ next: @escaping BatchSequence) {
+        self.storages = storages
+        self.context = context
+        self.next = next
+    }
+
+    convenience init(_ rows: HeldRows, _ context: OperatorContext) {
+        self.init(rows.storages, context, rows.makeCursor().next)
+    }
+
+    /// Moves to the batch that contains a position.
+    func seek(_ position: Int) throws(QueryError) {
+        precondition(position >= self.base, "a cursor does not move backwards")
+        while position >= self.base + self.batch.count {
+            try self.context.checkCancellation()
+            guard let batch = try self.next() else {
+                throw QueryError("damaged-rows", "cannot read intermediate rows: some are missing", cause: .transient)
+            }
+            self.base += self.batch.count
+            self.batch = batch
+        }
+    }
+
+    /// Passes each batch that overlaps some positions to `body`, with the overlapping rows and the batch's position.
+    func read(
+        _ positions: Range<Int>,
+        _ body: (ColumnBatch, Range<Int>, _ base: Int) throws(QueryError) -> Void
+    ) throws(QueryError) {
+        var position = positions.lowerBound
+        while position < positions.upperBound {
+            try self.seek(position)
+            let end = min(positions.upperBound, self.base + self.batch.count)
+            try body(self.batch, position - self.base..<end - self.base, self.base)
+            position = end
+        }
+    }
+
+    /// Returns the rows at consecutive positions.
+    func rows(_ positions: Range<Int>) throws(QueryError) -> ColumnBatch {
+        try self.seek(positions.lowerBound)
+        if positions.upperBound <= self.base + self.batch.count {
+            return self.batch[positions.lowerBound - self.base..<positions.upperBound - self.base]
+        }
+        var builder = BatchBuilder(self.storages, capacity: positions.count)
+        try self.read(positions) { batch, rows, _ in builder.append(batch[rows]) }
+        return builder.batch
+    }
+
+    /// Returns the rows at positions that do not descend, except that a negative position yields NULL.
+    func gather(_ positions: [Int]) throws(QueryError) -> ColumnBatch {
+        var builder = BatchBuilder(self.storages, capacity: positions.count)
+        var (places, pending) = (Selection(capacity: positions.count), Selection(capacity: positions.count))
+        let (place, rows) = (places.rows, pending.rows)
+        var (base, end, last, distinctCount) = (self.base, self.base + self.batch.count, -1, 0)
+        for (index, position) in positions.enumerated() {
+            if position >= end {
+                if pending.count > 0 { builder.append(self.batch, pending) }
+                try self.seek(position)
+                (base, end, pending.count) = (self.base, self.base + self.batch.count, 0)
+            }
+            if position >= 0, position != last {
+                rows[pending.count] = UInt32(position - base)
+                (pending.count, distinctCount, last) = (pending.count + 1, distinctCount + 1, position)
+            }
+            place[index] = position < 0 ? Selection.noRow : UInt32(truncatingIfNeeded: distinctCount - 1)
+        }
+        if pending.count > 0 { builder.append(self.batch, pending) }
+        places.count = positions.count
+        guard distinctCount < positions.count else { return builder.batch }
+        return ColumnBatch(builder.batch.columns.map { $0.gatheredOrNull(places) }, count: positions.count)
+    }
+
+    /// Returns the first column at positions as ``gather(_:)`` takes them, with 0 for a negative position.
+    func integers(at positions: [Int]) throws(QueryError) -> [Int] {
+        var result = positions
+        var index = 0
+        while index < result.count {
+            guard result[index] >= 0 else {
+                result[index] = 0
+                index += 1
+                continue
+            }
+            try self.seek(result[index])
+            let (values, base, end) = (self.batch.columns[0].int64s, self.base, self.base + self.batch.count)
+            while index < result.count, result[index] < end {
+                precondition(result[index] < 0 || result[index] >= base, "a cursor does not move backwards")
+                result[index] = result[index] < 0 ? 0 : Int(values[result[index] - base])
+                index += 1
+            }
+        }
+        return result
+    }
+}
+
+/// A reader that holds a range of rows in memory, whose start only moves forwards.
+final class RowBuffer {
+    private let cursor: RowCursor
+    private let storages: [Storage]
+    private var builder: BatchBuilder
+
+    /// The position of the first row that is held.
+    private(set) var base = 0
+
+    init(_ rows: HeldRows, _ context: OperatorContext) {
+        self.cursor = RowCursor(rows, context)
+        self.storages = rows.storages
+        self.builder = BatchBuilder(rows.storages)
+    }
+
+    /// Returns the rows from ``base`` on, which include those at the given positions.
+    func load(_ positions: Range<Int>) throws(QueryError) -> ColumnBatch {
+        let obsolete = positions.lowerBound - self.base
+        if obsolete > max(self.builder.count / 2, ColumnBatch.rowLimit) {
+            let held = self.builder.batch
+            self.builder = BatchBuilder(self.storages)
+            if obsolete < held.count { self.builder.append(held[obsolete..<held.count]) }
+            self.base = positions.lowerBound
+        }
+        let end = self.base + self.builder.count
+        try self.cursor.read(end..<max(end, positions.upperBound)) { batch, rows, _ in self.builder.append(batch[rows])
+        }
+        return self.builder.batch
+    }
+}

@@ -1,0 +1,186 @@
+internal import Columns
+internal import Expressions
+
+/// A function of a row's place in its partition, such as `rank` and `ntile`.
+final class RankingFunction: WindowFunction {
+    private let call: AggregateCall
+    private let arguments: Evaluator
+    private let partitions: SegmentCursor
+    private let peers: SegmentCursor
+
+    /// The index of the first peer group of the current partition.
+    private var firstGroup = 0
+
+    init(_ call: AggregateCall, _ boundaries: WindowBoundaries) throws(QueryError) {
+        self.call = call
+        self.arguments = try Evaluator(call.arguments)
+        self.partitions = boundaries.partitions()
+        self.peers = boundaries.peers()
+    }
+
+    func results(for batch: ColumnBatch, at position: Int) throws(QueryError) -> Column {
+        let (partitions, count) = (try self.partitions.next(batch.count), batch.count)
+        guard self.call.function != "row_number" else {
+            return .computed(.int64, count: count) { position + $0 - partitions[$0].start + 1 }
+        }
+        guard self.call.function != "ntile" else {
+            return try self.buckets(self.arguments.evaluate(batch)[0], partitions, at: position)
+        }
+        let peers = try self.peers.next(count)
+        switch self.call.function {
+        case "rank": return .computed(.int64, count: count) { peers[$0].start - partitions[$0].start + 1 }
+        case "dense_rank":
+            var first = self.firstGroup
+            defer { self.firstGroup = first }
+            return .computed(.int64, count: count) { row -> Int in
+                if peers[row].start == partitions[row].start { first = peers[row].index }
+                return peers[row].index - first + 1
+            }
+        case "percent_rank":
+            return .computed(.double, count: count) { row -> Double in
+                let partition = partitions[row]
+                return Double(peers[row].start - partition.start) / Double(max(partition.end - partition.start - 1, 1))
+            }
+        default:
+            return .computed(.double, count: count) { row -> Double in
+                let partition = partitions[row]
+                return Double(peers[row].end - partition.start) / Double(partition.end - partition.start)
+            }
+        }
+    }
+
+    private func buckets(_ bucketCounts: Column, _ partitions: [Segment], at position: Int) throws(QueryError) -> Column
+    {
+        try self.call.requirePositive(bucketCounts)
+        let counts = bucketCounts.int64s
+        return .computed(.int64, count: partitions.count, nulls: bucketCounts.nulls) { row -> Int in
+            let (partition, bucketCount) = (partitions[row], max(Int(counts[row]), 1))
+            let (size, largerCount) = (partition.end - partition.start).quotientAndRemainder(dividingBy: bucketCount)
+            let place = position + row - partition.start
+            return 1 + (place < largerCount * (size + 1) ? place / (size + 1) : (place - largerCount) / size)
+        }
+    }
+}
+
+/// A function that returns its argument in another row, such as `lag` and `first_value`.
+///
+/// With `IGNORE NULLS`, only the other values are stored, and positions are translated to their ranks among those.
+final class ValueFunction: WindowFunction {
+    /// The target of a row whose result is NULL even if the call has a default.
+    private static let unknown = -2
+
+    /// The target of a row for which the wanted row does not exist.
+    private static let outside = -1
+
+    private let call: AggregateCall
+    private let isShift: Bool
+
+    /// The evaluator of the offset and the default.
+    private let arguments: Evaluator
+    private let frames: FrameCursor
+    private let partitions: SegmentCursor
+    private let values: RowCursor
+
+    /// The reader that is used instead of `values` if the offset is not constant, so that targets may descend.
+    private let buffer: RowBuffer?
+
+    /// For `IGNORE NULLS`, cursors over the ranks for the lower limits, the upper limits and the current rows.
+    private let ranks: [RowCursor]
+
+    init(
+        _ window: WindowCall,
+        _ values: HeldRows,
+        ranks: HeldRows?,
+        _ frames: FrameCursor,
+        _ boundaries: WindowBoundaries
+    ) throws(QueryError) {
+        let (arguments, context) = (Array(window.call.arguments.dropFirst()), boundaries.context)
+        self.call = window.call
+        self.isShift = ["lag", "lead"].contains(window.call.function)
+        self.arguments = try Evaluator(arguments)
+        self.frames = frames
+        self.partitions = boundaries.partitions()
+        self.values = RowCursor(values, context)
+        self.buffer = arguments.isEmpty || arguments[0].literalValue != nil ? nil : RowBuffer(values, context)
+        self.ranks = ranks.map { ranks in (0..<3).map { _ in RowCursor(ranks, context) } } ?? []
+    }
+
+    func results(for batch: ColumnBatch, at position: Int) throws(QueryError) -> Column {
+        let arguments = try self.arguments.evaluate(batch)
+        let limits =
+            self.isShift
+            ? try self.partitions.next(batch.count).map { $0.start..<$0.end } : try self.frames.next(batch.count)
+        let lower = try self.translate(limits.map(\.lowerBound), cursor: 0)
+        let upper = try self.translate(limits.map(\.upperBound), cursor: 1)
+        var targets = try self.targets(arguments.first, lower, upper, at: position)
+        for row in targets.indices where targets[row] != Self.unknown {
+            if targets[row] < lower[row] || targets[row] >= upper[row] { targets[row] = Self.outside }
+        }
+        let found = try self.values(at: targets, within: lower[0]..<upper[batch.count - 1])
+        guard arguments.count > 1 else { return found }
+        var both = ColumnBuilder(found.storage, capacity: 2 * batch.count)
+        both.append(found)
+        both.append(arguments[1])
+        return both.column.gathered(
+            Selection(rows: targets.indices.map { targets[$0] == Self.outside ? batch.count + $0 : $0 })
+        )
+    }
+
+    /// Returns the wanted position for each row, which may be outside its limits.
+    private func targets(
+        _ offsets: Column?,
+        _ lower: [Int],
+        _ upper: [Int],
+        at position: Int
+    ) throws(QueryError) -> [Int] {
+        guard let offsets else { return self.call.function == "first_value" ? lower : upper.map { $0 - 1 } }
+        let (distances, nulls) = (offsets.int64s, offsets.nullFlags)
+        guard self.isShift else {
+            try self.call.requirePositive(offsets)
+            return lower.indices.map { nulls?[$0] == 1 ? Self.unknown : lower[$0] + distances[$0].clampedOffset - 1 }
+        }
+        let current = try self.translate(Array(position...position + lower.count), cursor: 2)
+        let sign = self.call.function == "lag" ? -1 : 1
+        return lower.indices.map { row in
+            guard nulls?[row] != 1 else { return Self.unknown }
+            let distance = sign * distances[row].clampedOffset
+            guard distance != 0 else { return current[row] < current[row + 1] ? current[row] : Self.unknown }
+            return max(distance < 0 ? current[row] + distance : current[row + 1] + distance - 1, Self.outside)
+        }
+    }
+
+    /// Returns the number of stored values before each position.
+    private func translate(_ positions: [Int], cursor: Int) throws(QueryError) -> [Int] {
+        self.ranks.isEmpty ? positions : try self.ranks[cursor].integers(at: positions.map { $0 - 1 })
+    }
+
+    private func values(at targets: [Int], within range: Range<Int>) throws(QueryError) -> Column {
+        guard let buffer = self.buffer else { return try self.values.gather(targets).columns[0] }
+        let (held, base) = (try buffer.load(range), buffer.base)
+        return held.columns[0].gatheredOrNull(Selection(rows: targets.map { $0 - base }))
+    }
+}
+
+extension AggregateCall {
+    /// Checks the values of the call's last argument.
+    fileprivate func requirePositive(_ column: Column) throws(QueryError) {
+        let (values, nulls) = (column.int64s, column.nullFlags)
+        for row in 0..<column.count where values[row] <= 0 && nulls?[row] != 1 {
+            throw QueryError(
+                "invalid-argument",
+                "argument \(self.arguments.count) of \(self.function) must be greater than zero, but it is \(values[row])",
+                at: self.arguments.last?.range
+            )
+        }
+    }
+}
+
+extension Selection {
+    /// Creates a selection that has ``Selection/noRow`` for each negative number.
+    init(rows: [Int]) {
+        self.init(capacity: rows.count)
+        let entries = self.rows
+        for index in rows.indices { entries[index] = rows[index] < 0 ? Self.noRow : UInt32(rows[index]) }
+        self.count = rows.count
+    }
+}

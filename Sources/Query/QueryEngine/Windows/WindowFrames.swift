@@ -1,0 +1,220 @@
+internal import Columns
+internal import Expressions
+
+/// The division of sorted rows into partitions, and into peer groups, whose rows also have equal sort keys.
+struct WindowBoundaries {
+    let rowCount: Int
+
+    /// The position after the last row of each partition.
+    let partitionEnds: HeldRows
+    let peerEnds: HeldRows
+    let context: OperatorContext
+
+    func partitions() -> SegmentCursor { SegmentCursor(RowCursor(self.partitionEnds, self.context)) }
+    func peers() -> SegmentCursor { SegmentCursor(RowCursor(self.peerEnds, self.context)) }
+}
+
+/// A writer of the positions at which runs of rows with equal keys end.
+struct SegmentWriter {
+    private let ends: HeldRowsWriter
+    private var detector = KeyChanges()
+    private(set) var rowCount = 0
+
+    init(_ context: OperatorContext) {
+        self.ends = HeldRowsWriter([.int64], context)
+    }
+
+    mutating func append(keys: ColumnBatch) throws(QueryError) {
+        let (changes, base) = (self.detector.next(keys), self.rowCount)
+        if base == 0 { changes.flags[0] = 0 }
+        let starts = Selection(whereTrue: changes)
+        defer { extendLifetime(starts) }
+        let rows = starts.rows
+        let ends = Column.computed(.int64, count: starts.count) { Int64(base + Int(rows[$0])) }
+        try self.ends.append(ColumnBatch([ends], count: ends.count))
+        self.rowCount += keys.count
+    }
+
+    func finish() throws(QueryError) -> HeldRows {
+        try self.ends.append(ColumnBatch([Column(.int64, [.int64(Int64(self.rowCount))])], count: 1))
+        return try self.ends.finish()
+    }
+}
+
+/// A partition or a peer group.
+struct Segment {
+    /// The number of segments before this one, in all partitions.
+    var index = -1
+    var start = 0
+    var end = 0
+}
+
+/// A reader of the segment that each row belongs to.
+final class SegmentCursor {
+    private let ends: RowCursor
+    private var current = Segment()
+    private var position = 0
+
+    init(_ ends: RowCursor) {
+        self.ends = ends
+    }
+
+    /// Returns the segments of the next rows.
+    func next(_ count: Int) throws(QueryError) -> [Segment] {
+        var (result, segment, first) = ([Segment](repeating: Segment(), count: count), self.current, self.position)
+        var row = 0
+        while row < count {
+            try self.ends.seek(first + row == segment.end ? segment.index + 1 : segment.index)
+            let (ends, base, limit) = (self.ends.batch.columns[0].int64s, self.ends.base, self.ends.batch.count)
+            while row < count {
+                if first + row == segment.end {
+                    guard segment.index + 1 - base < limit else { break }
+                    segment = Segment(
+                        index: segment.index + 1,
+                        start: segment.end,
+                        end: Int(ends[segment.index + 1 - base])
+                    )
+                }
+                result[row] = segment
+                row += 1
+            }
+        }
+        first += count
+        (self.current, self.position) = (segment, first)
+        return result
+    }
+}
+
+/// A reader of each row's frame, as a range of positions.
+///
+/// Neither end of a frame is before that of the previous row's frame, even if one of them is empty.
+final class FrameCursor {
+    private let partitions: SegmentCursor
+    private let start: BoundCursor
+    private let end: BoundCursor
+    private let rowCount: Int
+    private var position = 0
+
+    /// Creates a cursor, for which `encodedBounds` has the sort key followed by the bounds that are values.
+    init(_ window: WindowCall, _ boundaries: WindowBoundaries, encodedBounds: HeldRows) {
+        self.partitions = boundaries.partitions()
+        self.start = BoundCursor(window.start, window.unit, isEnd: false, boundaries, encodedBounds)
+        self.end = BoundCursor(window.end, window.unit, isEnd: true, boundaries, encodedBounds)
+        self.rowCount = boundaries.rowCount
+    }
+
+    /// Returns the frames of the next rows.
+    func next(_ count: Int) throws(QueryError) -> [Range<Int>] {
+        let partitions = try self.partitions.next(count)
+        let starts = try self.start.next(partitions, at: self.position)
+        let ends = try self.end.next(partitions, at: self.position)
+        self.position += count
+        return (0..<count).map { row in
+            let start = min(max(starts[row], partitions[row].start), partitions[row].end)
+            return start..<min(max(ends[row], start), partitions[row].end)
+        }
+    }
+
+    /// Returns the frames of the next rows, or none at the end.
+    ///
+    /// There are at least half as many frames as rows that they span, so work for each spanned row is linear overall.
+    func nextChunk() throws(QueryError) -> [Range<Int>] {
+        var frames: [Range<Int>] = []
+        while self.position < self.rowCount {
+            frames += try self.next(min(self.rowCount - self.position, ColumnBatch.rowLimit))
+            if 2 * frames.count >= frames.extent.count { break }
+        }
+        return frames
+    }
+}
+
+extension [Range<Int>] {
+    /// The positions from the start of the first frame to the end of the last.
+    var extent: Range<Int> { (self.first?.lowerBound ?? 0)..<(self.last?.upperBound ?? 0) }
+}
+
+/// A reader of one end of each row's frame, before that is limited to the partition.
+private final class BoundCursor {
+    private enum Method {
+        case unbounded
+        case rows(offset: Int)
+        case groups(offset: Int, SegmentCursor, ends: RowCursor, groupCount: Int)
+        case value(keys: RowCursor, bounds: RowCursor)
+    }
+
+    private let method: Method
+    private let isEnd: Bool
+
+    /// The previous result of a bound that is a value.
+    private var reached = 0
+
+    init(
+        _ bound: WindowCall.FrameBound,
+        _ unit: WindowCall.FrameUnit,
+        isEnd: Bool,
+        _ boundaries: WindowBoundaries,
+        _ encodedBounds: HeldRows
+    ) {
+        let context = boundaries.context
+        var offset = 0
+        if case .offset(let given) = bound { offset = given.clampedOffset }
+        self.isEnd = isEnd
+        self.method =
+            switch bound {
+            case .unbounded: .unbounded
+            case .value: .value(keys: RowCursor(encodedBounds, context), bounds: RowCursor(encodedBounds, context))
+            case .currentRow, .offset:
+                unit == .rows
+                    ? .rows(offset: offset)
+                    : .groups(
+                        offset: offset,
+                        boundaries.peers(),
+                        ends: RowCursor(boundaries.peerEnds, context),
+                        groupCount: boundaries.peerEnds.rowCount
+                    )
+            }
+    }
+
+    func next(_ partitions: [Segment], at position: Int) throws(QueryError) -> [Int] {
+        let isEnd = self.isEnd
+        switch self.method {
+        case .unbounded: return partitions.map { isEnd ? $0.end : $0.start }
+        case .rows(let offset): return partitions.indices.map { position + $0 + offset + (isEnd ? 1 : 0) }
+        case .groups(let offset, let peers, let ends, let groupCount):
+            // A group starts where the one before it ends.
+            let groups = try peers.next(partitions.count)
+            guard offset != 0 else { return groups.map { isEnd ? $0.end : $0.start } }
+            return try ends.integers(at: groups.map { min($0.index + offset - (isEnd ? 0 : 1), groupCount - 1) })
+        case .value(let keys, let bounds):
+            let columns = try bounds.rows(position..<position + partitions.count).columns
+            return try self.search(keys, for: columns[isEnd ? columns.count - 1 : 1], partitions)
+        }
+    }
+
+    /// Returns for each row the first position whose key is after its bound, or also equal to it for the start.
+    private func search(_ cursor: RowCursor, for bounds: Column, _ partitions: [Segment]) throws(QueryError) -> [Int] {
+        var result = [Int](repeating: 0, count: partitions.count)
+        let (limits, isEnd) = (bounds.texts, self.isEnd)
+        var (position, keys, base, end) = (self.reached, limits, 0, 0)
+        for (row, partition) in partitions.enumerated() {
+            position = max(position, partition.start)
+            while position < partition.end {
+                if position >= end {
+                    try cursor.seek(position)
+                    (keys, base, end) = (cursor.batch.columns[0].texts, cursor.base, cursor.base + cursor.batch.count)
+                }
+                let key = keys[position - base]
+                guard isEnd ? !limits[row].sortsBefore(key) : key.sortsBefore(limits[row]) else { break }
+                position += 1
+            }
+            result[row] = position
+        }
+        self.reached = position
+        return result
+    }
+}
+
+extension Int64 {
+    /// The value, limited to a distance that exceeds any number of rows and can be added to a position.
+    var clampedOffset: Int { Int(Swift.min(Swift.max(self, -(1 << 60)), 1 << 60)) }
+}

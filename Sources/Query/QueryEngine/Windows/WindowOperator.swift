@@ -1,0 +1,196 @@
+package import Columns
+package import Expressions
+
+/// The operator that appends the results of window functions to the rows of one partition of an edge.
+///
+/// It sorts the rows and reads them twice. The first pass stores the ends of the partitions and peer groups and each
+/// call's input, all of which can spill. In the second pass, each function reads those with cursors of its own, which may
+/// run ahead of the output or behind it, so that no partition has to fit in memory.
+package final class WindowOperator {
+    private let specification: WindowSpecification
+    private let types: [SQLType]
+    private let context: OperatorContext
+    private let sorter: Sorter
+
+    package init(
+        _ specification: WindowSpecification,
+        _ types: [SQLType],
+        _ context: OperatorContext
+    ) throws(QueryError) {
+        var specification = specification
+        for index in specification.calls.indices {
+            try specification.calls[index].normalise(order: specification.order)
+        }
+        self.specification = specification
+        self.types = types
+        self.context = context
+        self.sorter = try Sorter(specification.partition.map { SortKey($0) } + specification.order, nil, types, context)
+    }
+
+    /// Passes the rows to a consumer in the order of the window, without flushing it.
+    package func run(_ input: [HeldRows], into next: any BatchConsumer) throws(QueryError) {
+        let sorted = try self.sorter.sort(input)
+        let functions = try self.prepare(sorted)
+        let batches = try sorted.read(Array(self.types.indices))
+        var position = 0
+        while !next.isSatisfied, let batch = try batches() {
+            try self.context.checkCancellation()
+            var output = batch
+            for function in functions { output.columns.append(try function.results(for: batch, at: position)) }
+            position += batch.count
+            try next.consume(output)
+        }
+    }
+
+    /// Makes the first pass.
+    private func prepare(_ sorted: SortedRows) throws(QueryError) -> [any WindowFunction] {
+        let (keys, partitionKeyCount) = (self.sorter.keyPositions, self.specification.partition.count)
+        let needed = Set(self.specification.calls.flatMap(\.expressions).flatMap(\.columnIDs)).union(keys).sorted()
+        var inputs: [WindowInput] = []
+        for call in self.specification.calls {
+            inputs.append(try WindowInput(call, self.specification.order, self.context))
+        }
+        var (partitions, peers) = (SegmentWriter(self.context), SegmentWriter(self.context))
+        let placeholder = Column(.byte, repeating: .null, count: ColumnBatch.rowLimit)
+        let batches = try sorted.read(needed)
+        while let narrow = try batches() {
+            try self.context.checkCancellation()
+            let width = max(self.types.count, (needed.last ?? 0) + 1)
+            var batch = ColumnBatch(Array(repeating: placeholder[0..<narrow.count], count: width), count: narrow.count)
+            for (position, column) in zip(needed, narrow.columns) { batch.columns[position] = column }
+            try partitions.append(keys: batch.selecting(columns: Array(keys.prefix(partitionKeyCount))))
+            try peers.append(keys: batch.selecting(columns: keys))
+            for input in inputs { try input.append(batch, lastKey: keys.last.map { batch.columns[$0] }) }
+        }
+        let boundaries = WindowBoundaries(
+            rowCount: partitions.rowCount,
+            partitionEnds: try partitions.finish(),
+            peerEnds: try peers.finish(),
+            context: self.context
+        )
+        return try inputs.map { input throws(QueryError) in try input.makeFunction(boundaries) }
+    }
+}
+
+/// The computation of one window call over sorted rows.
+protocol WindowFunction: AnyObject {
+    /// Returns the results for the next batch, whose first row is at `position` among all rows.
+    func results(for batch: ColumnBatch, at position: Int) throws(QueryError) -> Column
+}
+
+extension WindowCall {
+    var isAggregate: Bool { AggregateFunctions.isAggregate(self.call.function) }
+
+    var isRanking: Bool { !self.isAggregate && (self.call.arguments.isEmpty || self.call.function == "ntile") }
+
+    /// Refuses what is not supported, and removes the options that others can express.
+    fileprivate mutating func normalise(order: [SortKey]) throws(QueryError) {
+        let (name, range) = (self.call.function, self.call.arguments.first?.range)
+        if ["min", "max", "bool_and", "bool_or", "bit_and", "bit_or"].contains(name) { self.call.isDistinct = false }
+        guard !self.call.isDistinct else {
+            throw QueryError(
+                "unsupported",
+                "DISTINCT is not supported in the window call of \(name)",
+                help: "compute the aggregate with GROUP BY in a subquery, and join its result",
+                at: range
+            )
+        }
+        guard self.isAggregate || (self.call.filter == nil && self.call.order.isEmpty) else {
+            throw QueryError(
+                "unsupported",
+                "FILTER and ORDER BY are not supported in a call of \(name), which is not an aggregate function",
+                help: "filter the rows in a subquery, and order them in the OVER clause",
+                at: range
+            )
+        }
+        for case .value(let bound) in [self.start, self.end] where order.map(\.expression.type) != [bound.type] {
+            throw QueryError(
+                "invalid-frame",
+                "a RANGE frame with an offset needs exactly one ORDER BY key, of the type of its bound (\(bound.type))",
+                at: bound.range
+            )
+        }
+        if self.isAggregate, self.ignoresNulls, let value = self.call.arguments.first {
+            self.call.filter = .all((self.call.filter?.conjuncts ?? []) + [value.isNullTest.negated])
+        }
+        guard order.isEmpty, self.unit != .rows else { return }
+        if self.start == .currentRow { self.start = .unbounded }
+        if self.end == .currentRow { self.end = .unbounded }
+    }
+}
+
+/// The values that the first pass stores for one call.
+private final class WindowInput {
+    private let window: WindowCall
+    private let orders: [KeyOrder]
+    private let rowStates: StateEvaluator?
+
+    /// The evaluator of the frame's bounds that are values, followed by the argument of a function such as `lag`.
+    private let evaluator: Evaluator
+    private let boundCount: Int
+
+    /// The states of an aggregate function, or the values of a function such as `lag`.
+    private let values: HeldRowsWriter
+
+    /// For `IGNORE NULLS`, the number of values that are not NULL up to each row.
+    private let ranks: HeldRowsWriter
+
+    /// For a `RANGE` frame with offsets, the encoded sort key followed by the encoded bounds.
+    private let bounds: HeldRowsWriter
+
+    init(_ window: WindowCall, _ order: [SortKey], _ context: OperatorContext) throws(QueryError) {
+        let layout = AggregateLayout([window.call])
+        let bounds = Array(window.expressions.dropFirst(window.call.expressions.count))
+        let value = window.isAggregate || window.isRanking ? [] : [window.call.arguments[0]]
+        self.window = window
+        self.orders = order.map(\.keyOrder)
+        self.rowStates = window.isAggregate ? try StateEvaluator(layout) : nil
+        self.evaluator = try Evaluator(bounds + value)
+        self.boundCount = bounds.count
+        self.values = HeldRowsWriter((layout.types + value.map(\.type)).map(\.storage), context)
+        self.ranks = HeldRowsWriter([.int64], context)
+        self.bounds = HeldRowsWriter(Array(repeating: .bytes, count: bounds.count + 1), context)
+    }
+
+    func append(_ batch: ColumnBatch, lastKey: Column?) throws(QueryError) {
+        let columns = try self.evaluator.evaluate(batch)
+        if self.boundCount > 0, let lastKey {
+            let keys = [lastKey] + columns.prefix(self.boundCount)
+            let encoded = keys.map { KeyEncoding.encode([$0], self.orders, count: batch.count) }
+            try self.bounds.append(ColumnBatch(encoded, count: batch.count))
+        }
+        if let rowStates = self.rowStates { try self.values.append(rowStates.evaluate(batch)) }
+        guard columns.count > self.boundCount else { return }
+        let values = ColumnBatch([columns[self.boundCount]], count: batch.count)
+        guard self.window.ignoresNulls else { return try self.values.append(values) }
+        let nulls = values.columns[0].nullFlags
+        var rank = Int64(self.values.rowCount)
+        let ranks = Column.computed(.int64, count: batch.count) { row -> Int64 in
+            rank += nulls?[row] == 1 ? 0 : 1
+            return rank
+        }
+        try self.ranks.append(ColumnBatch([ranks], count: batch.count))
+        try self.values.append(values, Selection(whereNotNull: values.columns[0]))
+    }
+
+    func makeFunction(_ boundaries: WindowBoundaries) throws(QueryError) -> any WindowFunction {
+        guard !self.window.isRanking else { return try RankingFunction(self.window.call, boundaries) }
+        let (values, bounds) = (try self.values.finish(), try self.bounds.finish())
+        let frames = FrameCursor(self.window, boundaries, encodedBounds: bounds)
+        guard self.window.isAggregate else {
+            let ranks = self.window.ignoresNulls ? try self.ranks.finish() : nil
+            return try ValueFunction(self.window, values, ranks: ranks, frames, boundaries)
+        }
+        let layout = AggregateLayout([self.window.call])
+        let isWholePartition = self.window.start == .unbounded && self.window.end == .unbounded
+        if let scanner = StateScanner(layout) {
+            return self.window.start == .unbounded
+                ? RunningAggregate(scanner, values, frames, boundaries)
+                : SlidingAggregate(scanner, values, frames, boundaries)
+        }
+        if let quantile = try Quantile(self.window.call), !isWholePartition {
+            return SlidingQuantile(quantile, layout.states[0], values, frames, boundaries)
+        }
+        return RecomputedAggregate(layout, values, frames, isWholePartition: isWholePartition, boundaries.context)
+    }
+}
