@@ -115,12 +115,18 @@ package final class ProgramReport: RunObserver {
 
     /// Returns the result as JSON of at most `limit` bytes.
     ///
-    /// If the result is too long, the output lines are dropped and the failure message is truncated. If it is still too
-    /// long, the jobs are dropped too.
+    /// If the result is too long, the stages are dropped. After that, the output lines are dropped and the failure
+    /// message is truncated. If it is still too long, the jobs are dropped too.
     package func text(failure: String?, limit: Int) -> String {
-        let (jobs, lines) = self.state.withLock { ($0.jobs.map(Self.document), $0.lines) }
+        let (summaries, lines) = self.state.withLock { ($0.jobs, $0.lines) }
+        let jobs = summaries.map(Self.document)
+        var detailed = jobs
+        for (index, summary) in summaries.enumerated() where !summary.operators.isEmpty {
+            detailed[index].stages = summary.operators
+        }
         let short = failure.map { String($0.prefix(4_000)) }
         let candidates = [
+            ProgramResult(failure: failure, jobs: detailed, lines: lines),
             ProgramResult(failure: failure, jobs: jobs, lines: lines),
             ProgramResult(failure: short, jobs: jobs, lines: []),
             ProgramResult(failure: short, jobs: [], lines: []),

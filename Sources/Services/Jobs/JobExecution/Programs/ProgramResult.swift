@@ -1,3 +1,5 @@
+package import JobsCore
+
 /// The result of a submitted program, as stored by the cluster and returned as JSON by `/v1/jobs/ID`.
 package struct ProgramResult: Codable, Hashable, Sendable {
     package struct Job: Codable, Hashable, Sendable {
@@ -17,6 +19,9 @@ package struct ProgramResult: Codable, Hashable, Sendable {
         /// `rejectedExamples` describes some of them. Both are nil in results from older versions.
         package let rejectedRecords: Int64?
         package let rejectedExamples: [String]?
+
+        /// The final metrics of each stage, or nil if the job is not a graph or the result would be too long.
+        package var stages: [OperatorStatus]?
     }
 
     package let failure: String?
