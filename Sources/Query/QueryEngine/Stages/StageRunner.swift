@@ -1,0 +1,176 @@
+package import Columns
+package import QueryPlan
+
+/// The inputs of one subtask of a stage.
+package struct StageInputs {
+    /// The build side of each `probe` operator, in the order of the operators.
+    package var builds: [BroadcastBuild]
+
+    /// An entry for each key filter of a scan, or no entries if the hints are ignored.
+    package var keyFilters: [KeyFilter?]
+
+    /// A function that returns a partition of one of the stage's partitioned inputs.
+    ///
+    /// It is called once for each use, just before the rows are needed, so that it can give up its own reference.
+    package var partition: (Edge, Int) -> HeldRows
+
+    package init(
+        builds: [BroadcastBuild] = [],
+        keyFilters: [KeyFilter?] = [],
+        partition: @escaping (Edge, Int) -> HeldRows
+    ) {
+        self.builds = builds
+        self.keyFilters = keyFilters
+        self.partition = partition
+    }
+}
+
+/// The source and the operators of one subtask of a stage.
+///
+/// ## Order of calls
+/// For a scan, call `open` for each split, followed by `step` until it returns false. For any other source, call `step`
+/// until it returns false. Call `flush` at the end, and between splits if their results must be separate.
+///
+/// Isolation: one thread.
+package final class StageRunner {
+    /// The number of batches that one step reads from a split or an edge.
+    private static let stepBatches = 16
+
+    private let stage: QueryStage
+    private let context: OperatorContext
+    private let partition: (Edge, Int) -> HeldRows
+
+    /// The links after the source and after each operator.
+    private let links: [OperatorLink]
+    private let limits: [LimitOperator]
+    private var scan: TableScan?
+    private var join: PartitionedJoin?
+    private var cursor: HeldRows.Cursor?
+    private var nextPartition: Int
+    private var lastPosition = 0
+    private var isSplitOpen = false
+
+    /// Whether a join holds rows until the next flush and then reads its whole build side, so flushes should be rare.
+    package let defersRows: Bool
+
+    package init(
+        _ stage: QueryStage,
+        subtask: Int,
+        inputs: StageInputs,
+        output: any BatchConsumer,
+        _ context: OperatorContext
+    ) throws(QueryError) {
+        var links = [OperatorLink(to: output, keepsErrorRow: false)]
+        var limits: [LimitOperator] = []
+        var builds = inputs.builds
+        let located = stage.locatedOperatorCount
+        for (index, step) in stage.operators.enumerated().reversed() {
+            let consumer = try Self.makeOperator(step, &builds, index: index, of: stage, context, next: links[0])
+            if let limit = consumer as? LimitOperator { limits.append(limit) }
+            links.insert(OperatorLink(to: consumer, keepsErrorRow: index < located), at: 0)
+        }
+        self.stage = stage
+        self.context = context
+        self.partition = inputs.partition
+        self.links = links
+        self.limits = limits
+        self.nextPartition = subtask
+        self.defersRows = inputs.builds.contains { $0.defersRows }
+        switch stage.source {
+        case .scan(let step): self.scan = try TableScan(step, keyFilters: inputs.keyFilters, next: links[0])
+        case .join(_, let build, let step):
+            self.join = try PartitionedJoin(step, buildStorages: build.types.map(\.storage), context, next: links[0])
+        default: break
+        }
+    }
+
+    private static func makeOperator(
+        _ step: QueryStage.Operator,
+        _ builds: inout [BroadcastBuild],
+        index: Int,
+        of stage: QueryStage,
+        _ context: OperatorContext,
+        next: any BatchConsumer
+    ) throws(QueryError) -> any BatchConsumer {
+        switch step {
+        case .filter(let conditions, let output): try FilterOperator(conditions, output: output, next: next)
+        case .project(let expressions): try ProjectOperator([expressions], next: next)
+        case .expand(let lists): try ProjectOperator(lists, next: next)
+        case .probe(_, let join): try builds.removeLast().makeOperator(join, context, next: next)
+        case .partialAggregate(let aggregate): try PartialAggregate(aggregate, context, next)
+        case .top(let keys, let count): try TopRows(keys, count, stage.types(before: index), context, next)
+        case .limit(let count, let offset): LimitOperator(count: count, offset: offset, next: next)
+        }
+    }
+
+    /// The number of rows that the source and each operator have produced.
+    package var rowCounts: [Int] { self.links.map(\.rowCount) }
+
+    /// The totals of what a scan has read so far.
+    package var input: (bytes: Int64, rows: Int64, rejected: Int64) {
+        guard let scan = self.scan else { return (0, 0, 0) }
+        return (scan.reader.consumedBytes, Int64(scan.rowCount), scan.reader.rejectedCount)
+    }
+
+    /// Starts the split with the given position in its table, unless none of its rows is needed.
+    package func open(_ split: TableSplit, position: Int) throws(QueryError) {
+        // The rows of later splits must not use up a limit, or the result would not be the first rows of the table.
+        if position < self.lastPosition { self.restartLimits() }
+        self.isSplitOpen = false
+        guard let scan = self.scan, !scan.isSatisfied else { return }
+        try scan.reader.open(split)
+        self.lastPosition = position
+        self.isSplitOpen = true
+    }
+
+    /// Makes the results of later splits independent of earlier ones, unless this is the only subtask.
+    package func restartLimits() {
+        if self.stage.parallelism > 1 { for limit in self.limits { limit.restart() } }
+    }
+
+    /// Processes some input, and returns false if the open split or the subtask's partitions are complete.
+    package func step() throws(QueryError) -> Bool {
+        try self.context.checkCancellation()
+        if let scan = self.scan {
+            for _ in 0..<Self.stepBatches where self.isSplitOpen { self.isSplitOpen = try scan.advance() }
+            return self.isSplitOpen
+        }
+        let first = self.links[0]
+        guard !first.isSatisfied else { return false }
+        if let cursor = self.cursor {
+            for _ in 0..<Self.stepBatches where self.cursor != nil && !first.isSatisfied {
+                if let batch = try cursor.next() { try first.consume(batch) } else { self.cursor = nil }
+            }
+            return true
+        }
+        if try self.join?.advance() == true { return true }
+        guard self.nextPartition < self.stage.partitionedInputs.first?.partitionCount ?? 1 else { return false }
+        self.nextPartition += self.stage.parallelism
+        try self.start(partition: self.nextPartition - self.stage.parallelism, into: first)
+        return true
+    }
+
+    /// Passes on all rows that the operators still hold, and flushes the output.
+    package func flush() throws(QueryError) { try self.links[0].flush() }
+
+    private func start(partition index: Int, into first: any BatchConsumer) throws(QueryError) {
+        switch self.stage.source {
+        case .scan: break
+        case .values(let batches): for batch in batches { try first.consume(all: batch) }
+        case .rows(let edge): self.cursor = self.partition(edge, index).makeCursor()
+        case .join(let probe, let build, _):
+            self.join?.add(.init(probe: self.partition(probe, index), build: self.partition(build, index)))
+        case .aggregate(let edge, let step):
+            let rows = self.partition(edge, index)
+            // An aggregate without keys has one result even if it has no input.
+            guard rows.rowCount > 0 || (step.keys.isEmpty && edge.partitionCount == 1) else { return }
+            try FinalAggregate(step, self.context).run([rows], into: first)
+        case .sort(let edge, let keys, let limit):
+            try Sorter(keys, limit, edge.types, self.context).run([self.partition(edge, index)], into: first)
+        case .window(let edge, let window):
+            let rows = self.partition(edge, index)
+            guard rows.rowCount > 0 else { return }
+            try WindowOperator(window, edge.types, self.context).run([rows], into: first)
+        }
+    }
+}

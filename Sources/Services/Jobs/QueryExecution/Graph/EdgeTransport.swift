@@ -1,0 +1,125 @@
+internal import Columns
+internal import JobsCore
+internal import QueryEngine
+internal import QueryPlan
+internal import WireFormat
+internal import WorkerService
+
+/// The writer of an edge's batches for other processes.
+///
+/// Each batch is one row of a `RecordBatch`. The first key word has the producing stage in its high half and the
+/// partition in its low half, the second has the order, and the payload is the batch in `BatchCodec` form.
+struct EdgeSender {
+    /// The size above which a batch is divided, so that it fits in the windows of the exchange.
+    private static let recordBytesLimit = 256 << 10
+
+    let stage: Int
+    let channels: ChannelWriter
+    let counters: WorkerCounters
+
+    func send(_ batch: ColumnBatch, partition: Int, order: Int) throws(QueryError) {
+        let limit = min(Self.recordBytesLimit, self.channels.batchBytesLimit)
+        for record in Self.records(of: batch, stage: self.stage, partition: partition, order: order, limit: limit) {
+            self.counters.addShuffled(rows: 0, bytes: Int64(record.count))
+            do {
+                try self.channels.append(record, to: partition)
+            } catch {
+                throw QueryError("send-failed", error.message, cause: error.cause == .userError ? .query : .permanent)
+            }
+        }
+        self.counters.addShuffled(rows: Int64(batch.count), bytes: 0)
+    }
+
+    /// Encodes a batch as records that each have one row or at most `limit` bytes.
+    static func records(of batch: ColumnBatch, stage: Int, partition: Int, order: Int, limit: Int) -> [RecordBatch] {
+        let payloadBytes = batch.columns.reduce(8) {
+            $0 + 2 + batch.count * ($1.storage.width + ($1.nulls == nil ? 0 : 1)) + $1.outOfLineByteCount
+        }
+        let size = RecordBatch.rowBytes(keyBytes: 0, payloadBytes: payloadBytes)
+        guard size <= limit || batch.count == 1 else {
+            return [0..<batch.count / 2, batch.count / 2..<batch.count].flatMap {
+                self.records(of: batch[$0], stage: stage, partition: partition, order: order, limit: limit)
+            }
+        }
+        let payload = BatchCodec.encode(batch)
+        let record = RecordBatch(form: .value, capacity: size)
+        let target = UInt64(stage) << 32 | UInt64(partition)
+        let space = unsafe record.append(target, UInt64(order), key: nil, keyBytes: 0, payloadBytes: payload.byteCount)
+        unsafe space.copyMemory(from: payload.base, byteCount: payload.byteCount)
+        // The padding is written too, and must not reveal what the memory held before.
+        let padding = -payload.byteCount & 7
+        unsafe (space + payload.byteCount).initializeMemory(as: UInt8.self, repeating: 0, count: padding)
+        return [record]
+    }
+}
+
+/// The reader of the batches that one subtask receives from other processes, which holds them until it runs.
+final class EdgeReceiver {
+    private struct OpenWriter {
+        let producer: Int
+        let order: Int
+        let writer: PartitionWriter
+    }
+
+    /// The number of writers that may have incomplete batches, beyond which the oldest is finished.
+    private static let openWriterLimit = 8
+
+    private let edges: [Int: Edge]
+    private let store: EdgeStore
+    private let context: OperatorContext
+    private var writers: [OpenWriter] = []
+
+    init(_ inputs: [Edge], into store: EdgeStore, _ context: OperatorContext) {
+        self.edges = Dictionary(inputs.flatMap { edge in edge.stages.map { ($0, edge) } }) { first, _ in first }
+        self.store = store
+        self.context = context
+    }
+
+    /// Holds the rows of the producing stages that are still needed, and returns their number.
+    func receive(_ records: RecordBatch, isNeeded: (Int) -> Bool) throws(QueryError) -> Int {
+        var (offset, rowCount) = (0, 0)
+        while offset < records.count {
+            let row = unsafe RecordRow(records.base + offset)
+            offset += row.size
+            let (producer, partition) = (Int(row.a >> 32), Int(row.a & 0xFFFF_FFFF))
+            guard let edge = self.edges[producer], partition < edge.partitionCount, let order = Int(exactly: row.b)
+            else {
+                throw QueryError(
+                    "damaged-rows",
+                    "cannot read intermediate rows: a batch belongs to no input of its stage",
+                    help: "check the disks and the network of the machines that run the query",
+                    cause: .transient
+                )
+            }
+            guard isNeeded(producer) else { continue }
+            let payload = unsafe Columns.Bytes(row.payload, count: row.payloadBytes)
+            let batch = try BatchCodec.decode(payload, as: edge.types.map(\.storage))
+            // Only an edge with one partition keeps its order, so the others need one writer for each producer.
+            try self.writer(for: edge, producer, order: edge.partitionCount == 1 ? order : 0).append(
+                batch,
+                to: partition
+            )
+            rowCount += batch.count
+        }
+        return rowCount
+    }
+
+    /// Moves all rows to the store.
+    func finish() throws(QueryError) {
+        while !self.writers.isEmpty { try self.finishOldest() }
+    }
+
+    private func writer(for edge: Edge, _ producer: Int, order: Int) throws(QueryError) -> PartitionWriter {
+        if let open = self.writers.last(where: { $0.producer == producer && $0.order == order }) { return open.writer }
+        if self.writers.count == Self.openWriterLimit { try self.finishOldest() }
+        let storages = edge.types.map(\.storage)
+        let writer = PartitionWriter(storages, keys: [], partitionCount: edge.partitionCount, seed: 0, self.context)
+        self.writers.append(OpenWriter(producer: producer, order: order, writer: writer))
+        return writer
+    }
+
+    private func finishOldest() throws(QueryError) {
+        let open = self.writers.removeFirst()
+        self.store.add(try open.writer.finish(), stage: open.producer, order: open.order)
+    }
+}

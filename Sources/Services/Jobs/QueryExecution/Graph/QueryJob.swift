@@ -1,0 +1,219 @@
+package import Columns
+package import ConnectorKit
+package import CoreTypes
+package import Engine
+package import JobsCore
+package import QueryEngine
+package import QueryPlan
+internal import Synchronization
+package import WorkerService
+
+/// The place to which a query writes one of its results.
+package enum QueryDestination: Sendable {
+    /// A sink, to which each subtask writes one part with an encoder that is created for the part's number.
+    case sink(any Sink, content: SinkContent, makeEncoder: @Sendable (Int) throws(QueryError) -> any TableEncoder)
+
+    /// A function that receives the batches in order, on one thread at a time, if the job runs in one process.
+    case callback(@Sendable (ColumnBatch) throws(QueryError) -> Void)
+}
+
+/// The batch job that runs the stages of a query.
+///
+/// An instance runs once. Each process of a distributed job creates its own from the same graph.
+package final class QueryJob: GraphJob {
+    private struct State {
+        var firstError: QueryError?
+        var metrics: [StageMeasurement]
+
+        /// The shared state of the stages that have not yet created all of their tasks, with the number of those tasks.
+        var starting: [Int: (shared: SharedStage, remaining: Int)] = [:]
+    }
+
+    private static let exchangeBytesRange: ClosedRange<Int64> = 4 << 20...32 << 20
+
+    package let name: String
+    package let stages: [StageShape]
+    package let sinks: [any Sink]
+    let graph: QueryGraph
+    let destinations: [QueryDestination]
+    let memory: MemoryBudget
+    let spill: any SpillStore
+
+    /// The rows of the edges, if the job runs in one process.
+    let edges: EdgeStore
+    private let isDistributed: Bool
+    private let render: @Sendable (QueryError) -> JobFailure
+    private let state: Mutex<State>
+
+    /// Creates a job.
+    ///
+    /// - Parameters:
+    ///   - name: The name of the job in statuses and messages.
+    ///   - graph: The stages, of which there is at least one.
+    ///   - destinations: The destination of each index that `QueryStage.Output.sink` uses.
+    ///   - memory: The budget of this process.
+    ///   - spill: The store for rows that do not fit in the budget.
+    ///   - isDistributed: Whether the job runs on worker processes, which store their edges and ignore key filters.
+    ///   - render: A function that converts an error to the failure of the job.
+    package init(
+        name: String,
+        graph: QueryGraph,
+        destinations: [QueryDestination],
+        memory: MemoryBudget,
+        spill: any SpillStore,
+        isDistributed: Bool = false,
+        render: @escaping @Sendable (QueryError) -> JobFailure = { JobFailure($0, message: $0.description) }
+    ) {
+        var sinks: [any Sink] = []
+        let sinkIndexes = destinations.map { destination -> Int? in
+            guard case .sink(let sink, _, _) = destination else {
+                precondition(!isDistributed, "a callback receives the result of one process")
+                return nil
+            }
+            sinks.append(sink)
+            return sinks.count - 1
+        }
+        let inputs = graph.stages.map { $0.inputs(withKeyFilters: !isDistributed) }
+        self.stages = zip(graph.stages, inputs).map { stage, inputs in
+            StageShape(
+                parallelism: stage.parallelism,
+                readsSplits: stage.scan != nil,
+                inputs: inputs.flatMap(\.stages),
+                sink: stage.destination.flatMap { sinkIndexes[$0] },
+                title: stage.title
+            )
+        }
+        self.name = name
+        self.sinks = sinks
+        self.graph = graph
+        self.destinations = destinations
+        self.memory = memory
+        self.spill = spill
+        self.edges = EdgeStore(readers: inputs.flatMap(\.self))
+        self.isDistributed = isDistributed
+        self.render = render
+        let metrics = graph.stages.map { stage in
+            let counts = [Int64](repeating: 0, count: stage.operators.count + 1)
+            return StageMeasurement(rowCounts: counts, busyNanoseconds: 0, spilledBytes: 0)
+        }
+        self.state = Mutex(State(metrics: metrics))
+    }
+
+    /// The first error other than a cancellation that a task in this process has failed with.
+    package var firstError: QueryError? { self.state.withLock { $0.firstError } }
+
+    /// What the finished subtasks of each stage have done in this process.
+    package var metrics: [StageMeasurement] { self.state.withLock { $0.metrics } }
+
+    package var isRepeatable: Bool {
+        // The partition of a spread row depends on the batches before it.
+        self.graph.isRepeatable
+            && !self.graph.stages.contains { if case .spread(let count) = $0.output { count > 1 } else { false } }
+    }
+
+    package var inputSummary: String {
+        var seen: Set<String> = []
+        return self.graph.stages.compactMap { $0.scan?.table.summary }.filter { seen.insert($0).inserted }
+            .joined(separator: ", ")
+    }
+
+    package var exchangeBytes: Int64 {
+        let range = Self.exchangeBytesRange
+        return min(max(Int64(self.memory.poolBytes / 8), range.lowerBound), range.upperBound)
+    }
+
+    package func splits(ofStage stage: Int) throws(JobFailure) -> [Split] {
+        guard let scan = self.graph.stages[stage].scan else { return [] }
+        do {
+            return try scan.table.splits(for: scan.request).enumerated().map { position, split in
+                Split(
+                    id: SplitID(stage: stage, position: position),
+                    resource: split.resource,
+                    start: split.start,
+                    end: split.end,
+                    weightBytes: split.weightBytes
+                )
+            }
+        } catch {
+            throw self.failure(error)
+        }
+    }
+
+    /// Returns the partitions that a subtask reads, because the channel of a row is its partition.
+    package func channels(for subtask: SubtaskID, from producer: Int) -> [Int] {
+        let stage = self.graph.stages[subtask.stage.rawValue]
+        if stage.broadcastInputs.contains(where: { $0.stages.contains(producer) }) { return [0] }
+        guard let edge = stage.partitionedInputs.first(where: { $0.stages.contains(producer) }) else { return [] }
+        return Array(stride(from: subtask.index, to: edge.partitionCount, by: stage.parallelism))
+    }
+
+    package func makeTask(_ attempt: SubtaskAttempt, context: StageContext) throws(JobFailure) -> any StageTask {
+        precondition(context.storesEdges == self.isDistributed, "a job is created for the way in which it runs")
+        let index = attempt.subtask.stage.rawValue
+        let stage = self.graph.stages[index]
+        guard !self.isDistributed else {
+            return QueryTask(self, attempt, context, shared: context.group.shared { SharedStage(stage) })
+        }
+        let shared = self.state.withLock { state in
+            let (shared, remaining) = state.starting[index] ?? (SharedStage(stage), stage.parallelism)
+            state.starting[index] = remaining > 1 ? (shared, remaining - 1) : nil
+            return shared
+        }
+        return QueryTask(self, attempt, context, shared: shared)
+    }
+
+    package func release(stage: Int) { self.edges.release(stage: stage) }
+
+    /// Records an error, and returns it as the failure of the job.
+    func failure(_ error: QueryError) -> JobFailure {
+        if error.cause != .cancelled { self.state.withLock { $0.firstError = $0.firstError ?? error } }
+        return self.render(error)
+    }
+
+    func add(_ measurement: StageMeasurement, toStage stage: Int) {
+        self.state.withLock { state in
+            for (step, count) in measurement.rowCounts.enumerated() { state.metrics[stage].rowCounts[step] += count }
+            state.metrics[stage].busyNanoseconds += measurement.busyNanoseconds
+            state.metrics[stage].spilledBytes += measurement.spilledBytes
+        }
+    }
+}
+
+extension JobFailure {
+    /// Creates the failure for an error of a query, with a message that the caller has rendered.
+    package init(_ error: QueryError, message: String) {
+        let cause: Cause =
+            switch error.cause {
+            case .query: .userError
+            case .transient, .cancelled: .transient
+            case .permanent: .permanent
+            case .readerGone: .readerGone
+            }
+        self.init(cause, message: message)
+    }
+}
+
+extension QueryStage {
+    private static let titleLimit = 60
+
+    var scan: ScanStep? { if case .scan(let step) = self.source { step } else { nil } }
+    var destination: Int? { if case .sink(let index) = self.output { index } else { nil } }
+
+    /// The number of partitions of the output, which is 1 for a destination.
+    var partitionCount: Int {
+        switch self.output {
+        case .hash(_, let count), .spread(let count): count
+        case .sink: 1
+        }
+    }
+
+    /// Returns the edges that the stage reads, once for each use.
+    func inputs(withKeyFilters: Bool) -> [Edge] {
+        self.partitionedInputs + self.broadcastInputs + (withKeyFilters ? self.scan?.keyFilters.map(\.edge) ?? [] : [])
+    }
+
+    fileprivate var title: String {
+        let label = self.scan.map { "scan \($0.table.summary)" } ?? self.labels.first ?? "query"
+        return label.count > Self.titleLimit ? label.prefix(Self.titleLimit - 1) + "…" : label
+    }
+}

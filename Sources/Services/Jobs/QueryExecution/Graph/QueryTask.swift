@@ -1,0 +1,194 @@
+internal import Columns
+internal import ConnectorKit
+internal import CoreTypes
+internal import JobsCore
+internal import QueryEngine
+internal import QueryPlan
+internal import WireFormat
+internal import WorkerService
+
+/// One attempt of a subtask of a ``QueryJob``.
+final class QueryTask: StageTask {
+    private let job: QueryJob
+    private let attempt: SubtaskAttempt
+    private let index: Int
+    private let stage: QueryStage
+    private let services: StageContext
+    private let spill: JobSpillStore
+    private let context: OperatorContext
+
+    /// The job's edges in one process, and otherwise the rows that this task has received.
+    private let edges: EdgeStore
+    private var shared: SharedStage?
+    private var receiver: EdgeReceiver?
+    private var runner: StageRunner?
+    private var output: (any StageOutput)?
+    private var hasUnflushedSplit = false
+    private var reportedInput: (bytes: Int64, rows: Int64, rejected: Int64) = (0, 0, 0)
+    private var busy = Duration.zero
+
+    init(_ job: QueryJob, _ attempt: SubtaskAttempt, _ services: StageContext, shared: SharedStage) {
+        self.job = job
+        self.attempt = attempt
+        self.index = attempt.subtask.stage.rawValue
+        self.stage = job.graph.stages[self.index]
+        self.services = services
+        self.shared = shared
+        self.spill = JobSpillStore(job.spill, counters: services.counters)
+        self.context = OperatorContext(memory: job.memory, spill: self.spill, isCancelled: services.isCancelled)
+        guard services.storesEdges else {
+            self.edges = job.edges
+            return
+        }
+        let inputs = self.stage.inputs(withKeyFilters: false)
+        self.edges = EdgeStore(readers: inputs)
+        self.receiver = EdgeReceiver(inputs, into: self.edges, self.context)
+    }
+
+    func receive(_ batch: RecordBatch) throws(JobFailure) {
+        try self.work { () throws(QueryError) in
+            let rowCount = try self.receiver?.receive(batch) { producer in
+                self.isPartitioned(producer) || self.shared?.hasTables(from: producer) != true
+            }
+            self.services.counters.addReceived(rows: Int64(rowCount ?? 0), bytes: Int64(batch.count))
+        }
+    }
+
+    func endInput() throws(JobFailure) {
+        try self.work { () throws(QueryError) in
+            try self.receiver?.finish()
+            self.receiver = nil
+            guard let shared = self.shared else { return }
+            let isLocal = !self.services.storesEdges
+            let inputs = try shared.inputs(from: self.edges, isLocal: isLocal, self.context)
+            // If another subtask has built a table, this task's copy of its rows has not been taken.
+            for producer in self.stage.broadcastInputs.flatMap(\.stages) where !isLocal && !self.isPartitioned(producer)
+            {
+                self.edges.release(stage: producer)
+            }
+            let output = try self.makeOutput(shared)
+            self.output = output
+            let subtask = self.attempt.subtask.index
+            self.runner = try StageRunner(self.stage, subtask: subtask, inputs: inputs, output: output, self.context)
+        }
+    }
+
+    func open(_ split: Split, position: Int) throws(JobFailure) {
+        try self.work { () throws(QueryError) in
+            guard let runner = self.runner else { return }
+            if let output = self.output as? EdgeOutput, self.ordersSplits, !runner.defersRows {
+                if self.hasUnflushedSplit { try runner.flush() }
+                output.order = position
+            }
+            self.hasUnflushedSplit = true
+            let (start, end) = (split.start, split.end)
+            let part = TableSplit(resource: split.resource, start: start, end: end, weightBytes: split.weightBytes)
+            try runner.open(part, position: position)
+        }
+    }
+
+    func step() throws(JobFailure) -> Bool {
+        try self.work { () throws(QueryError) in
+            guard let runner = self.runner else { return false }
+            let hasMore = try runner.step()
+            let (input, reported) = (runner.input, self.reportedInput)
+            self.services.counters.addInput(
+                bytes: input.bytes - reported.bytes,
+                records: input.rows - reported.rows,
+                rejected: input.rejected - reported.rejected
+            )
+            self.reportedInput = input
+            return hasMore
+        }
+    }
+
+    func flush() throws(JobFailure) {
+        try self.work { () throws(QueryError) in try self.runner?.flush() }
+        self.runner?.restartLimits()
+        self.hasUnflushedSplit = false
+    }
+
+    func finish() throws(JobFailure) -> [SinkPart] {
+        let rowCounts = self.runner?.rowCounts.map { Int64($0) } ?? []
+        self.runner = nil
+        let parts = try self.work { () throws(QueryError) in
+            try self.deliverHeldResult()
+            return try self.output?.finish() ?? []
+        }
+        self.shared = nil
+        let (seconds, attoseconds) = self.busy.components
+        let measurement = StageMeasurement(
+            rowCounts: rowCounts,
+            busyNanoseconds: seconds * 1_000_000_000 + attoseconds / 1_000_000_000,
+            spilledBytes: self.spill.spilledBytes
+        )
+        self.job.add(measurement, toStage: self.index)
+        return parts
+    }
+
+    func discard() {
+        self.output?.discard()
+        (self.runner, self.output, self.receiver, self.shared) = (nil, nil, nil, nil)
+    }
+
+    /// Whether the rows of each split are kept apart, so that they can be put in the order of the splits.
+    ///
+    /// The only reader of a stage already reads them in that order.
+    private var ordersSplits: Bool { self.stage.partitionCount == 1 && self.stage.parallelism > 1 }
+
+    private func isPartitioned(_ producer: Int) -> Bool {
+        self.stage.partitionedInputs.contains { $0.stages.contains(producer) }
+    }
+
+    /// Runs a part of the task, measures its time, and converts its error.
+    private func work<Value>(_ body: () throws(QueryError) -> Value) throws(JobFailure) -> Value {
+        let start = ContinuousClock.now
+        defer { self.busy += ContinuousClock.now - start }
+        do { return try body() } catch { throw self.job.failure(error) }
+    }
+
+    private func makeOutput(_ shared: SharedStage) throws(QueryError) -> any StageOutput {
+        let (subtask, counters) = (self.attempt.subtask.index, self.services.counters)
+        switch self.stage.destination.map({ self.job.destinations[$0] }) {
+        case nil:
+            let output = EdgeOutput(self.stage, subtask: subtask, self.context, counters: counters) {
+                [edges = self.edges, index = self.index] in edges.add($0, stage: index, order: $1)
+            }
+            if let channels = self.services.output {
+                output.send(with: EdgeSender(stage: self.index, channels: channels, counters: counters))
+            }
+            return output
+        case .callback(let callback):
+            guard self.stage.parallelism > 1 else { return CallbackOutput(counters: counters, callback) }
+            return EdgeOutput(self.stage, subtask: subtask, self.context, counters: counters) {
+                shared.addResult($0[0], order: $1)
+            }
+        case .sink(let sink, let content, let makeEncoder):
+            let earlier = self.job.graph.stages[..<self.index].filter { $0.destination == self.stage.destination }
+            let part = earlier.reduce(subtask) { $0 + $1.parallelism }
+            return try SinkOutput(
+                self.services.sink ?? sink,
+                part: part,
+                attempt: self.attempt.attempt.rawValue,
+                content: content,
+                encoder: try makeEncoder(part),
+                counters: counters
+            )
+        }
+    }
+
+    /// Passes the rows of all subtasks to a callback, if this is the last of several to finish.
+    private func deliverHeldResult() throws(QueryError) {
+        guard self.stage.parallelism > 1, let destination = self.stage.destination, let shared = self.shared,
+            case .callback(let callback) = self.job.destinations[destination]
+        else { return }
+        let output = CallbackOutput(counters: self.services.counters, callback)
+        for rows in shared.finishResult() {
+            try rows.forEach { batch throws(QueryError) in
+                try self.context.checkCancellation()
+                try output.consume(batch)
+                return true
+            }
+        }
+    }
+}

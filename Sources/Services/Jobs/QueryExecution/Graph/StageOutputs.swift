@@ -1,0 +1,156 @@
+internal import Columns
+internal import ConnectorKit
+internal import QueryEngine
+internal import QueryPlan
+internal import WorkerService
+
+/// The end of a subtask's chain of operators.
+protocol StageOutput: BatchConsumer {
+    /// Completes the output after the last flush, and returns the parts that it has written to a sink.
+    func finish() throws(QueryError) -> [SinkPart]
+    func discard()
+}
+
+/// An output that divides rows into the partitions of an edge, and hands them over when it is flushed.
+final class EdgeOutput: StageOutput {
+    /// The position of the current rows among those of the stage, which may change only directly after a flush.
+    var order: Int
+    private let writer: PartitionWriter
+    private let spreadCount: Int?
+    private let counters: WorkerCounters
+    private let store: ([HeldRows], Int) -> Void
+    private var batchCount: Int
+
+    /// Creates an output that passes its partitions and their order to `store`.
+    init(
+        _ stage: QueryStage,
+        subtask: Int,
+        _ context: OperatorContext,
+        counters: WorkerCounters,
+        store: @escaping ([HeldRows], Int) -> Void
+    ) {
+        var keys: [Int]?
+        if case .hash(let hashed, _) = stage.output { keys = hashed }
+        let storages = stage.types.map(\.storage)
+        self.writer = PartitionWriter(
+            storages,
+            keys: keys ?? [],
+            partitionCount: stage.partitionCount,
+            seed: 0,
+            context
+        )
+        self.spreadCount = keys == nil ? stage.partitionCount : nil
+        self.order = subtask
+        self.batchCount = subtask
+        self.counters = counters
+        self.store = store
+    }
+
+    /// Sends each batch to another process as soon as it is complete, instead of holding it.
+    func send(with sender: EdgeSender) {
+        self.writer.destination = { [unowned self] batch, partition throws(QueryError) in
+            try sender.send(batch, partition: partition, order: self.order)
+        }
+    }
+
+    var isSatisfied: Bool { false }
+
+    func consume(_ batch: ColumnBatch) throws(QueryError) {
+        guard let count = self.spreadCount else { return try self.writer.append(batch) }
+        try self.writer.append(batch, to: self.batchCount % count)
+        self.batchCount += 1
+    }
+
+    func flush() throws(QueryError) {
+        let partitions = try self.writer.finish()
+        let (rows, bytes) = partitions.reduce((0, 0)) { ($0.0 + $1.rowCount, $0.1 + $1.byteCount) }
+        self.counters.addShuffled(rows: Int64(rows), bytes: Int64(bytes))
+        self.store(partitions, self.order)
+    }
+
+    func finish() -> [SinkPart] { [] }
+    func discard() {}
+}
+
+/// An output that passes each batch to a function.
+final class CallbackOutput: StageOutput {
+    private let callback: (ColumnBatch) throws(QueryError) -> Void
+    private let counters: WorkerCounters
+
+    init(counters: WorkerCounters, _ callback: @escaping (ColumnBatch) throws(QueryError) -> Void) {
+        self.callback = callback
+        self.counters = counters
+    }
+
+    var isSatisfied: Bool { false }
+
+    func consume(_ batch: ColumnBatch) throws(QueryError) {
+        try self.callback(batch)
+        self.counters.addOutput(records: Int64(batch.count))
+    }
+
+    func flush() {}
+    func finish() -> [SinkPart] { [] }
+    func discard() {}
+}
+
+/// An output that encodes rows into one part of a sink.
+final class SinkOutput: StageOutput {
+    private let writer: any SinkWriter
+    private let encoder: any TableEncoder
+    private let counters: WorkerCounters
+
+    init(
+        _ sink: any Sink,
+        part: Int,
+        attempt: Int,
+        content: SinkContent,
+        encoder: any TableEncoder,
+        counters: WorkerCounters
+    ) throws(QueryError) {
+        do {
+            self.writer = try sink.makeWriter(partition: part, attempt: attempt, contentType: content)
+        } catch {
+            throw QueryError(writing: error)
+        }
+        self.encoder = encoder
+        self.counters = counters
+    }
+
+    var isSatisfied: Bool { false }
+
+    func consume(_ batch: ColumnBatch) throws(QueryError) {
+        try self.encoder.encode(batch, to: self.write)
+        self.counters.addOutput(records: Int64(batch.count))
+    }
+
+    func flush() {}
+
+    func finish() throws(QueryError) -> [SinkPart] {
+        try self.encoder.finish(to: self.write)
+        do { return [try self.writer.finish()] } catch { throw QueryError(writing: error) }
+    }
+
+    func discard() { self.writer.discard() }
+
+    private func write(_ bytes: Columns.Bytes) throws(QueryError) {
+        guard bytes.count > 0 else { return }
+        do {
+            try unsafe self.writer.write(UnsafeRawBufferPointer(start: bytes.base, count: bytes.count))
+        } catch {
+            throw QueryError(writing: error)
+        }
+    }
+}
+
+extension QueryError {
+    fileprivate init(writing error: ConnectorError) {
+        let cause: Cause =
+            switch error.domain {
+            case .user: .query
+            case .external, .internal: error.retry == .never ? .permanent : .transient
+            case .reader: .readerGone
+            }
+        self.init("write-failed", error.message, cause: cause)
+    }
+}
