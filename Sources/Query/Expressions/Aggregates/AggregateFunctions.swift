@@ -111,11 +111,7 @@ private struct AggregateSignature {
         case "string_agg": try self.concatenation()
         case "json_agg": self.call(self.arguments, .json)
         case "median": self.preserving([try self.interpolated() ?? self.arguments[0]])
-        case "quantile_cont":
-            guard let value = try self.interpolated() else {
-                throw self.mismatch(0, expected: "a number, a date, a time or an interval")
-            }
-            self.preserving([value, try self.fraction()])
+        case "quantile_cont": try self.continuousQuantile()
         case "quantile_disc": self.preserving([self.arguments[0], try self.fraction()])
         default: self.preserving(self.arguments)
         }
@@ -195,6 +191,13 @@ private struct AggregateSignature {
         case .date: return try self.cast(value, to: .timestamp)
         default: return value.type.isNumeric || value.type == .null ? try self.cast(value, to: .double) : nil
         }
+    }
+
+    private func continuousQuantile() throws(QueryError) -> AggregateCall {
+        guard let value = try self.interpolated() else {
+            throw self.mismatch(0, expected: "a number, a date, a time or an interval")
+        }
+        return self.preserving([value, try self.fraction()])
     }
 
     private func fraction() throws(QueryError) -> Expression {
