@@ -297,6 +297,14 @@ let runtime: [Target] = [
 ]
 
 let programs: [Target] = [
+    target(
+        "Program/SQLShell",
+        [
+            "CoreTypes", "Environment", "PathCalls", "Platform", "FluentSyntax", "ConnectorKit", "JobsCore",
+            "JobExecution", "Columns", "SQLSyntax", "QueryExecution", "CLineEditor",
+        ],
+        isCold: true
+    ),
     target("Program/WeirTool", ["ConnectorKit", "CommandLineTool"]),
     // The example package compiles these sources itself. They are also a target here so that every build checks them.
     .target(

@@ -1,0 +1,46 @@
+private import CLineEditor
+internal import Environment
+internal import Platform
+
+/// The source of the lines that a user types at the prompt.
+protocol LineInput {
+    func read(prompt: String) -> TypedLine
+
+    /// Makes an entry available to the keys that recall earlier input.
+    func remember(_ entry: String)
+}
+
+/// The result of waiting for a line.
+enum TypedLine: Hashable {
+    /// A line without its terminator.
+    case text(String)
+    /// The user pressed Ctrl-C.
+    case interrupted
+    /// The user pressed Ctrl-D, or the terminal was closed.
+    case end
+}
+
+/// The line editor of the terminal on standard input.
+///
+/// At most one instance may exist at a time. Isolation: the thread that created it.
+final class LineEditor: LineInput {
+    init() throws(EnvironmentError) {
+        let code = weir_line_editor_open(Int32(StatementHistory.entryLimit))
+        guard code == 0 else { throw .system("prepare the prompt", code: code) }
+    }
+
+    deinit { weir_line_editor_close() }
+
+    func read(prompt: String) -> TypedLine {
+        var line: UnsafePointer<CChar>?
+        let status = unsafe Int(weir_line_editor_read(prompt, &line))
+        guard status != WEIR_LINE_INTERRUPTED else { return .interrupted }
+        guard status == WEIR_LINE_READ, let line = unsafe line else { return .end }
+        let text = unsafe String(cString: line)
+        return .text(
+            text.utf8.last == UInt8(ascii: "\n") ? String(decoding: text.utf8.dropLast(), as: UTF8.self) : text
+        )
+    }
+
+    func remember(_ entry: String) { unsafe weir_line_editor_remember(entry) }
+}

@@ -1,0 +1,150 @@
+internal import CoreTypes
+internal import Environment
+internal import FluentSyntax
+internal import Platform
+internal import QueryExecution
+internal import SQLSyntax
+
+extension SQLShell {
+    /// Reads statements from the terminal and runs them, until the user quits.
+    package func interact() -> Status {
+        do {
+            var prompt = Prompt(shell: self, input: try LineEditor(), history: .standard)
+            return prompt.run()
+        } catch {
+            self.console.note("error: \(error)")
+            return .failed
+        }
+    }
+}
+
+/// The loop that reads statements and dot commands.
+struct Prompt {
+    private static let help = """
+        End a statement with a semicolon. Ctrl-C cancels a query or clears the input, and Ctrl-D exits.
+
+          .tables                 List the tables and views.
+          .schema NAME|'PATH'     Show the columns of a table, a view or a file.
+          .format table|csv|json  Set the format of results.
+          .rows N|all             Set how many rows a table shows; 'all' also shows all columns in full.
+          .timer on|off           Show how long each input takes.
+          .help                   Show this text.
+          .quit                   Exit.
+
+        """
+
+    private let shell: SQLShell
+    private let input: any LineInput
+    private var history: StatementHistory?
+    private var lastEntry = ""
+    private var showsTime = false
+
+    init(shell: SQLShell, input: any LineInput, history: StatementHistory?) {
+        self.shell = shell
+        self.input = input
+        self.history = history
+    }
+
+    mutating func run() -> SQLShell.Status {
+        self.note("Enter SQL statements that end with a semicolon, or .help for help.")
+        self.useHistory { [input] history throws(EnvironmentError) in try history.load().forEach(input.remember) }
+        var pending: [UInt8] = []
+        while true {
+            switch self.input.read(prompt: pending.isEmpty ? "weir> " : "   -> ") {
+            case .interrupted:
+                self.note("")
+                pending = []
+            case .end:
+                self.note(pending.isEmpty ? "" : "\nthe unfinished statement was not run")
+                return .finished
+            case .text(let line):
+                if let status = self.take(line, pending: &pending) { return status }
+            }
+        }
+    }
+
+    /// Processes a line, and returns the exit status if the prompt must end.
+    private mutating func take(_ line: String, pending: inout [UInt8]) -> SQLShell.Status? {
+        let words = line.split(maxSplits: 1, whereSeparator: \.isWhitespace)
+        if pending.isEmpty {
+            guard let first = words.first, !first.hasPrefix("--") else { return nil }
+            if first.hasPrefix(".") || ["\\q", "quit", "quit;", "exit", "exit;", "help"].contains(line) {
+                self.remember(line)
+                let argument = words.dropFirst().joined().drop(while: \.isWhitespace)
+                let end = argument.lastIndex { !$0.isWhitespace && $0 != ";" }
+                return self.perform(first.filter { $0 != ";" }, end.map { String(argument[...$0]) } ?? "")
+            }
+        }
+        pending += (pending.isEmpty ? line : "\n" + line).utf8
+        // Only a line with a semicolon or the end of a comment can complete the text, which keeps long input linear.
+        guard line.contains(where: { $0 == ";" || $0 == "/" }), SQLParser.isComplete(pending) else { return nil }
+        let text = String(decoding: pending, as: UTF8.self)
+        pending = []
+        self.remember(text)
+        return self.execute(text)
+    }
+
+    private func execute(_ text: String) -> SQLShell.Status? {
+        let start = ContinuousClock.now
+        let status = self.shell.run(SourceFile(name: "<input>", text: text))
+        switch status {
+        case .stopped(TerminationSignal.interrupt.exitCode): self.note("the query was cancelled")
+        case .stopped, .outputFailed: return status
+        case .finished, .failed, .refused: break
+        }
+        if self.showsTime { self.note("time: \(Quantity.duration(ContinuousClock.now - start))") }
+        return nil
+    }
+
+    private mutating func perform(_ command: String, _ argument: String) -> SQLShell.Status? {
+        switch (command, argument) {
+        case (".quit", _), (".exit", _), ("\\q", _), ("quit", _), ("exit", _): return .finished
+        case (".help", _), ("help", _): _ = self.shell.console.writeResults(Array(Self.help.utf8))
+        case (".tables", ""): return self.execute("SHOW TABLES")
+        case (".tables", _): self.note("error: .tables takes no argument")
+        case (".schema", ""): self.note("error: .schema needs the name of a table or a quoted path")
+        case (".schema", _): return self.execute("DESCRIBE \(argument)")
+        case (".timer", ""): self.showsTime.toggle()
+        case (".timer", "on"), (".timer", "off"): self.showsTime = argument == "on"
+        case (".timer", _): self.note("error: .timer takes on or off")
+        case (".rows", "all"): self.shell.rowLimit = nil
+        case (".rows", _):
+            guard let count = Int(argument), (1...Self.rowLimitMaximum).contains(count) else {
+                self.note("error: .rows takes a number from 1 to \(Self.rowLimitMaximum), or all")
+                return nil
+            }
+            self.shell.rowLimit = count
+        case (".format", ""): self.note("the format is \(self.shell.format.rawValue)")
+        case (".format", _):
+            guard let format = ResultFormat(rawValue: argument) else {
+                self.note("error: there is no format '\(argument)'; use table, csv or json")
+                return nil
+            }
+            self.shell.format = format
+        default: self.note("error: there is no command '\(command)'; enter .help to list the commands")
+        }
+        return nil
+    }
+
+    /// The highest limit of `.rows`, because the rows that a table shows are kept in memory.
+    private static let rowLimitMaximum = 100_000
+
+    private mutating func remember(_ entry: String) {
+        guard entry != self.lastEntry else { return }
+        self.lastEntry = entry
+        self.input.remember(entry)
+        self.useHistory { history throws(EnvironmentError) in try history.append(entry) }
+    }
+
+    /// Accesses the history file, and stops using it after the first failure.
+    private mutating func useHistory(_ body: (StatementHistory) throws(EnvironmentError) -> Void) {
+        do {
+            if let history { try body(history) }
+        } catch {
+            self.note("warning: the history will not be saved: \(error)")
+            self.history = nil
+        }
+    }
+
+    private func note(_ text: String) { self.shell.console.note(text) }
+}

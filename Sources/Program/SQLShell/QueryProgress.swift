@@ -1,0 +1,80 @@
+internal import CoreTypes
+internal import JobExecution
+internal import JobsCore
+internal import Platform
+internal import Synchronization
+
+/// An observer that draws a progress bar for the running query, and prints its warnings.
+final class QueryProgress: RunObserver {
+    /// The running time after which the bar appears, so that quick queries do not make the screen flicker.
+    private static let delay = Duration.milliseconds(500)
+    private static let intervalMilliseconds: Int64 = 100
+    private static let barLength = 30
+
+    private let console: any ShellConsole
+    private let snapshot = Mutex<(@Sendable () -> JobSnapshot)?>(nil)
+
+    init(_ console: any ShellConsole) { self.console = console }
+
+    /// Runs `body`, and keeps the bar up to date until it returns.
+    func showing<Result>(_ body: () -> Result) -> Result {
+        guard self.console.showsBars else { return body() }
+        let (isOver, wakeup, start) = (Flag(), Wakeup(), ContinuousClock.now)
+        // A query does not need its progress bar, so it also runs if the thread cannot be started.
+        let thread = try? PinnedThreads(count: 1, name: "weir-bar", isPinned: false) { _ in
+            while !isOver.value.load(ordering: .relaxed) {
+                if ContinuousClock.now - start >= Self.delay { self.draw(elapsed: ContinuousClock.now - start) }
+                wakeup.wait(milliseconds: Self.intervalMilliseconds)
+            }
+        }
+        let result = body()
+        isOver.value.store(true, ordering: .relaxed)
+        wakeup.signal()
+        if let thread { thread.join() }
+        self.console.draw([])
+        return result
+    }
+
+    private func draw(elapsed: Duration) {
+        let time = Quantity.estimate(elapsed)
+        let line = self.snapshot.withLock { $0 }.map { Self.line(of: $0(), time: time) } ?? "preparing  \(time)"
+        // Terminals wrap when the last column is written.
+        self.console.draw([String(line.prefix(max(1, self.console.columnCount - 1)))])
+    }
+
+    private static func line(of snapshot: JobSnapshot, time: String) -> String {
+        let stages = snapshot.progress.stages
+        let finishedCount = stages.count { $0.finishedCount == $0.subtaskCount }
+        let stageFraction = Double(finishedCount) / Double(max(1, stages.count))
+        let inputFraction = min(1, Double(snapshot.inputBytes) / Double(max(1, snapshot.totalBytes)))
+        // Scans take most of the time of a typical query, but the stages after them have to move the bar too.
+        let fraction = snapshot.totalBytes > 0 ? 0.8 * inputFraction + 0.2 * stageFraction : stageFraction
+        let filled = Int(fraction * Double(Self.barLength))
+        let bar = String(repeating: "=", count: filled) + String(repeating: " ", count: Self.barLength - filled)
+        var parts = ["[\(bar)] \(Int(fraction * 100)) %", time]
+        if stages.count > 1 { parts.append("stage \(min(finishedCount + 1, stages.count)) of \(stages.count)") }
+        parts.append("\(Quantity.count(snapshot.inputRecords)) rows read")
+        if snapshot.spilledBytes > 0 { parts.append("\(Quantity.bytes(snapshot.spilledBytes)) spilled") }
+        return parts.joined(separator: "  ")
+    }
+
+    func jobStarted(_ name: String, snapshot: @escaping @Sendable () -> JobSnapshot) {
+        self.snapshot.withLock { $0 = snapshot }
+    }
+
+    func jobEnded(_ summary: JobSummary) {
+        self.snapshot.withLock { $0 = nil }
+        guard summary.state == .finished, summary.rejectedRecords > 0 else { return }
+        let count = summary.rejectedRecords
+        self.log(.warning, "\(Quantity.exact(count)) malformed record\(count == 1 ? " was" : "s were") skipped")
+    }
+
+    func printLine(_ line: [UInt8]) { _ = self.console.writeResults(line + [UInt8(ascii: "\n")]) }
+
+    func log(_ level: LogLevel, _ message: String) { self.console.note("\(level.rawValue): \(message)") }
+}
+
+/// A boolean that threads share.
+private final class Flag: Sendable {
+    let value = Atomic<Bool>(false)
+}

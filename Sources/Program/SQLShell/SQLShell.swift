@@ -1,0 +1,125 @@
+package import ConnectorKit
+package import FluentSyntax
+private import Glibc
+internal import Platform
+package import QueryExecution
+internal import Synchronization
+
+/// The user interface of `weir sql`, which runs statements and prints their results and errors.
+///
+/// Isolation: one thread.
+package final class SQLShell {
+    /// The way in which statements ended, from which the command derives its exit code.
+    package enum Status: Hashable, Sendable {
+        case finished
+        /// A statement failed while it ran.
+        case failed
+        /// A statement is invalid.
+        case refused
+        /// A signal stopped the statements, and this is the exit code that a shell would report.
+        case stopped(code: Int32)
+        /// Standard output cannot be written.
+        case outputFailed
+    }
+
+    /// The default number of rows that a table on a terminal shows.
+    static let rowLimitStandard = 40
+
+    let console: any ShellConsole
+    var format: ResultFormat
+
+    /// The number of rows that a table on a terminal shows, or nil to show all rows and columns.
+    var rowLimit: Int? = SQLShell.rowLimitStandard
+
+    private let session: QuerySession
+    private let progress: QueryProgress
+    private let watchesSignals: Bool
+
+    /// Creates a shell with an empty catalog.
+    ///
+    /// Only one shell in a process can handle signals, so all others must set `watchesSignals` to false.
+    package init(
+        options: QueryOptions,
+        connectors: any ConnectorResolver,
+        format: ResultFormat,
+        console: any ShellConsole,
+        watchesSignals: Bool = true
+    ) {
+        self.console = console
+        self.format = format
+        self.watchesSignals = watchesSignals
+        self.progress = QueryProgress(console)
+        self.session = QuerySession(options: options, connectors: connectors, observer: self.progress)
+    }
+
+    /// Runs statements in order until one fails, and prints its error.
+    package func run(_ source: SourceFile) -> Status {
+        let stop = StopSignal(self.console)
+        // Without the watch, Ctrl-C terminates the process, and the next run removes any partial output.
+        let watch = self.watchesSignals ? try? TerminationWatch { stop.receive($0) } : nil
+        let outcome = self.progress.showing {
+            self.session.run(source, output: self.output, cancellation: stop.cancellation)
+        }
+        withExtendedLifetime(watch) {}
+        switch outcome {
+        case .finished:
+            return stop.signal == .terminate ? .stopped(code: TerminationSignal.terminate.exitCode) : .finished
+        case .cancelled: return .stopped(code: (stop.signal ?? .interrupt).exitCode)
+        case .readerGone: return .outputFailed
+        case .failed(let failure):
+            self.console.note(failure.text)
+            return failure.isRefusal ? .refused : .failed
+        }
+    }
+
+    /// Prints the columns of the files that a path or a pattern matches.
+    package func describe(path: String) -> Status {
+        switch self.session.describe(path: path, output: self.output) {
+        case .finished: return .finished
+        case .readerGone, .cancelled: return .outputFailed
+        case .failed(let failure):
+            let parts = [failure.diagnostic?.message, failure.diagnostic?.help].compactMap(\.self).filter {
+                !$0.isEmpty
+            }
+            self.console.note("error: " + parts.joined(separator: "; "))
+            return .failed
+        }
+    }
+
+    private var output: ResultOutput {
+        var output = ResultOutput(self.format) { [console] in console.writeResults($0) }
+        if self.console.showsResults, let rowLimit {
+            (output.rowLimit, output.widthLimit) = (rowLimit, self.console.columnCount)
+        }
+        return output
+    }
+}
+
+/// The response to Ctrl-C and SIGTERM while statements run.
+private final class StopSignal: Sendable {
+    /// The time after which another signal terminates the process, because the query does not respond.
+    ///
+    /// Pressing Ctrl-C twice in quick succession therefore does not discard the tables of a prompt.
+    private static let timeout = Duration.seconds(1)
+
+    let cancellation = QueryCancellation()
+    private let console: any ShellConsole
+    private let first = Mutex<(signal: TerminationSignal, at: ContinuousClock.Instant)?>(nil)
+
+    init(_ console: any ShellConsole) { self.console = console }
+
+    var signal: TerminationSignal? { self.first.withLock { $0?.signal } }
+
+    func receive(_ signal: TerminationSignal) {
+        let start = self.first.withLock { first in
+            let start = first?.at ?? .now
+            first = (first?.signal == .terminate ? .terminate : signal, start)
+            return start
+        }
+        self.cancellation.cancel()
+        guard ContinuousClock.now - start > Self.timeout else { return }
+        self.console.note("stopped immediately; the next run will remove any partial output")
+        // `exit` would destroy state that other threads are still using.
+        _exit(signal.exitCode)
+    }
+}

@@ -1,0 +1,148 @@
+internal import Columns
+internal import Environment
+internal import JobExecution
+internal import Platform
+internal import QueryPlan
+internal import SQLBinder
+internal import SQLSyntax
+internal import TableFormats
+
+/// The bound statements of one job, with everything that a worker needs to bind them again.
+struct JobDraft {
+    struct Member {
+        /// The offset of the statement in its text.
+        let offset: Int
+        let catalog: Catalog
+
+        /// The statement that defined each view of the catalog, by name in lower case.
+        let views: [String: Statement]
+        let query: BoundQuery
+
+        /// The place that the rows are written to, or nil if they are passed to the session.
+        var target: WriteTarget?
+    }
+
+    /// An external table that the job has opened.
+    struct Input {
+        let reference: TableReference
+        let table: any Table
+        let description: [UInt8]
+    }
+
+    let identifiers = PlanIdentifiers()
+    var nowMicroseconds = SystemWallClock().millisecondsSince1970 * 1_000
+    var members: [Member] = []
+    var inputs: [Input] = []
+
+    var targets: [WriteTarget] { self.members.compactMap(\.target) }
+
+    /// Adds a statement if it has a query.
+    mutating func add(_ statement: BoundStatement, at offset: Int, _ catalog: Catalog, views: [String: Statement]) {
+        guard let query = statement.query else { return }
+        self.members.append(
+            Member(offset: offset, catalog: catalog, views: views, query: query, target: statement.target)
+        )
+    }
+
+    /// Writes the rows of a job that has one query to a reference, instead of passing them to the session.
+    mutating func redirect(to reference: TableReference) {
+        self.members[0].target = WriteTarget(reference: reference, table: nil)
+    }
+
+    /// Returns whether a write must wait for this job, because it changes a file that the job reads or writes.
+    func conflicts(with target: WriteTarget) -> Bool {
+        self.targets.contains { !$0.isSameTable(as: target) && $0.reference.overlaps(target.reference) }
+            || self.inputs.contains { $0.reference.overlaps(target.reference) }
+    }
+
+    /// The query of each output of the job, in which insertions into the same table are united.
+    var outputs: [(query: BoundQuery, target: WriteTarget?)] {
+        var groups: [[Member]] = []
+        for member in self.members {
+            let index = groups.firstIndex { group in member.target.map { group[0].target?.isSameTable(as: $0) } == true
+            }
+            if let index { groups[index].append(member) } else { groups.append([member]) }
+        }
+        return groups.map { group in
+            let first = group[0]
+            guard group.count > 1 else { return (first.query, first.target) }
+            let columns = first.query.fields.map { self.identifiers.makeColumn($0.name, $0.type) }
+            let union = LogicalPlan(.unionAll, group.map(\.query.plan), columns: columns)
+            return (BoundQuery(plan: union, fields: first.query.fields), first.target)
+        }
+    }
+}
+
+/// Files or a connector that a statement writes.
+struct WriteTarget {
+    let reference: TableReference
+
+    /// The external table, or nil for `COPY … TO`.
+    let table: TableDefinition?
+
+    func isSameTable(as other: WriteTarget) -> Bool {
+        self.table != nil && self.table?.name == other.table?.name && self.reference == other.reference
+    }
+
+    /// Returns the destination of rows with the given fields.
+    ///
+    /// Existing output is replaced if `overwrites` is set, and otherwise only if the statement's options allow it.
+    func destination(
+        _ fields: [Field],
+        _ formats: FormatCatalog,
+        overwrites: Bool
+    ) throws(QueryError) -> (destination: QueryDestination, isSingleOutput: Bool) {
+        var reference = self.reference
+        if reference.filePatterns != nil, reference.paths != ["-"], reference.paths != ["/dev/stdout"] {
+            // An insertion cannot append to a file, and must not silently discard the rows that it has.
+            if self.table != nil, reference.options["overwrite"] == nil {
+                reference.options["overwrite"] = TableOption(.text("false"))
+            }
+            if overwrites { reference.options["overwrite"] = TableOption(.text("true")) }
+        }
+        let found = try formats.destination(reference, fields: fields)
+        let destination = QueryDestination.sink(found.sink, content: found.content) { [table] _ throws(QueryError) in
+            let encoder = try found.makeEncoder()
+            return table.map { CheckingEncoder(table: $0, encoder: encoder) } ?? encoder
+        }
+        return (destination, found.isSingleOutput)
+    }
+}
+
+/// An encoder that enforces the `NOT NULL` constraints of an external table.
+private final class CheckingEncoder: TableEncoder {
+    private let table: TableDefinition
+    private let encoder: any TableEncoder
+
+    init(table: TableDefinition, encoder: any TableEncoder) {
+        self.table = table
+        self.encoder = encoder
+    }
+
+    func encode(_ batch: ColumnBatch, to output: (Bytes) throws(QueryError) -> Void) throws(QueryError) {
+        try self.table.checkNulls(in: batch)
+        try self.encoder.encode(batch, to: output)
+    }
+
+    func finish(to output: (Bytes) throws(QueryError) -> Void) throws(QueryError) {
+        try self.encoder.finish(to: output)
+    }
+}
+
+extension BoundStatement {
+    /// The files or the connector that the statement writes when it runs.
+    var target: WriteTarget? {
+        switch self {
+        case .copy(_, let reference): WriteTarget(reference: reference, table: nil)
+        case .insert(let table, _), .createTable(let table, .some):
+            table.external.map { WriteTarget(reference: $0, table: table) }
+        case .explain(let statement, _): statement.target
+        default: nil
+        }
+    }
+}
+
+extension TableReference {
+    /// The files that the reference reads, or nil if it refers to another connector.
+    var filePatterns: FilePatterns? { FormatCatalog.filesCall(of: self).flatMap { FilePatterns($0) } }
+}

@@ -1,0 +1,70 @@
+internal import Columns
+internal import CoreTypes
+internal import Engine
+internal import JobsCore
+internal import Platform
+internal import QueryEngine
+internal import QueryPlan
+internal import SQLBinder
+internal import Storage
+internal import TableFormats
+
+/// The stages and destinations of one job, which the manager and its workers derive in the same way.
+struct PlannedQuery {
+    /// The resources of one process of a job.
+    struct Resources {
+        let planning: PlannerOptions
+        let threadCount: Int
+        let tableBytes: Int64?
+        let spillDirectory: String
+        let isDistributed: Bool
+
+        var spill: any SpillStore { DiskSpillStore(disk: LocalDisk(), directory: self.spillDirectory) }
+    }
+
+    let graph: QueryGraph
+    var destinations: [QueryDestination] = []
+    let resources: Resources
+
+    /// Plans a job.
+    ///
+    /// `receive` gets the rows of a query without a target. `overwrites` returns whether existing output is replaced.
+    init(
+        _ draft: JobDraft,
+        formats: FormatCatalog,
+        resources: Resources,
+        overwrites: (TableReference) -> Bool = { _ in false },
+        receive: @escaping @Sendable (ColumnBatch) throws(QueryError) -> Void = { _ in }
+    ) throws(QueryError) {
+        var roots: [(plan: LogicalPlan, isSingleOutput: Bool)] = []
+        for (query, target) in draft.outputs {
+            var found = (destination: QueryDestination.callback(receive), isSingleOutput: true)
+            if let target {
+                found = try target.destination(query.fields, formats, overwrites: overwrites(target.reference))
+            } else if resources.isDistributed {
+                found.destination =
+                    RelayedResult(storages: query.fields.map(\.type.storage), receive: receive).destination
+            }
+            self.destinations.append(found.destination)
+            roots.append((query.plan, found.isSingleOutput))
+        }
+        self.resources = resources
+        self.graph = try QueryPlanner.plan(roots, identifiers: draft.identifiers, options: resources.planning)
+    }
+
+    /// Creates the job, whose errors refer to the statement at `offset` unless they have a range.
+    func makeJob(text: QueryText, at offset: Int) -> QueryJob {
+        QueryJob(
+            name: text.jobName(at: offset),
+            graph: self.graph,
+            destinations: self.destinations,
+            memory: MemoryBudget(
+                limitBytes: self.resources.planning.memoryBytes,
+                threadCount: self.resources.threadCount,
+                tableBytes: self.resources.tableBytes.map { Int($0) }
+            ),
+            spill: self.resources.spill,
+            isDistributed: self.resources.isDistributed
+        ) { JobFailure($0, message: text.failure($0, at: offset).text) }
+    }
+}

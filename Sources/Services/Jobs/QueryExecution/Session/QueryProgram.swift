@@ -1,0 +1,72 @@
+package import ConnectorKit
+package import FluentSyntax
+package import JobExecution
+
+/// A file of SQL statements that runs as a program, locally or on a cluster.
+///
+/// Its `INSERT` and `COPY` statements are one job, unless one of them depends on the files of another.
+package final class QueryProgram: RunnableProgram {
+    private let source: SourceFile
+    private let options: QueryOptions
+    private let connectors: any ConnectorResolver
+    private let observer: any RunObserver
+    private let cancellation = QueryCancellation()
+
+    package init(
+        _ source: SourceFile,
+        options: QueryOptions,
+        connectors: any ConnectorResolver,
+        observer: any RunObserver
+    ) {
+        self.source = source
+        self.options = options
+        self.connectors = connectors
+        self.observer = observer
+    }
+
+    /// Runs the statements.
+    ///
+    /// The diagnostics of a refusal must be rendered with ``QueryText/displayed``, so a cluster only gets their text.
+    package func run() -> RunOutcome {
+        let session = QuerySession(options: self.options, connectors: self.connectors, observer: self.observer)
+        let output = ResultOutput(.table) { [observer] bytes in
+            for line in bytes.dropLast().split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false) {
+                observer.printLine(Array(line))
+            }
+            return true
+        }
+        switch session.run(self.source, output: output, combinesWrites: true, cancellation: self.cancellation) {
+        case .finished: return .finished
+        case .cancelled: return .cancelled
+        case .readerGone: return .failed("the reader has closed the output")
+        case .failed(let failure):
+            guard failure.isRefusal, self.options.cluster == nil, let diagnostic = failure.diagnostic else {
+                return .failed(failure.text)
+            }
+            return .refused([diagnostic])
+        }
+    }
+
+    package func cancel() { self.cancellation.cancel() }
+}
+
+/// The cluster on which a node runs the statements of a submitted job.
+package struct QueryCluster: Sendable {
+    let options: ClusterRunOptions
+
+    /// The tickets of the outputs that earlier runs of the job have written, and that this run may overwrite.
+    let ownOutputs: Set<String>
+
+    /// A function that returns a launcher for the nodes that have the given input files.
+    let launcher: @Sendable ([FilePatterns]) throws(ConnectorError) -> any WorkerLauncher
+
+    package init(
+        _ options: ClusterRunOptions,
+        ownOutputs: Set<String>,
+        _ launcher: @escaping @Sendable ([FilePatterns]) throws(ConnectorError) -> any WorkerLauncher
+    ) {
+        self.options = options
+        self.ownOutputs = ownOutputs
+        self.launcher = launcher
+    }
+}

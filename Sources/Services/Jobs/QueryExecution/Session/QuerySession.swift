@@ -1,0 +1,131 @@
+internal import Columns
+package import ConnectorKit
+package import FluentSyntax
+package import JobExecution
+internal import Platform
+internal import SQLBinder
+internal import SQLSyntax
+
+/// A catalog of tables and views, and the entry point that runs SQL statements against it.
+///
+/// Isolation: one thread at a time. Use a ``QueryCancellation`` to stop statements from another thread.
+package final class QuerySession {
+    let options: QueryOptions
+    let connectors: any ConnectorResolver
+    let observer: any RunObserver
+    var catalog = Catalog()
+
+    /// The rows of the tables in memory, by name in lower case.
+    var tables: [String: StoredTable] = [:]
+
+    /// The statement that defined each view, by name in lower case.
+    var viewStatements: [String: Statement] = [:]
+
+    /// Creates a session with an empty catalog.
+    ///
+    /// `observer` is notified of jobs and warnings.
+    package init(options: QueryOptions, connectors: any ConnectorResolver, observer: any RunObserver) {
+        self.options = options
+        self.connectors = connectors
+        self.observer = observer
+    }
+
+    /// Parses all statements of a text, and then runs them in order until one fails.
+    ///
+    /// If `combinesWrites` is set, the statements that write external tables and files are deferred and run as one job,
+    /// which ends early only before a statement that depends on its files.
+    package func run(
+        _ source: SourceFile,
+        output: ResultOutput,
+        combinesWrites: Bool = false,
+        cancellation: QueryCancellation = QueryCancellation()
+    ) -> QueryOutcome {
+        self.perform(source, output: output, cancellation) { run, statements throws(QueryError) in
+            try run.execute(statements, combinesWrites: combinesWrites)
+        }
+        .outcome
+    }
+
+    /// Prints the columns of the files that a path or a pattern matches.
+    package func describe(path: String, output: ResultOutput) -> QueryOutcome {
+        let source = SourceFile(name: path, bytes: [])
+        return self.perform(source, output: output, QueryCancellation()) { run, _ throws(QueryError) in
+            try run.describe(try run.table(TableReference(paths: [path])).fields)
+        }
+        .outcome
+    }
+
+    /// Binds and plans the statements of a file without running them.
+    ///
+    /// The files that they read are opened. Their tables are added to the catalog, but stay empty.
+    package func check(_ source: SourceFile, cancellation: QueryCancellation = QueryCancellation()) -> QueryFindings {
+        let (outcome, findings) = self.perform(source, output: nil, cancellation) {
+            run,
+            statements throws(QueryError) in
+            try run.execute(statements, combinesWrites: true)
+        }
+        var result = findings
+        if case .failed(let failure) = outcome { result.failure = failure }
+        return result
+    }
+
+    /// Parses a text and passes its statements to `body`, which only checks them if `output` is nil.
+    private func perform(
+        _ source: SourceFile,
+        output: ResultOutput?,
+        _ cancellation: QueryCancellation,
+        _ body: @escaping (StatementRun, [Statement]) throws(QueryError) -> Void
+    ) -> (outcome: QueryOutcome, findings: QueryFindings) {
+        let text = QueryText(source, parameters: self.options.parameters)
+        return DeepStack.run {
+            let run = StatementRun(self, text: text, output: output, cancellation: cancellation)
+            do throws(QueryError) {
+                try body(run, try SQLParser.statements(source.bytes))
+                return (.finished, run.findings)
+            } catch {
+                return (run.outcome(of: error), run.findings)
+            }
+        }
+    }
+}
+
+/// The way in which a sequence of statements ended.
+package enum QueryOutcome: Sendable {
+    case finished
+    case failed(QueryFailure)
+    case cancelled
+    /// The consumer of the results has closed the output.
+    case readerGone
+}
+
+/// The result of checking statements without running them.
+package struct QueryFindings: Sendable {
+    /// The first error.
+    package internal(set) var failure: QueryFailure?
+
+    /// The reason why the later statements could not be checked, if any.
+    package internal(set) var warning: Diagnostic?
+
+    /// The files that the checked statements read.
+    package internal(set) var inputs: [FilePatterns] = []
+    package internal(set) var plans: [ExplainedJob] = []
+}
+
+/// A thread for the recursive parser, binder and planner, whose stack does not depend on the limits of the process.
+enum DeepStack {
+    // SAFETY: the calling thread waits until the other thread has ended, so they never access the call at the same time.
+    private final class Call<Value>: @unchecked Sendable {
+        let body: () -> Value
+        var value: Value?
+
+        init(_ body: @escaping () -> Value) { self.body = body }
+    }
+
+    /// Runs `body` on such a thread, or on this one if no thread can be started.
+    static func run<Value>(_ body: @escaping () -> Value) -> Value {
+        let call = Call(body)
+        let thread = try? PinnedThreads(count: 1, name: "weir-sql", isPinned: false) { _ in call.value = call.body() }
+        if let thread { thread.join() }
+        return call.value ?? body()
+    }
+}

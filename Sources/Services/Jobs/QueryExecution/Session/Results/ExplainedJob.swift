@@ -1,0 +1,48 @@
+internal import QueryPlan
+package import WireFormat
+
+/// The plan of one job of a SQL file, as `weir explain` shows it.
+package struct ExplainedJob: Sendable {
+    let name: String
+    let graph: QueryGraph
+
+    package var text: String { "job \(self.name)\n" + self.graph.text() }
+
+    /// The job with its stages, which are numbered from 1.
+    package var json: JSONValue {
+        let stages = self.graph.stages.enumerated().map { index, stage -> JSONValue in
+            let operators = zip(stage.labels, stage.estimates).map { label, rows -> JSONValue in
+                let estimate = Int64(min(rows, 1e18).rounded())
+                return .object([.init("operator", .string(label)), .init("estimatedRows", .integer(estimate))])
+            }
+            return .object([
+                .init("stage", .integer(Int64(index + 1))),
+                .init("parallelism", .integer(Int64(stage.parallelism))),
+                .init("inputs", .array(Self.inputs(of: stage).map { .integer(Int64($0)) })),
+                .init("operators", .array(operators)),
+            ])
+        }
+        return .object([
+            .init("name", .string(self.name)), .init("kind", .string("sql")), .init("stages", .array(stages)),
+        ])
+    }
+
+    /// The stages as a Graphviz graph.
+    package var dot: String {
+        var lines = ["digraph \"\(Self.escaped(self.name))\" {", "  node [shape=box];"]
+        for (index, stage) in self.graph.stages.enumerated() {
+            let label = (["stage \(index + 1)"] + stage.labels).map { Self.escaped($0) + "\\l" }.joined()
+            lines.append("  stage\(index + 1) [label=\"\(label)\"];")
+            lines += Self.inputs(of: stage).map { "  stage\($0) -> stage\(index + 1);" }
+        }
+        return lines.joined(separator: "\n") + "\n}\n"
+    }
+
+    private static func inputs(of stage: QueryStage) -> [Int] {
+        Set(stage.inputs(withKeyFilters: false).flatMap(\.stages)).sorted().map { $0 + 1 }
+    }
+
+    private static func escaped(_ text: String) -> String {
+        text.map { $0 == "\"" || $0 == "\\" ? "\\\($0)" : $0.isNewline ? " " : String($0) }.joined()
+    }
+}

@@ -1,0 +1,71 @@
+internal import Columns
+internal import Synchronization
+internal import TableFormats
+
+/// The form in which the rows of a query are printed.
+package enum ResultFormat: String, CaseIterable, Sendable {
+    case table
+    /// CSV with a header.
+    case csv
+    /// One JSON object per line.
+    case json
+}
+
+/// The destination and the format of the results of queries.
+package struct ResultOutput: Sendable {
+    let format: ResultFormat
+
+    /// The maximum number of rows that a table shows, or nil to show all.
+    package var rowLimit: Int?
+
+    /// The maximum length of a table's lines in terminal columns, or nil to show all columns in full.
+    package var widthLimit: Int?
+
+    private let send: @Sendable ([UInt8]) -> Bool
+
+    /// Creates an output that passes whole lines to `send`, on one thread at a time.
+    ///
+    /// `send` returns false if the output is closed, which stops the query.
+    package init(_ format: ResultFormat, send: @escaping @Sendable ([UInt8]) -> Bool) {
+        self.format = format
+        self.send = send
+    }
+
+    func write(_ bytes: [UInt8]) throws(QueryError) {
+        guard self.send(bytes) else { throw QueryError("output", "the output was closed", cause: .readerGone) }
+    }
+}
+
+/// A printer of one result, which writes nothing until it has rows or is finished.
+final class ResultPrinter: Sendable {
+    private let encoder: Mutex<any TableEncoder>
+    private let output: ResultOutput
+
+    init(_ fields: [Field], to output: ResultOutput, formats: FormatCatalog) throws(QueryError) {
+        self.output = output
+        self.encoder = Mutex(try Self.makeEncoder(fields, output, formats))
+    }
+
+    private static func makeEncoder(
+        _ fields: [Field],
+        _ output: ResultOutput,
+        _ formats: FormatCatalog
+    ) throws(QueryError) -> sending any TableEncoder {
+        guard output.format == .table else {
+            return try formats.makeEncoder(format: output.format.rawValue, fields: fields)
+        }
+        return AlignedTable(fields, rowLimit: output.rowLimit, widthLimit: output.widthLimit)
+    }
+
+    func print(_ batch: ColumnBatch) throws(QueryError) {
+        try self.encoder.withLock { encoder throws(QueryError) in try encoder.encode(batch, to: self.write) }
+    }
+
+    func finish() throws(QueryError) {
+        try self.encoder.withLock { encoder throws(QueryError) in try encoder.finish(to: self.write) }
+    }
+
+    private func write(_ bytes: Bytes) throws(QueryError) {
+        if bytes.count > 0 { try self.output.write(bytes.array) }
+    }
+}

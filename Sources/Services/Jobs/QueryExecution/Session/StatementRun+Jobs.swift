@@ -1,0 +1,186 @@
+internal import Columns
+internal import ConnectorKit
+internal import CoreTypes
+internal import Environment
+internal import FluentSyntax
+internal import JobExecution
+internal import JobsCore
+internal import Platform
+internal import QueryPlan
+internal import SQLBinder
+internal import WorkerService
+
+/// A job that has run to its end without an error.
+struct FinishedJob {
+    let summary: JobSummary
+    let graph: QueryGraph
+    let metrics: [StageMeasurement]
+
+    /// The plan with the measurements of its stages, as `EXPLAIN ANALYZE` prints it.
+    var measuredPlan: String {
+        self.graph.text(metrics: self.metrics) + "finished in \(Quantity.duration(self.summary.elapsed))\n"
+    }
+}
+
+extension StatementRun {
+    /// The maximum size of the tables in memory that are sent to each worker process of a job.
+    private static let sentTableBytesLimit = 8 << 20
+
+    /// How long a job waits for space to be freed on a node's full disk before it fails.
+    private static let spaceMilliseconds: Int64 = 60_000
+
+    /// The maximum number of tickets in one command of the job catalog.
+    private static let ticketsPerCommand = 16
+
+    private var options: QueryOptions { self.session.options }
+
+    func plan(
+        _ draft: JobDraft,
+        receive: @escaping @Sendable (ColumnBatch) throws(QueryError) -> Void = { _ in }
+    ) throws(QueryError) -> PlannedQuery {
+        let processCount = try self.processCount(for: draft)
+        let resources = PlannedQuery.Resources(
+            planning: self.options.plannerOptions(processCount: processCount ?? 1),
+            threadCount: (self.options.threadCount - 1) / (processCount ?? 1) + 1,
+            tableBytes: self.options.tableBytes,
+            spillDirectory: self.options.spillDirectory,
+            isDistributed: processCount != nil
+        )
+        let ownOutputs = self.options.cluster?.ownOutputs ?? []
+        return try PlannedQuery(
+            draft,
+            formats: self.formats,
+            resources: resources,
+            overwrites: { reference in
+                self.options.settings.overwritesOutput
+                    || reference.paths.contains { JobOutput(directory: $0).isOf(ownOutputs) }
+            },
+            receive: receive
+        )
+    }
+
+    /// Returns the number of worker processes of a job, or nil if it runs in this process.
+    private func processCount(for draft: JobDraft) throws(QueryError) -> Int? {
+        guard let count = self.options.settings.workerCount else { return nil }
+        guard WorkerPlan.tableBytes(of: draft) > Self.sentTableBytesLimit else { return count }
+        let reason = "the tables in memory that it reads exceed \(Quantity.memory(Int64(Self.sentTableBytesLimit)))"
+        guard self.options.cluster != nil else {
+            self.session.observer.log(.warning, "the query runs without worker processes: \(reason)")
+            return nil
+        }
+        throw QueryError(
+            "limit-exceeded",
+            "cannot send the query to the workers: \(reason)",
+            help: "use a view, or write the rows to a file with COPY … TO 'name.parquet'"
+        )
+    }
+
+    /// Runs a job, and passes the rows of a query without a target to `receive`.
+    ///
+    /// - Returns: The job, or nil if the statements are only checked, in which case its plan is recorded.
+    func run(
+        _ draft: JobDraft,
+        receive: @escaping @Sendable (ColumnBatch) throws(QueryError) -> Void
+    ) throws(QueryError) -> FinishedJob? {
+        let planned = try self.plan(draft, receive: receive)
+        let offset = draft.members[0].offset
+        guard self.output != nil else {
+            self.findings.plans.append(ExplainedJob(name: self.text.jobName(at: offset), graph: planned.graph))
+            return nil
+        }
+        let job = planned.makeJob(text: self.text, at: offset)
+        let id = JobID(rawValue: "job-" + String(SystemEntropy().next() >> 32 | 1 << 31, radix: 16))
+        let observer = self.session.observer
+        let summary: JobSummary
+        if planned.resources.isDistributed {
+            let driver = try self.makeDriver(job, id: id, planned, draft)
+            observer.jobStarted(job.name) { driver.snapshot() }
+            summary = self.cancellation.running(driver.run) { driver.cancel() }
+        } else {
+            let driver = LocalJob(id: id, graph: job, threadCount: self.options.threadCount, trace: self.options.trace)
+            observer.jobStarted(job.name) { driver.snapshot() }
+            summary = self.cancellation.running(driver.run) { driver.cancel() }
+        }
+        observer.jobEnded(summary)
+        guard summary.state == .finished else { throw self.error(of: summary, job) }
+        let reported = summary.operators.map { stage in
+            let busy = 1_000 * (stage.busyMicroseconds ?? 0)
+            return StageMeasurement(
+                rowCounts: [stage.records],
+                busyNanoseconds: busy,
+                spilledBytes: stage.spilledBytes ?? 0
+            )
+        }
+        return FinishedJob(
+            summary: summary,
+            graph: planned.graph,
+            metrics: planned.resources.isDistributed ? reported : job.metrics
+        )
+    }
+
+    private func error(of summary: JobSummary, _ job: QueryJob) -> QueryError {
+        if summary.state == .cancelled { return .cancelled }
+        if summary.isReaderGone { return QueryError("output", summary.failure, cause: .readerGone) }
+        if let error = job.firstError { return error }
+        // A worker process sends its error as rendered text, whereas the sinks and the coordinator send a plain message.
+        if summary.failure.hasPrefix(self.text.source.name + ":") {
+            self.jobFailure = QueryFailure(text: summary.failure, diagnostic: nil, isRefusal: false)
+        }
+        return QueryError("job-failed", summary.failure)
+    }
+
+    private func makeDriver(
+        _ job: QueryJob,
+        id: JobID,
+        _ planned: PlannedQuery,
+        _ draft: JobDraft
+    ) throws(QueryError) -> DistributedJob {
+        var description = JobDescription()
+        (description.sourceName, description.source) = (self.text.source.name, self.text.source.bytes)
+        description.jobName = job.name
+        description.plan = WorkerPlan.encoded(draft, text: self.text, graph: planned.graph)
+        description.parameters = self.options.parameters
+        description.parallelism = planned.resources.planning.parallelism
+        description.memoryBytes = Int64(planned.resources.planning.memoryBytes)
+        description.tableBytes = planned.resources.tableBytes
+        description.threadCount = planned.resources.threadCount
+        description.spillDirectory = self.options.spillDirectory
+        var settings = DistributedJob.Settings()
+        settings.workerCount = self.options.settings.workerCount ?? 1
+        var launcher: any WorkerLauncher = ChildWorkerLauncher(scratchDirectory: self.options.spillDirectory)
+        if let cluster = self.options.cluster {
+            Self.configure(&settings, for: cluster.options, tickets: job.sinks.compactMap(\.ticket))
+            description.spaceMilliseconds = Self.spaceMilliseconds
+            do {
+                launcher = try cluster.launcher(draft.inputs.compactMap(\.reference.filePatterns)).reportingAllExits
+            } catch {
+                throw QueryError("input", error.message)
+            }
+        } else {
+            settings.outputDirectory = self.options.spillDirectory
+        }
+        return DistributedJob(
+            id: id,
+            graph: job,
+            spill: planned.resources.spill,
+            description: description,
+            settings: settings,
+            launcher: launcher,
+            trace: self.options.trace
+        ) { [observer = self.session.observer] in observer.log(.warning, "job \(job.name): \($0)") }
+    }
+
+    private static func configure(
+        _ settings: inout DistributedJob.Settings,
+        for cluster: ClusterRunOptions,
+        tickets: [String]
+    ) {
+        (settings.host, settings.place, settings.security) = (cluster.host, cluster.place, cluster.security)
+        settings.mayCommit = {
+            stride(from: 0, to: max(tickets.count, 1), by: Self.ticketsPerCommand).allSatisfy { start in
+                cluster.mayCommit(Array(tickets[start...].prefix(Self.ticketsPerCommand)))
+            }
+        }
+        if let limit = cluster.restartLimit { settings.coordination.restartLimit = limit }
+    }
+}

@@ -1,0 +1,305 @@
+internal import Columns
+internal import CoreTypes
+internal import Environment
+internal import FluentSyntax
+internal import JobExecution
+internal import JobsCore
+internal import Platform
+internal import QueryPlan
+internal import SQLBinder
+internal import SQLSyntax
+internal import Synchronization
+internal import TableFormats
+
+/// The execution of the statements of one input of a ``QuerySession``.
+final class StatementRun {
+    /// The maximum size of all tables in memory on a node, which other jobs share.
+    private static let nodeTableBytesLimit = 256 << 20
+
+    /// The error with which binding stops if a statement reads a file that a deferred statement writes.
+    private static let dependency = QueryError("depends-on-output", "the statement reads the output of an earlier one")
+
+    let session: QuerySession
+    let text: QueryText
+    let cancellation: QueryCancellation
+    let formats: FormatCatalog
+
+    /// The destination of results, or nil if the statements are only checked.
+    let output: ResultOutput?
+    var findings = QueryFindings()
+
+    /// The failure of a job that is already rendered, which replaces the error that ends the run.
+    var jobFailure: QueryFailure?
+
+    /// The start of the statement to which errors without a range refer.
+    private var offset = 0
+
+    /// Whether an error at this point means that the statement is invalid.
+    private var isValidating = true
+
+    /// The job that the statement being bound belongs to.
+    private var draft = JobDraft()
+
+    /// The statements that write files and have not run yet.
+    private var deferred: JobDraft?
+
+    /// The files that the checked statements would have written by now.
+    private var unwritten: [TableReference] = []
+
+    init(_ session: QuerySession, text: QueryText, output: ResultOutput?, cancellation: QueryCancellation) {
+        self.session = session
+        self.text = text
+        self.output = output
+        self.cancellation = cancellation
+        self.formats = FormatCatalog(
+            connectors: session.connectors,
+            readsPipes: output != nil && session.options.settings.workerCount == nil
+        ) { [observer = session.observer] in observer.log(.warning, $0) }
+    }
+
+    func outcome(of error: QueryError) -> QueryOutcome {
+        switch error.cause {
+        case .cancelled: .cancelled
+        case .readerGone: .readerGone
+        case .query, .transient, .permanent:
+            .failed(self.jobFailure ?? self.text.failure(error, at: self.offset, isRefusal: self.isValidating))
+        }
+    }
+
+    func execute(_ statements: [Statement], combinesWrites: Bool) throws(QueryError) {
+        for statement in statements {
+            guard !self.cancellation.isCancelled else { throw .cancelled }
+            let isDeferred = combinesWrites && self.writesFiles(statement)
+            guard let bound = try self.bind(statement, isDeferred: isDeferred) else { return }
+            self.isValidating = false
+            if isDeferred { self.deferred = self.draft } else { try self.execute(bound) }
+            if case .createView(let view) = bound { self.session.viewStatements[view.name.lowercased()] = statement }
+        }
+        try self.runDeferred()
+    }
+
+    private func writesFiles(_ statement: Statement) -> Bool {
+        switch statement.kind {
+        case .copyTo: true
+        case .insert(let name, _, _), .copyFrom(let name, _, _, _):
+            if case .table(let definition, _) = self.session.catalog[name.text] {
+                definition.external != nil
+            } else {
+                false
+            }
+        default: false
+        }
+    }
+
+    // MARK: Binding
+
+    /// Binds a statement and adds it to ``draft``, after running the deferred statements if it depends on them.
+    ///
+    /// - Returns: The statement, or nil if it is only being checked and reads a file that has not been written.
+    private func bind(_ statement: Statement, isDeferred: Bool) throws(QueryError) -> BoundStatement? {
+        (self.offset, self.isValidating) = (statement.range.lowerBound, true)
+        self.draft = (isDeferred ? self.deferred : nil) ?? JobDraft()
+        do throws(QueryError) {
+            let context = BindingContext(
+                catalog: self.session.catalog,
+                resolver: self,
+                identifiers: self.draft.identifiers,
+                parameters: self.session.options.parameters,
+                nowMicroseconds: self.draft.nowMicroseconds
+            )
+            let bound = try context.bind(statement)
+            if let target = bound.target, self.deferred?.conflicts(with: target) == true { throw Self.dependency }
+            self.draft.add(bound, at: self.offset, self.session.catalog, views: self.session.viewStatements)
+            return bound
+        } catch {
+            guard error.code == Self.dependency.code else { throw error }
+            guard self.deferred != nil else {
+                self.findings.warning = self.uncheckedWarning
+                return nil
+            }
+            try self.runDeferred()
+            return try self.bind(statement, isDeferred: isDeferred)
+        }
+    }
+
+    private var uncheckedWarning: Diagnostic {
+        Diagnostic(
+            .warning,
+            Self.dependency.code,
+            "this statement and the later ones were not checked: it reads the output of an earlier statement",
+            help: "it runs after that output has been committed, so the file is not one atomic job",
+            at: SourceRange(start: self.offset, end: self.offset)
+        )
+    }
+
+    private func runDeferred() throws(QueryError) {
+        guard let draft = self.deferred.take() else { return }
+        (self.offset, self.isValidating) = (draft.members[0].offset, false)
+        _ = try self.run(draft) { _ in }
+        if self.output == nil { self.unwritten += draft.targets.map(\.reference) }
+    }
+
+    // MARK: Statements
+
+    private func execute(_ statement: BoundStatement) throws(QueryError) {
+        switch statement {
+        case .query(let query): try self.print(query)
+        case .createTable, .insert, .copy: _ = try self.store(statement)
+        case .createView(let view): self.define(.view(view))
+        case .drop(let names): for name in names { self.remove(name) }
+        case .describe(let fields): try self.describe(fields)
+        case .showTables: try self.print(["name"], rows: self.session.catalog.entries.map { [$0.name] })
+        case .nothing: break
+        case .explain(let inner, let isAnalysed):
+            guard self.output != nil else { return }
+            let plan = isAnalysed ? try self.store(inner, needsJob: true) : try self.plan(self.draft).graph.text()
+            guard self.output?.format != .table else { return try self.output?.write(Array((plan ?? "").utf8)) ?? () }
+            try self.print(["plan"], rows: (plan ?? "").split(separator: "\n").map { [String($0)] })
+        }
+    }
+
+    private func print(_ query: BoundQuery) throws(QueryError) {
+        guard let output, self.session.options.cluster == nil else { return try self.publish() }
+        let printer = try ResultPrinter(query.fields, to: output, formats: self.formats)
+        _ = try self.run(self.draft, receive: printer.print)
+        try printer.finish()
+    }
+
+    /// Stores the result of a query on a cluster, where `weir results` finds it, and prints its first lines.
+    private func publish() throws(QueryError) {
+        self.draft.redirect(to: TableReference(connector: "stdout", format: "csv"))
+        guard let summary = try self.run(self.draft, receive: { _ in })?.summary else { return }
+        let lines = (try? JobOutput(directory: summary.output).page(from: JobOutput.Place()).lines) ?? []
+        let shown = lines.prefix(Self.publishedRowLimit + 1)
+        let count = "\(Quantity.exact(summary.outputRecords)) \(summary.outputRecords == 1 ? "row" : "rows")"
+        let footer = summary.outputRecords < shown.count ? "(\(count))" : "(\(count), of which the first are shown)"
+        try self.output?.write(Array((shown + [footer]).map { $0 + "\n" }.joined().utf8))
+    }
+
+    private static let publishedRowLimit = 100
+
+    /// Runs a statement whose rows are not printed.
+    ///
+    /// - Returns: The measured plan, if `needsJob` is set.
+    private func store(_ statement: BoundStatement, needsJob: Bool = false) throws(QueryError) -> String? {
+        var table: StoredTable?
+        switch statement {
+        case .createTable(let definition, _) where definition.external == nil: table = StoredTable(definition)
+        case .insert(let definition, _): table = self.session.tables[definition.name.lowercased()]
+        default: break
+        }
+        var job: FinishedJob?
+        if let table, let query = statement.query {
+            if !needsJob, let rows = try query.plan.literalRows() {
+                try table.insert(rows)
+            } else {
+                let rows = CollectedRows(limitBytes: self.freeTableBytes, table: table.definition.name)
+                job = try self.run(self.draft, receive: rows.add)
+                try table.insert(rows.take())
+            }
+        } else if statement.query != nil {
+            job = try self.run(self.draft) { _ in }
+            if self.output == nil { self.unwritten += self.draft.targets.map(\.reference) }
+        }
+        if case .createTable(let definition, _) = statement { self.define(.table(definition, contents: nil)) }
+        if let table {
+            self.session.tables[table.definition.name.lowercased()] = table
+            self.session.catalog.set(.table(table.definition, contents: table.snapshot))
+        }
+        return needsJob ? job?.measuredPlan : nil
+    }
+
+    /// The memory that is left for tables in memory, which cannot spill.
+    private var freeTableBytes: Int {
+        let options = self.session.options
+        let local = Int(max(options.memoryBytes ?? 0, QueryOptions.memoryStandardBytes))
+        let limit = options.cluster == nil ? local : Self.nodeTableBytesLimit
+        return self.session.tables.values.reduce(limit) { $0 - $1.byteCount }
+    }
+
+    private func define(_ entry: Catalog.Entry) {
+        self.remove(entry.name)
+        self.session.catalog.set(entry)
+    }
+
+    private func remove(_ name: String) {
+        self.session.catalog.remove(name)
+        self.session.tables[name.lowercased()] = nil
+        self.session.viewStatements[name.lowercased()] = nil
+    }
+
+    func describe(_ fields: [Field]) throws(QueryError) {
+        let rows = fields.map { [$0.name, $0.type.description, $0.isNullable ? "YES" : "NO"] }
+        try self.print(["column_name", "column_type", "null"], rows: rows)
+    }
+
+    /// Prints rows of text in full.
+    private func print(_ names: [String], rows: [[String]]) throws(QueryError) {
+        guard var output = self.output else { return }
+        (output.rowLimit, output.widthLimit) = (nil, nil)
+        let printer = try ResultPrinter(names.map { Field($0, .text) }, to: output, formats: self.formats)
+        for start in stride(from: 0, to: rows.count, by: ColumnBatch.rowLimit) {
+            let part = rows[start...].prefix(ColumnBatch.rowLimit)
+            let columns = names.indices.map { index in Column(.bytes, part.map { .text($0[index]) }) }
+            try printer.print(ColumnBatch(columns, count: part.count))
+        }
+        try printer.finish()
+    }
+}
+
+extension StatementRun: TableResolver {
+    func table(_ reference: TableReference) throws(QueryError) -> any Table {
+        guard !self.cancellation.isCancelled else { throw .cancelled }
+        let written = (self.deferred?.targets.map(\.reference) ?? []) + self.unwritten
+        guard !written.contains(where: reference.overlaps) else { throw Self.dependency }
+        if let known = self.draft.inputs.first(where: { $0.reference == reference }) { return known.table }
+        if self.output == nil, let patterns = reference.filePatterns { self.findings.inputs.append(patterns) }
+        do {
+            let (table, description) = try self.formats.open(reference)
+            self.draft.inputs.append(JobDraft.Input(reference: reference, table: table, description: description))
+            return table
+        } catch {
+            // Only an error in an option has a range. The others concern the files, and not the statement.
+            self.isValidating = error.range != nil
+            throw error
+        }
+    }
+}
+
+/// The rows of a query that are about to be inserted into a table in memory.
+private final class CollectedRows: Sendable {
+    private let state = Mutex<(batches: [ColumnBatch], byteCount: Int)>(([], 0))
+    private let limitBytes: Int
+    private let table: String
+
+    init(limitBytes: Int, table: String) {
+        self.limitBytes = limitBytes
+        self.table = table
+    }
+
+    func add(_ batch: ColumnBatch) throws(QueryError) {
+        // The copy keeps no blocks of the input alive.
+        var builder = BatchBuilder(batch.columns.map(\.storage), capacity: batch.count)
+        builder.append(batch)
+        let (copy, size) = (builder.batch, builder.byteCount)
+        let byteCount = self.state.withLock { state in
+            state.batches.append(copy)
+            state.byteCount += size
+            return state.byteCount
+        }
+        guard byteCount > self.limitBytes else { return }
+        let free = Quantity.memory(Int64(max(0, self.limitBytes)))
+        throw QueryError(
+            "limit-exceeded",
+            "cannot fill the table \(self.table): its rows need more than the \(free) that are left for tables in memory",
+            help: "use a view, or write the rows to a file with COPY … TO 'name.parquet'"
+        )
+    }
+
+    func take() -> [ColumnBatch] {
+        self.state.withLock { state in
+            defer { state.batches = [] }
+            return state.batches
+        }
+    }
+}

@@ -1,0 +1,76 @@
+internal import Columns
+package import FluentSyntax
+internal import SQLSyntax
+
+/// SQL text, which renders its errors without revealing secrets.
+package struct QueryText: Sendable {
+    let source: SourceFile
+    private let parameters: [String: String]
+
+    package init(_ source: SourceFile, parameters: [String: String] = [:]) {
+        self.source = source
+        self.parameters = parameters
+    }
+
+    /// The text with its secrets masked, for rendering diagnostics.
+    package var displayed: SourceFile {
+        SourceFile(name: self.source.name, bytes: SQLSecrets(in: self.source.bytes).masked)
+    }
+
+    /// The sorted names of the parameters that the text reads as `$name`.
+    package var parameterNames: [String] {
+        guard self.source.bytes.contains(UInt8(ascii: "$")) else { return [] }
+        var scanner = LenientScanner(bytes: self.source.bytes)
+        var names: Set<String> = []
+        while let token = scanner.next() {
+            if token.kind == .parameter {
+                names.insert(String(decoding: self.source.bytes[token.range], as: UTF8.self))
+            }
+        }
+        return names.sorted()
+    }
+
+    /// The first syntax error, or nil if the text parses.
+    package var syntaxFailure: QueryFailure? {
+        do {
+            _ = try SQLParser.statements(self.source.bytes)
+            return nil
+        } catch {
+            return self.failure(error, at: 0, isRefusal: true)
+        }
+    }
+
+    /// Returns the name of the job for the statement at an offset, such as `report.sql:12`.
+    func jobName(at offset: Int) -> String {
+        "\(self.source.name.split(separator: "/").last ?? ""):\(self.source.location(of: offset).line)"
+    }
+
+    /// Renders an error, which is placed at `offset` unless it has a range.
+    func failure(_ error: QueryError, at offset: Int, isRefusal: Bool = false) -> QueryFailure {
+        let range = error.range ?? offset..<offset
+        let secrets =
+            SQLSecrets(in: self.source.bytes).values + self.parameters.filter { SQLSecrets.isSecret($0.key) }.values
+        let ordered = secrets.filter { !$0.isEmpty }.sorted { $0.count > $1.count }
+        let diagnostic = Diagnostic(
+            .error,
+            error.code,
+            ordered.reduce(error.message) { $0.replacing($1, with: Secret.mask) },
+            help: ordered.reduce(error.help) { $0.replacing($1, with: Secret.mask) },
+            at: SourceRange(start: range.lowerBound, end: range.upperBound)
+        )
+        let text = DiagnosticRenderer(source: self.displayed).text(diagnostic)
+        return QueryFailure(text: String(text.dropLast()), diagnostic: diagnostic, isRefusal: isRefusal)
+    }
+}
+
+/// The error that ended a sequence of statements.
+package struct QueryFailure: Error, Sendable {
+    /// The message with its position, source line and advice.
+    package let text: String
+
+    /// The same error as data, or nil if a worker process has rendered it.
+    package let diagnostic: Diagnostic?
+
+    /// Whether the statement is invalid, as opposed to having failed on its data or its environment.
+    package let isRefusal: Bool
+}

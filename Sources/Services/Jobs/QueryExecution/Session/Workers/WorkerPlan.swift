@@ -1,0 +1,204 @@
+internal import Columns
+internal import FluentSyntax
+internal import QueryPlan
+internal import SQLBinder
+internal import SQLSyntax
+internal import Storage
+internal import TableFormats
+internal import WireFormat
+
+/// The content of `JobDescription.plan` for a SQL job: everything other than its text that its plan depends on.
+struct WorkerPlan {
+    /// A statement of the job, with the catalog that it was bound against.
+    struct Member {
+        let offset: Int
+
+        /// The tables, of which those in memory have rows only if the statement reads them.
+        let tables: [Catalog.Entry]
+
+        let views: [View]
+    }
+
+    /// The statement that defines a view.
+    struct View {
+        /// The text of the statement if it was part of an earlier input, or nil if it is in the job's text.
+        let text: [UInt8]?
+        let offset: Int
+    }
+
+    private static let version: UInt8 = 1
+
+    let nowMicroseconds: Int64
+
+    /// The statements, of which there is at least one.
+    let members: [Member]
+    let descriptions: [TableReference: [UInt8]]
+
+    /// The place that the first statement writes to, which the manager chooses for a `SELECT` on a cluster.
+    let firstTarget: TableReference?
+    let digest: String
+
+    /// Returns a digest of the stages, their operators and their columns.
+    static func digest(of graph: QueryGraph) -> String {
+        var hash = SHA256()
+        hash.update(Array(graph.text().utf8))
+        for stage in graph.stages { hash.update(Array("\(stage.types) \(stage.output)".utf8)) }
+        return hash.finish()
+    }
+
+    /// Returns the size of the tables in memory that ``encoded(_:text:graph:)`` would include.
+    static func tableBytes(of draft: JobDraft) -> Int {
+        let batches = draft.members.flatMap { member in
+            let used = member.query.plan.snapshots
+            return member.catalog.entries.flatMap { Self.batches(of: $0, ifIn: used) }
+        }
+        return batches.flatMap(\.columns).reduce(0) { $0 + $1.count * ($1.storage.width + 1) + $1.outOfLineByteCount }
+    }
+
+    private static func batches(of entry: Catalog.Entry, ifIn used: Set<ObjectIdentifier>) -> [ColumnBatch] {
+        guard case .table(_, let table as TableSnapshot) = entry, used.contains(ObjectIdentifier(table)) else {
+            return []
+        }
+        return table.batches
+    }
+
+    static func encoded(_ draft: JobDraft, text: QueryText, graph: QueryGraph) -> [UInt8] {
+        var writer = MessageWriter()
+        writer.write(Self.version)
+        writer.write(draft.nowMicroseconds)
+        writer.write(draft.members) { member, writer in Self.write(member, in: text, to: &writer) }
+        writer.write(draft.inputs) { input, writer in
+            input.reference.write(to: &writer)
+            writer.write(input.description)
+        }
+        writer.write(draft.members.first?.target?.reference) { reference, writer in reference.write(to: &writer) }
+        writer.write(Self.digest(of: graph))
+        return writer.bytes
+    }
+
+    private static func write(_ member: JobDraft.Member, in text: QueryText, to writer: inout MessageWriter) {
+        let used = member.query.plan.snapshots
+        let tables = member.catalog.entries.compactMap { entry -> (TableDefinition, [ColumnBatch])? in
+            guard case .table(let definition, _) = entry else { return nil }
+            return (definition, Self.batches(of: entry, ifIn: used))
+        }
+        writer.write(Int64(member.offset))
+        writer.write(tables) { table, writer in
+            writer.write(table.0.name)
+            writer.write(table.0.fields) { field, writer in field.write(to: &writer) }
+            writer.write(table.0.external) { reference, writer in reference.write(to: &writer) }
+            writer.write(table.1) { batch, writer in
+                let buffer = BatchCodec.encode(batch)
+                writer.write(withExtendedLifetime(buffer) { buffer.bytes.array })
+            }
+        }
+        writer.write(member.views.sorted { $0.key < $1.key }.map(\.value)) { view, writer in
+            let isEarlier = view.source != text.source.bytes
+            writer.write(isEarlier ? Array(view.source[view.range]) : nil) { bytes, writer in writer.write(bytes) }
+            writer.write(Int64(view.range.lowerBound))
+        }
+    }
+
+    init(_ bytes: [UInt8]) throws(MessageError) {
+        var reader = MessageReader(bytes)
+        guard try reader.read(UInt8.self) == Self.version else { throw .invalid("the version", offset: 0) }
+        self.nowMicroseconds = try reader.read(Int64.self)
+        self.members = try reader.readArray { reader throws(MessageError) in
+            Member(
+                offset: try reader.readCount(limit: SQLLimits.textBytes),
+                tables: try reader.readArray(Self.table),
+                views: try reader.readArray { reader throws(MessageError) in
+                    let text = try reader.readOptional { reader throws(MessageError) in try reader.readBytes() }
+                    return View(text: text, offset: try reader.readCount())
+                }
+            )
+        }
+        let descriptions = try reader.readArray { reader throws(MessageError) in
+            (try TableReference(from: &reader), try reader.readBytes())
+        }
+        self.descriptions = Dictionary(descriptions) { first, _ in first }
+        self.firstTarget = try reader.readOptional(TableReference.init(from:))
+        self.digest = try reader.readText()
+        try reader.end()
+        guard !self.members.isEmpty else { throw .invalid("the statements", offset: 0) }
+    }
+
+    private static func table(_ reader: inout MessageReader) throws(MessageError) -> Catalog.Entry {
+        let definition = TableDefinition(
+            name: try reader.readText(),
+            fields: try reader.readArray(Field.init(from:)),
+            external: try reader.readOptional(TableReference.init(from:))
+        )
+        let batches = try reader.readArray { reader throws(MessageError) in
+            let buffer = Buffer(copying: try reader.readBytes())
+            defer { withExtendedLifetime(buffer) {} }
+            guard let batch = try? BatchCodec.decode(buffer.bytes, as: definition.fields.map(\.type.storage)) else {
+                throw .invalid("the rows of a table", offset: reader.position)
+            }
+            return batch
+        }
+        return .table(definition, contents: definition.external == nil ? TableSnapshot(definition, batches) : nil)
+    }
+}
+
+extension TableReference {
+    fileprivate func write(to writer: inout MessageWriter) {
+        writer.write(self.paths) { path, writer in writer.write(path) }
+        for text in [self.connector, self.format] { writer.write(text) { text, writer in writer.write(text) } }
+        writer.write(self.options.sorted { $0.key < $1.key }) { option, writer in
+            writer.write(option.key)
+            option.value.value.write(to: &writer)
+        }
+        writer.write(self.fields) { fields, writer in writer.write(fields) { field, writer in field.write(to: &writer) }
+        }
+        writer.write(self.fieldTypes) { field, writer in field.write(to: &writer) }
+    }
+
+    fileprivate init(from reader: inout MessageReader) throws(MessageError) {
+        let text = { (reader: inout MessageReader) throws(MessageError) in try reader.readText() }
+        self.init(
+            paths: try reader.readArray(text),
+            connector: try reader.readOptional(text),
+            format: try reader.readOptional(text)
+        )
+        let options = try reader.readArray { reader throws(MessageError) in
+            (try reader.readText(), TableOption(try TableOption.Value(from: &reader, depth: 0)))
+        }
+        self.options = Dictionary(options) { first, _ in first }
+        self.fields = try reader.readOptional { reader throws(MessageError) in try reader.readArray(Field.init(from:)) }
+        self.fieldTypes = try reader.readArray(Field.init(from:))
+    }
+}
+
+extension TableOption.Value {
+    private enum Tag: UInt8 { case text, list, structure }
+
+    fileprivate func write(to writer: inout MessageWriter) {
+        switch self {
+        case .text(let text):
+            writer.write(Tag.text.rawValue)
+            writer.write(text)
+        case .list(let values):
+            writer.write(Tag.list.rawValue)
+            writer.write(values) { value, writer in value.write(to: &writer) }
+        case .structure(let names, let values):
+            writer.write(Tag.structure.rawValue)
+            writer.write(names) { name, writer in writer.write(name) }
+            writer.write(values) { value, writer in value.write(to: &writer) }
+        }
+    }
+
+    fileprivate init(from reader: inout MessageReader, depth: Int) throws(MessageError) {
+        guard depth <= SQLLimits.nesting, let tag = Tag(rawValue: try reader.read(UInt8.self)) else {
+            throw .invalid("the value of an option", offset: reader.position)
+        }
+        let nested = { (reader: inout MessageReader) throws(MessageError) in try Self(from: &reader, depth: depth + 1) }
+        switch tag {
+        case .text: self = .text(try reader.readText())
+        case .list: self = .list(try reader.readArray(nested))
+        case .structure:
+            let names = try reader.readArray { reader throws(MessageError) in try reader.readText() }
+            self = .structure(names: names, values: try reader.readArray(nested))
+        }
+    }
+}
