@@ -1,5 +1,5 @@
 package import Columns
-internal import SQLSyntax
+package import SQLSyntax
 
 /// The tables and views of a session, whose names match without regard to case.
 ///
@@ -64,4 +64,12 @@ package struct ViewDefinition: Sendable {
 
     /// The text that the ranges of the query refer to.
     let source: [UInt8]
+}
+
+extension ViewDefinition {
+    /// Creates the view of a `CREATE VIEW` statement that another process has checked, or returns nil for other statements.
+    package init?(_ statement: Statement) {
+        guard case .createView(let creation, let columns, let query) = statement.kind else { return nil }
+        self.init(name: creation.name.text, columns: columns, query: query, source: statement.source)
+    }
 }

@@ -1,5 +1,5 @@
-internal import Columns
-internal import WireFormat
+package import Columns
+package import WireFormat
 
 extension Field {
     private static let simpleTypes: [SQLType] = [
@@ -7,7 +7,7 @@ extension Field {
         .interval,
     ]
 
-    func write(to writer: inout MessageWriter) {
+    package func write(to writer: inout MessageWriter) {
         writer.write(self.name)
         writer.write(self.isNullable)
         writer.write(UInt8(Self.simpleTypes.firstIndex(of: self.type) ?? Self.simpleTypes.count))
@@ -16,7 +16,7 @@ extension Field {
         writer.write(UInt8(scale))
     }
 
-    init(from reader: inout MessageReader) throws(MessageError) {
+    package init(from reader: inout MessageReader) throws(MessageError) {
         let (name, isNullable, code) = (try reader.readText(), try reader.readFlag(), Int(try reader.read(UInt8.self)))
         guard code >= Self.simpleTypes.count else {
             self.init(name, Self.simpleTypes[code], isNullable: isNullable)
