@@ -50,10 +50,7 @@ final class ReferenceEvaluator {
         }
         func input() throws -> [Row] { try self.rows(plan.inputs[0], outer) }
         switch plan.operation {
-        case .scan(let table, let fields):
-            return ((table as? MemoryTable)?.batches ?? []).flatMap { batch in
-                (0..<batch.count).map { row in output(fields.map { batch.columns[$0][row] }) }
-            }
+        case .scan(let table, let fields): return try Self.read(table, fields).map(output)
         case .values(let rows): return try rows.map { output(try self.values($0, outer)) }
         case .filter(let condition): return try input().filter { try self.holds(condition, $0) }
         case .project(let values): return try input().map { output(try self.values(values, $0)) }
@@ -75,6 +72,20 @@ final class ReferenceEvaluator {
         case .unionAll: return try plan.inputs.flatMap(positional)
         case .shared(let shared): return try positional(shared.plan)
         }
+    }
+
+    private static func read(_ table: any Table, _ fields: [Int]) throws -> [[Scalar]] {
+        let request = ScanRequest(columns: fields)
+        let reader = try table.makeReader(for: request)
+        var rows: [[Scalar]] = []
+        for split in try table.splits(for: request) {
+            try reader.open(split)
+            while case let count = try reader.advance(), count > 0 {
+                let columns = try fields.indices.map { try reader.column($0, rows: nil) }
+                rows += (0..<count).map { row in columns.map { $0[row] } }
+            }
+        }
+        return rows
     }
 
     private func join(_ plan: LogicalPlan, _ kind: JoinKind, _ condition: Expression, _ outer: Row) throws -> [Row] {
