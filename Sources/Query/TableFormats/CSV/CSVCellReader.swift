@@ -145,6 +145,7 @@ final class CSVCellReader: CellReader {
                 if count == 0, self.needsParser { continue }
             }
             self.consumedBytes = self.progress.done + min(split.weightBytes, window.consumedBytes - self.progress.base)
+            if count > 0, window.isNearEnd, window.index == window.count { self.warnAboutTotal(in: file) }
             if count > 0 { return count }
             if window.offset < end { try self.refill() }
         }
@@ -183,6 +184,17 @@ final class CSVCellReader: CellReader {
 
     private func warn(about subject: String, _ text: () -> String) {
         if !self.request.isSampling { self.input.warnings.report(text(), about: subject) }
+    }
+
+    private func warnAboutTotal(in file: CSVFile) {
+        let text = self.window.bytes.engineBytes
+        var total = TotalLine()
+        total.examine(text, after: text.slice(0, 0), isFirst: self.window.position == 0, file.layout.syntax)
+        guard let line = total.text else { return }
+        self.warn(about: "total") {
+            "the last line of '\(file.resource)', '\(line)', looks like a total and is read as a row; remove it from "
+                + "the file, or filter it out"
+        }
     }
 
     private func warnAboutSwallowedLines(at offset: Int64) {

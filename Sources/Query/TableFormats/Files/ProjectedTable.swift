@@ -1,5 +1,6 @@
 internal import Columns
 internal import ConnectorKit
+internal import Expressions
 
 /// A table whose columns are taken from the columns of files or from their paths.
 final class ProjectedTable: Table {
@@ -99,7 +100,7 @@ private final class ProjectedReader: TableReader {
     private let reader: any TableReader
 
     /// For each requested column, its position in the request to the stored table and its conversion.
-    private var stored: [(position: Int, cast: SQLType?)] = []
+    private var stored: [(position: Int, cast: Evaluator?)] = []
     private var constants: [Scalar?] = []
     private var resource = ""
     private var count = 0
@@ -115,7 +116,7 @@ private final class ProjectedReader: TableReader {
             position += 1
             let (from, to) = (table.stored.fields[index].type, table.fields[column].type)
             guard from != to else { continue }
-            self.stored[self.stored.count - 1].cast = from
+            self.stored[self.stored.count - 1].cast = try Evaluator([Expression.makeCast(.column(0, from), to: to)])
         }
     }
 
@@ -144,12 +145,7 @@ private final class ProjectedReader: TableReader {
         do throws(QueryError) {
             let cast = self.stored[position].cast
             guard column.count > 0 else { return Column(field.type.storage, count: 0) }
-            guard let cast else { return try self.table.checked(column, of: field) }
-            let converted = try TextConversion.parse(
-                TextConversion.format(column, cast),
-                as: field.type,
-                isLenient: false
-            )
+            let converted = try cast?.evaluate(ColumnBatch([column], count: column.count))[0] ?? column
             return try self.table.checked(converted, of: field)
         } catch {
             let message = "cannot read the column '\(field.name)' of '\(self.resource)': \(error.message)"

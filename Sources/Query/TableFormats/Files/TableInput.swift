@@ -21,11 +21,11 @@ final class TableInput: Sendable {
             Double(self.byteCount) * (FileName(self.resource).compression == nil ? 1 : 5)
         }
 
-        /// Returns one of `count` parts of about equal size.
+        /// Returns one of `count` consecutive parts, of which the last is short so that a sample includes the end.
         func part(_ index: Int, of count: Int) -> Split {
             guard self.isDivisible else { return self.first }
-            let edge = { (index: Int) in index == count ? self.byteCount : self.byteCount / Int64(count) * Int64(index)
-            }
+            let step = (self.byteCount - min(self.byteCount / Int64(count), 32 << 10)) / Int64(max(1, count - 1))
+            let edge = { (index: Int) in index == count ? self.byteCount : step * Int64(index) }
             let (start, end) = (edge(index), edge(index + 1))
             return Split(id: self.first.id, resource: self.resource, start: start, end: end, weightBytes: end - start)
         }

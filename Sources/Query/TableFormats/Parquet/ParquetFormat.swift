@@ -79,7 +79,13 @@ struct ParquetFormat: TableFormat {
         options: FormatOptions,
         warnings: TableWarnings
     ) throws(QueryError) -> @Sendable () throws(QueryError) -> any TableEncoder {
-        throw QueryError("unsupported", "cannot write Parquet: this build has no encoder")
+        var chosen = ParquetEncoder.Options(compressionLevel: options.integer("compression_level"))
+        if let name = options.text("compression") { chosen.compression = .init(rawValue: name) ?? .none }
+        if let count = options.integer("row_group_size") { chosen.rowGroupRowCount = count }
+        let settings = chosen
+        // Invalid fields and levels are reported before the query runs.
+        _ = try ParquetEncoder(fields: fields, options: settings)
+        return { () throws(QueryError) in try ParquetEncoder(fields: fields, options: settings) }
     }
 }
 

@@ -30,6 +30,9 @@ struct TextSample {
     /// Whether the sample contains every record of the table.
     private var isComplete = true
 
+    /// Whether the sample comes from several places.
+    private var isSpread = false
+
     /// Reads about `rowCount` records, or all if it is nil, and passes each batch to `visit`.
     ///
     /// `columnCount` returns the number of columns after each batch, because a reader may discover them.
@@ -47,6 +50,7 @@ struct TextSample {
             let count = rowCount == nil || !file.isDivisible ? 1 : max(1, Self.placeCount / files.count)
             places += (0..<count).map { file.part($0, of: count) }
         }
+        self.isSpread = places.count > 1
         let quota = rowCount.map { max(1, $0 / max(1, places.count)) } ?? .max
         let kept = max(1, Self.statisticsRowCount / max(1, places.count))
         for place in places {
@@ -100,7 +104,7 @@ struct TextSample {
                 let (values, invalidRows) = try converter.convert(piece.batch.columns[index])
                 if invalidRows.isEmpty { builder.append(values) }
             }
-            statistics.columns.append(ColumnStatistics(sample: builder.column, rowCount: rows))
+            statistics.columns.append(ColumnStatistics(sample: builder.column, rowCount: rows, isSpread: self.isSpread))
         }
         return statistics
     }
@@ -108,11 +112,12 @@ struct TextSample {
 
 extension ColumnStatistics {
     /// Estimates the statistics of a column of `rowCount` rows from runs of consecutive rows.
-    init(sample: Column, rowCount: Double) {
+    init(sample: Column, rowCount: Double, isSpread: Bool) {
         self.init()
         let rows = (0..<sample.count).filter { !sample.isNull($0) }
         guard !rows.isEmpty else { return }
         var (low, high, bytes) = (Double.infinity, -Double.infinity, 0)
+        var isAscending = true
         for row in rows {
             let value: Double
             switch sample.storage {
@@ -123,11 +128,15 @@ extension ColumnStatistics {
                 bytes += sample.texts[row].count
                 continue
             }
+            isAscending = isAscending && value >= high
             if value.isFinite { (low, high) = (min(low, value), max(high, value)) }
         }
+        let share = Double(sample.count) / max(rowCount, 1)
+        // The first rows of a sorted file cover only the start of its range.
+        if isAscending, !isSpread, share < 1, low < high { high = low + (high - low) / share }
         if low <= high { self.range = low...high }
         if sample.storage == .bytes { self.averageBytes = Double(bytes) / Double(rows.count) }
-        var distinct = Self.distinctCount(of: sample, rows: rows, share: Double(sample.count) / max(rowCount, 1))
+        var distinct = Self.distinctCount(of: sample, rows: rows, share: share)
         if sample.storage == .int64 { distinct = min(distinct, high - low + 1) }
         self.distinctCount = distinct.rounded()
     }

@@ -28,6 +28,9 @@ final class TextWindow {
     /// Whether the buffer contains the last byte of the input.
     var isAtEnd: Bool { self.reader == nil }
 
+    /// Whether the last block was not full, so that no more input follows.
+    var isNearEnd: Bool { self.block.count < self.block.capacity }
+
     func open(_ split: Split, of source: any Source, framing: Framing) throws(QueryError) {
         self.close()
         self.position = split.start
