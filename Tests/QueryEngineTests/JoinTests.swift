@@ -98,6 +98,30 @@ struct JoinTests {
         }
     }
 
+    @Test(arguments: [SQLType.double, .text], [false, true])
+    func `equal keys stay together when both sides are split`(type: SQLType, matchesNull: Bool) {
+        var join = JoinCase(kind: .full, keyTypes: [type], matchesNull: [matchesNull])
+        join.build = (0..<600).map { [$0 % 100 == 99 ? .null : Self.key($0, type, stride: 1), .int64(Int64($0))] }
+        join.probe = [0, 1, 2, 3, 4, 77, 700].map { [Self.key($0, type, stride: 1), .null] } + [[.null, .null]]
+
+        let faults = join.faults(tableBytes: [64])
+
+        #expect(faults == [])
+    }
+
+    @Test func `rows with a NULL key are not written again for each block of an outer join`() throws {
+        var join = JoinCase(kind: .full)
+        join.probe = Array(repeating: [.null, .int64(1)], count: 20_000)
+        join.build = join.probe
+        let resources = StageResources(tableBytes: 64)
+
+        let count = try join.run(resources, isBroadcast: false).count
+
+        // Each side has 17 bytes in a row, and is written as an input and once more when it is split.
+        #expect(count == 40_000)
+        #expect(resources.spill.writtenBytes < 5 * 17 * 20_000)
+    }
+
     @Test func `keys at both ends of the integers are told apart`() {
         let ends: [[Int64]] = [[.min, .min + 1], [.max - 1, .max], [.min, .max], [.max - 100_000, .max]]
         for keys in ends {

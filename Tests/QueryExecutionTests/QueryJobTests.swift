@@ -184,6 +184,23 @@ struct QueryJobTests {
         #expect([spill.calls.alive, self.tinyMemory.reservedBytes] == [0, 0])
     }
 
+    @Test func `a key filter passes all keys of a build side that has spilled`() {
+        let rows: [[Scalar]] = (0..<6_000).map { [.int64($0 % 25), .int64($0)] }
+        let semi = JoinStep(.probeSemi, keys: [.init(probe: 1, build: 0)], probeTypes: Self.types, output: [0, 1])
+        var probe = Self.scan(Self.facts, hints: [KeyFilterStep(position: 1, edge: Self.edge(0), key: 0)])
+        probe.operators = [.probe(build: Self.edge(0), semi)]
+        let graph = QueryGraph(stages: [Self.scan(rows), probe, Self.writer(Self.edge(1))])
+
+        let (job, _) = self.run(graph, MemoryBudget(limitBytes: 64 << 20, threadCount: 2, tableBytes: 20_000))
+
+        let expected = (0..<1_500).filter { $0 % 50 < 25 }.map { Self.facts[$0] }
+        #expect(Set(self.received.rows) == Set(expected))
+        // The filter is left out after batches that it passes whole, so it drops only some of the other rows.
+        let counts = job.metrics[1].rowCounts
+        #expect(counts[0] < 1_500 && counts[1] == 750, "\(counts)")
+        #expect(job.metrics[1].spilledBytes > 0)
+    }
+
     @Test func `spilled batches of about one or two blocks are read back whole`() {
         // A batch with one long value takes 26 more bytes than the value.
         let lengths = [(1 << 20) - 27, (1 << 20) - 26, (1 << 20) - 25, (2 << 20) - 28, (2 << 20) - 27]

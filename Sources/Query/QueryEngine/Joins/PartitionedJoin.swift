@@ -101,14 +101,15 @@ final class PartitionedJoin {
         keys: [Int],
         into count: Int,
         depth: Int,
-        _ context: OperatorContext
+        _ context: OperatorContext,
+        keeping select: (ColumnBatch) throws(QueryError) -> ColumnBatch = { $0 }
     ) throws(QueryError) -> [HeldRows] {
         let seed = self.seed(atDepth: depth)
         let writer = PartitionWriter(rows.storages, keys: keys, partitionCount: count, seed: seed, context)
         let cursor = rows.makeCursor()
         while let batch = try cursor.next() {
             try context.checkCancellation()
-            try writer.append(batch)
+            try writer.append(try select(batch))
         }
         return try writer.finish()
     }
@@ -117,7 +118,18 @@ final class PartitionedJoin {
         let (keys, depth, total) = (self.step.keys, pair.depth, pair.build.rowCount)
         let builds = try Self.split(pair.build, keys: keys.map(\.build), into: count, depth: depth, self.context)
         pair.build = HeldRows(pair.build.storages)
-        let probes = try Self.split(pair.probe, keys: keys.map(\.probe), into: count, depth: depth, self.context)
+        // Rows with a NULL key would all share a partition, and be read again for each block of such build rows.
+        let unmatchable = HeldRowsWriter(pair.probe.storages, self.context)
+        let probes = try Self.split(pair.probe, keys: keys.map(\.probe), into: count, depth: depth, self.context) {
+            batch throws(QueryError) in
+            let columns = keys.filter { !$0.matchesNull }.map { batch.columns[$0.probe] }
+            guard let nulls = Column.nulls(inAnyOf: columns) else { return batch }
+            if self.step.kind.keepsUnmatchedProbeRows {
+                try unmatchable.append(batch, Selection(0..<batch.count, whose: nulls, is: 1))
+            }
+            return batch.gathered(Selection(0..<batch.count, whose: nulls, is: 0))
+        }
+        self.add(Pair(probe: try unmatchable.finish(), build: HeldRows(pair.build.storages)))
         for (probe, build) in zip(probes, builds) {
             let isSmaller = build.rowCount <= total - total / 16
             self.add(Pair(probe: probe, build: build, depth: isSmaller ? depth + 1 : Self.depthLimit))
