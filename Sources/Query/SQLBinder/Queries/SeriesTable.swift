@@ -153,6 +153,9 @@ extension Binder {
             syntaxes.append(syntax)
             types.append(try self.constant(syntax, as: nil, in: "an argument of \(name.text)").type)
         }
+        guard !types.contains(where: { $0 == .double || $0.scale > 0 }) else {
+            throw .unsupportedSyntax("a series of fractions", "divide a series of integers", at: range)
+        }
         let isTemporal = types.contains { [.date, .timestamp, .timestamptz, .interval].contains($0) }
         guard isTemporal ? types.count == 3 : (1...3).contains(types.count) else {
             let message = "\(name.text) cannot take \(QueryError.count(types.count, "argument")) here"

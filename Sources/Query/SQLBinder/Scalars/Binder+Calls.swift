@@ -50,6 +50,9 @@ extension Binder {
             let instant = try Expression.makeImplicitCast(arguments[0], to: .timestamptz)
             return isLocal ? instant : try self.converted(instant, to: .timestamp, at: range)
         }
+        if !name.key.split(separator: "_").contains("json"), name.key != "typeof" {
+            arguments = try self.readingFields(arguments, syntax.operands, as: .text)
+        }
         if name.key == "nullif", !arguments.isEmpty { arguments[0] = try self.reusable(arguments[0], scope) }
         do {
             return try .makeCall(name.key, arguments, at: range)
@@ -128,6 +131,9 @@ extension Binder {
         var arguments: [Expression] = []
         if !self.isCountOfRows(call, syntax) {
             for operand in syntax.operands { arguments.append(try self.clauseExpression(operand, scope)) }
+        }
+        if ["sum", "avg", "string_agg"].contains(name) {
+            arguments = try self.readingFields(arguments, syntax.operands, as: name == "string_agg" ? .text : .double)
         }
         var order = try self.sortKeys(call.order, at: syntax.range, scope)
         if call.isWithinGroup, !["string_agg", "listagg", "array_agg"].contains(name) {

@@ -11,6 +11,7 @@ extension Binder {
             rows.append(try self.row(operand, scope))
             try self.checkWidth(rows[rows.count - 1].count, equals: rows[0].count, at: operand.range)
         }
+        if rows[0].count == 1 { rows = try self.adaptingFields(rows.map { $0[0] }, syntax.operands).map { [$0] } }
         return try self.comparison(syntax, of: rows, scope)
     }
 
@@ -82,7 +83,8 @@ extension Binder {
     func subquery(_ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Expression {
         switch syntax.kind {
         case .quantified(let symbol, let query, let isAll):
-            let left = try self.row(syntax.operands[0], scope)
+            var left = try self.row(syntax.operands[0], scope)
+            for index in left.indices { left[index] = try self.reusable(left[index], scope) }
             let plan = try self.query(query, outer: scope).plan
             try self.checkWidth(plan.columns.count, equals: left.count, at: query.range)
             let comparison = Expression.Comparison(rawValue: symbol) ?? .equal

@@ -141,15 +141,21 @@ extension Binder {
     ) throws(QueryError) -> Expression {
         let range = self.range(of: syntax)
         switch syntax.kind {
-        case .chain(let operators): return try self.chain(operators, operands, syntax)
+        case .chain(let operators):
+            if operators.contains(where: { $0.hasPrefix("->") }) { return try self.chain(operators, operands, syntax) }
+            let type: SQLType = Expression.Arithmetic(rawValue: operators[0]) == nil ? .text : .double
+            return try self.chain(operators, self.readingFields(operands, syntax.operands, as: type), syntax)
         case .isNull: return operands[0].isNullTest
         case .isTruth(let truth):
             let value = try self.boolean(operands[0], syntax.operands[0], in: truth ? "IS TRUE" : "IS FALSE")
             return try .makeIsSame(value, truth ? .always : .never, at: range)
-        case .between(let isSymmetric): return try self.between(operands, isSymmetric: isSymmetric, at: range, scope)
+        case .between(let isSymmetric):
+            let values = try self.adaptingFields(operands, syntax.operands)
+            return try self.between(values, isSymmetric: isSymmetric, at: range, scope)
         case .conditional(let hasSubject): return try self.conditional(operands, hasSubject: hasSubject, syntax, scope)
         case .cast(let type, let isLenient):
-            return try .makeCast(operands[0], to: type, isLenient: isLenient, at: range)
+            let values = type == .text ? try self.readingFields(operands, syntax.operands, as: .text) : operands
+            return try .makeCast(values[0], to: type, isLenient: isLenient, at: range)
         case .element: return try self.element(operands[1], of: operands[0], at: range, scope)
         default: return try self.logic(syntax, operands)
         }

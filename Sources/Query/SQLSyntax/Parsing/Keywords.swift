@@ -21,8 +21,8 @@ enum Keywords {
     static let suggestions = Self.set(
         """
         between case copy create cross describe distinct drop else except exists explain from group having inner insert
-        intersect into join left like limit offset order over partition qualify right select show table then union
-        using values view when where window with
+        intersect into join left like limit offset order over partition qualify right select show table union
+        using values view where window with
         """
     ).map { $0.uppercased() }
 

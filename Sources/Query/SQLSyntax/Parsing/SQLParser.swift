@@ -30,7 +30,7 @@ package final class SQLParser {
 
     /// Returns whether a prompt should stop asking for more lines.
     ///
-    /// This is the case if the text ends with a semicolon, contains no token, or has an error that no further text fixes.
+    /// This is the case if the text ends with a semicolon, has no token, or has an error that no further text fixes.
     package static func isComplete(_ bytes: [UInt8]) -> Bool {
         do {
             return try Lexer.tokens(of: bytes).dropLast().last?.matches(";") ?? true
