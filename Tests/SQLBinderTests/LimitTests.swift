@@ -37,6 +37,7 @@ import Testing
         Nesting("", "FROM t WHERE EXISTS (", "FROM t", ")"),
         Nesting("", "WITH x AS (", "FROM t", ") FROM x, x y SELECT 1"),
         Nesting("FROM ", "(", "t", " CROSS JOIN u)"), Nesting("FROM t", " JOIN t", "", " ON true"),
+        Nesting("", "FROM t JOIN (", "FROM t", ") ON true"),
         Nesting("FROM t", "", "", " LEFT JOIN u ON true"), Nesting("SELECT 1", "", "", " EXCEPT SELECT 2"),
         Nesting("SELECT 1", "", "", ", (SELECT 1)"), Nesting("COPY t TO 'a' (x ", "[", "1", "]", suffix: ")"),
     ]

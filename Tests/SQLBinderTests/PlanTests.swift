@@ -171,6 +171,15 @@ import Testing
         #expect([start.type, window.order[0].expression.type] == [.timestamp, .timestamp])
     }
 
+    @Test func `a series of months adds its step to the previous value`() throws {
+        let plan = try TestDatabase().query("FROM range(DATE '2024-01-31', DATE '2024-04-29', INTERVAL 1 MONTH)").plan
+
+        guard case .values(let rows) = plan.inputs[0].operation else { throw QueryError("invalid-plan", "no values") }
+        let days: [Int64] = [19_753, 19_782, 19_811]
+        let expected: [Scalar?] = days.map { .int64($0 * Interval.dayMicroseconds) }
+        #expect(rows.map(\.[0].literalValue) == expected)
+    }
+
     static let series: [(String, [Int64])] = [
         ("range(3)", [0, 1, 2]), ("generate_series(1, $count)", [1, 2, 3]), ("range(5, 0, -2)", [5, 3, 1]),
         ("range(3, 3)", []), ("generate_series(3, 1)", []), ("generate_series(1, NULL)", []),

@@ -185,7 +185,7 @@ extension Binder {
             return first
         }
         let help =
-            "it names the selected columns \(QueryError.list(found.map { String($0 + 1) })); give them different aliases"
+            "it names the selected columns \(QueryError.list(found.map { String($0 + 1) })); rename one of them"
         throw QueryError("ambiguous-name", "the name '\(name.text)' is ambiguous", help: help, at: name.range)
     }
 

@@ -43,6 +43,8 @@ extension Binder {
     }
 
     private func namedTable(_ name: Name) throws(QueryError) -> Relation {
+        try self.descend(at: name.range)
+        defer { self.depth -= 1 }
         let key = name.key
         let visible = sequence(first: self.commonTables) { $0?.next }.lazy.compactMap(\.self)
         if let table = visible.first(where: { $0.key == key }) {

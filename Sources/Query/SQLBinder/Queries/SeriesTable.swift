@@ -84,7 +84,10 @@ private final class SeriesReader: TableReader {
 
 extension Binder {
     /// The number of rows that a series may have.
-    private static let seriesLimit = Int128(1) << 56
+    private static let seriesLimit = 1 << 56
+
+    /// The number of rows in a series whose step includes months, which is stored in the plan.
+    private static let monthLimit = 120_000
 
     /// Binds `generate_series`, which includes its end, or `range`, which does not.
     func series(_ name: Name, _ arguments: [OptionSyntax.Value], at range: Range<Int>) throws(QueryError) -> BoundQuery
@@ -94,41 +97,46 @@ extension Binder {
         guard case .int64(let start) = values[0].literalValue, case .int64(let end) = values[1].literalValue,
             values[2].literalValue != .null
         else { return self.scan(SeriesTable(name.key, type, start: 0, step: 1, count: 0)) }
-        var (step, months) = (Int64(0), Int64(0))
+        var (step, hasMonths) = (Int64(0), false)
         if case .int64(let value) = values[2].literalValue { step = value }
         if case .int128(let packed) = values[2].literalValue, case let interval = Interval(packed: packed) {
-            months = Int64(interval.months)
-            let signs = Set([months, Int64(interval.days), interval.microseconds].map { $0.signum() })
-            // The shortest month has two days fewer than the total length assumes.
-            if !signs.isSuperset(of: [-1, 1]) {
-                step = interval.totalMicroseconds - 2 * months * Interval.dayMicroseconds
-            }
+            hasMonths = interval.months != 0
+            let signs = Set([Int64(interval.months), Int64(interval.days), interval.microseconds].map { $0.signum() })
+            if !signs.isSuperset(of: [-1, 1]) { step = interval.totalMicroseconds }
         }
         guard step != 0 else {
             let message = "the step of \(name.text) must be either positive or negative"
             throw QueryError("invalid-argument", message, at: values[2].range ?? range)
         }
-        let isInclusive = name.key == "generate_series"
-        let distance = (Int128(end) - Int128(start)) * Int128(step.signum()) - (isInclusive ? 0 : 1)
-        let count = distance < 0 ? 0 : distance / Int128(step.magnitude) + 1
-        guard count <= Self.seriesLimit else {
-            throw .limitExceeded(Int(Self.seriesLimit), "rows in a series", at: range)
+        let last = Int128(end) - (name.key == "generate_series" ? 0 : Int128(step.signum()))
+        func remaining(after value: Int64) -> Int128 { (last - Int128(value)) * Int128(step.signum()) }
+        if hasMonths {
+            let rows = try self.months(from: start, type, step: values[2], at: range) { remaining(after: $0) >= 0 }
+            return BoundQuery(LogicalPlan(.values(rows), columns: [self.makeColumn(name.key, type)]), names: [name.key])
         }
-        guard months != 0 else {
-            return self.scan(SeriesTable(name.key, type, start: start, step: step, count: Int64(count)))
+        let count = remaining(after: start) < 0 ? 0 : remaining(after: start) / Int128(step.magnitude) + 1
+        guard count <= Self.seriesLimit else { throw .limitExceeded(Self.seriesLimit, "rows in a series", at: range) }
+        return self.scan(SeriesTable(name.key, type, start: start, step: step, count: Int64(count)))
+    }
+
+    /// Lists a series whose step includes months, in which each value depends on the day of the previous one.
+    private func months(
+        from start: Int64,
+        _ type: SQLType,
+        step: Expression,
+        at range: Range<Int>,
+        while isInside: (Int64) -> Bool
+    ) throws(QueryError) -> [[Expression]] {
+        let successor = try Evaluator([.makeArithmetic(.add, .column(0, type), step, at: range)])
+        var (rows, next) = ([[Expression]](), Scalar.int64(start))
+        while case .int64(let value) = next, isInside(value) {
+            guard rows.count < Self.monthLimit else {
+                throw .limitExceeded(Self.monthLimit, "rows in a series of months", at: range)
+            }
+            rows.append([.literal(next, type)])
+            next = try successor.evaluate(ColumnBatch([Column(.int64, [next])], count: 1))[0][0]
         }
-        let indexes = self.scan(SeriesTable(name.key, .bigint, start: 0, step: 1, count: Int64(count))).plan
-        let range = self.substituteRange ?? range
-        let offset = try Expression.makeArithmetic(.multiply, values[2], indexes.columns[0].expression, at: range)
-        let plan = self.replacingColumns(of: indexes, with: [try .makeArithmetic(.add, values[0], offset, at: range)])
-        let test: Expression.Comparison = isInclusive ? .lessOrEqual : .less
-        let isInside = try Expression.makeComparison(
-            step > 0 ? test : test.mirrored,
-            plan.columns[0].expression,
-            values[1],
-            at: range
-        )
-        return BoundQuery(plan.filtered(isInside), names: [name.key])
+        return rows
     }
 
     /// Returns the start, end and step as literals: three integers, or two timestamps and an interval.

@@ -240,6 +240,8 @@ extension SQLParser {
     }
 
     private func join() throws(QueryError) -> JoinSyntax? {
+        try self.descend()
+        defer { self.depth -= 1 }
         try self.refuse("asof", "ASOF JOIN", "join on the inequality, and keep one match with QUALIFY row_number()")
         try self.refuse("positional", "POSITIONAL JOIN", "join on row_number() OVER ()")
         if self.peek(1).matches("apply") { throw self.unsupported("APPLY", "use JOIN LATERAL (…) ON true") }
@@ -268,8 +270,6 @@ extension SQLParser {
     /// Parses the inner joins of `a JOIN b JOIN c ON x ON y`.
     private func nestedJoins(after first: FromSyntax) throws(QueryError) -> FromSyntax {
         if self.isAt("on") || self.isAt("using") { return first }
-        try self.descend()
-        defer { self.depth -= 1 }
         var joins: [JoinSyntax] = []
         while let join = try self.join() { joins.append(join) }
         return FromSyntax(source: .joined(first, joins), range: self.range(from: first.range.lowerBound))
