@@ -2,14 +2,18 @@ internal import Columns
 
 /// A position in the entries of one leaf of a nested column.
 final class LeafCursor {
+    /// The amount of text that is converted to JSON at a time, because a dictionary can repeat a very long value.
+    private static let conversionByteLimit = 1 << 20
+
     private let reader: ChunkReader
     private let limit: Int
     private let repetitions: Buffer
     private let definitions: Buffer
     private var values: Column
 
-    /// The current values as JSON text, which is computed on first use so that skipped rows cost little.
-    private var json: Column?
+    /// Some of the values as JSON text, which is computed on first use so that skipped rows cost little.
+    private var json = Column(.bytes, count: 0)
+    private var jsonEntries = 0..<0
     private var index = 0
 
     /// Creates a cursor that decodes at most `limit` entries at a time.
@@ -32,10 +36,13 @@ final class LeafCursor {
 
     /// Returns the JSON text of the current value, which is valid until the cursor advances.
     func text() throws(QueryError) -> Bytes {
-        if self.json == nil {
-            self.json = TextConversion.json(try self.reader.leaf.validated(self.values), self.reader.leaf.type)
+        if self.index >= self.jsonEntries.upperBound {
+            var part = self.values[self.index..<self.values.count]
+            while part.count > 1, part.outOfLineByteCount > Self.conversionByteLimit { part.count /= 2 }
+            self.json = TextConversion.json(try self.reader.leaf.validated(part), self.reader.leaf.type)
+            self.jsonEntries = self.index..<self.index + part.count
         }
-        return self.json?.texts.bytes(at: self.index) ?? .none
+        return self.json.texts.bytes(at: self.index &- self.jsonEntries.lowerBound)
     }
 
     @inline(__always) func advance() throws(QueryError) {
@@ -45,7 +52,7 @@ final class LeafCursor {
     }
 
     private func refill() throws(QueryError) {
-        (self.json, self.values.owners, self.index) = (nil, [], 0)
+        (self.jsonEntries, self.values.owners, self.index) = (0..<0, [], 0)
         self.values = try self.reader.readEntries(
             limit: self.limit,
             repetitions: self.repetitions.cells(),

@@ -42,7 +42,8 @@ struct FileScan {
     func decodedBytes(ofRowGroup index: Int) -> Int {
         self.leaves.reduce(0) { total, position in
             let (leaf, chunk) = (self.footer.schema.leaves[position], self.footer.rowGroups[index].chunks[position])
-            let text = leaf.keepsBytes ? chunk.uncompressedBytes : 0
+            let expanded = min(chunk.valueBytes ?? 0, ColumnChunk.sizeLimit)
+            let text = leaf.keepsBytes ? max(chunk.uncompressedBytes, expanded) : 0
             return min(total + text + (leaf.repetitionLevel > 0 ? chunk.entryCount * 16 : 0), ColumnChunk.sizeLimit)
         }
     }
