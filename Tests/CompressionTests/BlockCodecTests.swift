@@ -6,8 +6,8 @@ struct BlockCodecTests {
     private func compress(_ bytes: [UInt8], _ method: BlockCompressor.Method) throws -> [UInt8] {
         let compressor = BlockCompressor(method)
         var output = [UInt8](repeating: 0, count: compressor.bound(bytes.count))
-        let count = try bytes.withUnsafeBytes { input in
-            try output.withUnsafeMutableBytes { try compressor.compress(input, into: $0) }
+        let count = unsafe try bytes.withUnsafeBytes { input in
+            unsafe try output.withUnsafeMutableBytes { unsafe try compressor.compress(input, into: $0) }
         }
         return Array(output[..<count])
     }
@@ -16,9 +16,9 @@ struct BlockCodecTests {
     private func decompress(_ bytes: [UInt8], _ codec: BlockCodec, capacity: Int) throws -> [UInt8] {
         var output = [UInt8](repeating: 0xAA, count: capacity + 100)
         defer { #expect(output[capacity...].allSatisfy { $0 == 0xAA }) }
-        let count = try bytes.withUnsafeBytes { input in
-            try output.withUnsafeMutableBytes {
-                try BlockDecompressor().decompress(codec, input, into: .init(rebasing: $0[..<capacity]))
+        let count = unsafe try bytes.withUnsafeBytes { input in
+            unsafe try output.withUnsafeMutableBytes {
+                unsafe try BlockDecompressor().decompress(codec, input, into: .init(rebasing: $0[..<capacity]))
             }
         }
         return Array(output[..<count])

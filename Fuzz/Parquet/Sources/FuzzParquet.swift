@@ -11,7 +11,7 @@ private final class InputFile: ByteRangeFile {
 
     func read(at offset: Int64, into buffer: UnsafeMutableRawBufferPointer) throws(QueryError) {
         precondition(offset >= 0 && Int(offset) + buffer.count <= self.bytes.count, "a read lies within the file")
-        buffer.copyBytes(from: self.bytes[Int(offset)..<Int(offset) + buffer.count])
+        unsafe buffer.copyBytes(from: self.bytes[Int(offset)..<Int(offset) + buffer.count])
     }
 }
 
@@ -45,7 +45,7 @@ private func read(field: Int, of table: ParquetTable, isSparse: Bool) throws(Que
 /// No input may cause a trap, a read outside the file, or a column that contradicts its field.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzParquet(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
-    let input = Array(UnsafeBufferPointer(start: bytes, count: count))
+    let input = unsafe Array(UnsafeBufferPointer(start: bytes, count: count))
     guard let table = try? ParquetTable(files: ["input"], summary: "input", open: { _ in InputFile(input) }) else {
         return 0
     }
