@@ -39,9 +39,8 @@ extension Expression {
         self.isVolatile
             || self.contains { node in
                 switch node.kind {
-                case .arithmetic(.divide), .arithmetic(.remainder): return node.arguments[1].literalValue == nil
                 case .call(let name) where Self.tolerantFunctions.contains(name): return false
-                case .cast, .call:
+                case .cast, .call, .arithmetic(.divide), .arithmetic(.remainder):
                     var alone = node
                     alone.arguments = node.arguments.map { $0.literalValue == nil ? .column(0, $0.type) : $0 }
                     return alone.canFail
@@ -163,7 +162,7 @@ extension Expression {
             guard !parts.isEmpty else { return nil }
             branches.append(.all(parts))
         }
-        return .any(branches.withoutDuplicates)
+        return .all(Expression.any(branches.withoutDuplicates).simplifiedConjuncts)
     }
 
     /// A comparison of a column with a literal, with the column on the left.

@@ -139,7 +139,10 @@ final class StagePlanner {
     func fail(_ error: QueryError) { self.error = self.error ?? error }
 
     func text(_ expressions: [Expression], separator: String = ", ") -> String {
-        let shown = expressions.prefix(Self.listedLimit).map(self.identifiers.text)
+        let shown = expressions.prefix(Self.listedLimit).map { expression in
+            let text = self.identifiers.text(expression)
+            return expression.kind == .or && expressions.count > 1 ? "(\(text))" : text
+        }
         return (shown + (expressions.count > shown.count ? ["…"] : [])).joined(separator: separator)
     }
 
