@@ -119,8 +119,9 @@ extension Expression {
     package var negated: Expression { Expression(.not, [self], type: .boolean) }
     package var isNullTest: Expression { Expression(.isNull, [self], type: .boolean) }
 
-    package var columnID: Int? { if case .column(let id) = self.kind { id } else { nil } }
-    package var literalValue: Scalar? { if case .literal(let value) = self.kind { value } else { nil } }
+    // The optimiser of Swift 6.3 crashes on some callers if it inlines these.
+    @inline(never) package var columnID: Int? { if case .column(let id) = self.kind { id } else { nil } }
+    @inline(never) package var literalValue: Scalar? { if case .literal(let value) = self.kind { value } else { nil } }
 
     /// The conditions that must all be true for this one to be true.
     package var conjuncts: [Expression] {

@@ -78,19 +78,24 @@ struct Estimator {
     }
 
     private mutating func define(_ columns: [PlanColumn], as values: [Expression] = [], rows: Double) -> Double {
-        for (index, column) in columns.enumerated() {
-            let value = index < values.count ? values[index] : nil
-            if let profile = value?.columnID.flatMap({ self.profiles[$0] }) {
-                self.profiles[column.id] = profile
-                continue
-            }
-            self.profiles[column.id] = Profile(
-                distinctCount: max(value.map { self.distinctCount(of: $0, among: rows) } ?? rows, 1),
-                rowCount: max(rows, 1),
-                byteCount: Double(column.type.storage.width + (column.type.storage == .bytes ? 20 : 0))
-            )
+        for index in columns.indices {
+            let type = columns[index].type
+            let profile =
+                index < values.count
+                ? self.profile(of: values[index], rows: rows) : Profile(type, distinctCount: rows, rowCount: rows)
+            self.profiles[columns[index].id] = profile
         }
         return rows
+    }
+
+    private func profile(of value: Expression, rows: Double) -> Profile {
+        self.profile(ofColumn: value)
+            ?? Profile(value.type, distinctCount: self.distinctCount(of: value, among: rows), rowCount: rows)
+    }
+
+    private func profile(ofColumn value: Expression) -> Profile? {
+        guard let id = value.columnID else { return nil }
+        return self.profiles[id]
     }
 
     func byteCount(ofRow columns: [PlanColumn]) -> Double {
@@ -160,7 +165,7 @@ struct Estimator {
 
     private func equalitySelectivity(of condition: Expression) -> Double {
         guard let subject = condition.arguments.first(where: { $0.literalValue == nil }),
-            let profile = subject.columnID.flatMap({ self.profiles[$0] })
+            let profile = self.profile(ofColumn: subject)
         else { return 0.05 }
         let isGuessed = profile.range == nil && profile.isUnique
         return 1 / (isGuessed ? min(profile.distinctCount, Self.comparedDistinctLimit) : profile.distinctCount)
@@ -208,5 +213,13 @@ struct Estimator {
         case .anti: left * max(1 - matchesPerRow, 0.3)
         case .single, .mark: left
         }
+    }
+}
+
+extension Estimator.Profile {
+    /// Creates the profile of a computed column.
+    fileprivate init(_ type: SQLType, distinctCount: Double, rowCount: Double) {
+        let byteCount = Double(type.storage.width + (type.storage == .bytes ? 20 : 0))
+        self.init(distinctCount: max(distinctCount, 1), rowCount: max(rowCount, 1), byteCount: byteCount)
     }
 }
