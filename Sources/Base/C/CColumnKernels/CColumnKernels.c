@@ -16,11 +16,15 @@ WEIR_VECTORISED static void between(
     for (long row = 0; row < count; row++) flags[row] = ((uint64_t)values[row] - lower <= width) ^ invert;
 }
 
-void weir_column_between(const int64_t *values, long count, int64_t lower, int64_t upper, uint8_t invert, uint8_t *flags) {
+void weir_column_between(
+    const int64_t *values, long count, int64_t lower, int64_t upper, uint8_t invert, uint8_t *flags
+) {
     between(values, count, (uint64_t)lower, (uint64_t)upper - (uint64_t)lower, invert, flags);
 }
 
-WEIR_VECTORISED static void equal(const int64_t *left, const int64_t *right, long count, uint8_t invert, uint8_t *restrict flags) {
+WEIR_VECTORISED static void equal(
+    const int64_t *left, const int64_t *right, long count, uint8_t invert, uint8_t *restrict flags
+) {
 #pragma clang loop vectorize_width(32)
     for (long row = 0; row < count; row++) flags[row] = (left[row] == right[row]) ^ invert;
 }
@@ -29,7 +33,9 @@ void weir_column_equal(const int64_t *left, const int64_t *right, long count, ui
     equal(left, right, count, invert, flags);
 }
 
-WEIR_VECTORISED static void less(const int64_t *left, const int64_t *right, long count, uint8_t invert, uint8_t *restrict flags) {
+WEIR_VECTORISED static void less(
+    const int64_t *left, const int64_t *right, long count, uint8_t invert, uint8_t *restrict flags
+) {
 #pragma clang loop vectorize_width(32)
     for (long row = 0; row < count; row++) flags[row] = (left[row] < right[row]) ^ invert;
 }
@@ -38,7 +44,9 @@ void weir_column_less(const int64_t *left, const int64_t *right, long count, uin
     less(left, right, count, invert, flags);
 }
 
-WEIR_VECTORISED static void mark_pairs(const uint64_t *words, long count, uint64_t head, uint64_t tail, uint8_t *restrict flags) {
+WEIR_VECTORISED static void mark_pairs(
+    const uint64_t *words, long count, uint64_t head, uint64_t tail, uint8_t *restrict flags
+) {
 #pragma clang loop vectorize_width(16)
     for (long row = 0; row < count; row++) flags[row] |= ((words[2 * row] ^ head) | (words[2 * row + 1] ^ tail)) == 0;
 }
@@ -86,7 +94,9 @@ bool weir_column_subtract(const int64_t *left, const int64_t *right, long count,
 }
 
 /* Multiplies the low halves, and returns false if an operand does not fit in 32 bits. */
-WEIR_VECTORISED static bool multiply_halves(const int64_t *left, const int64_t *right, long count, int64_t *restrict result) {
+WEIR_VECTORISED static bool multiply_halves(
+    const int64_t *left, const int64_t *right, long count, int64_t *restrict result
+) {
     uint64_t bits = 0;
     for (long row = 0; row < count; row++) {
         bits |= ((uint64_t)left[row] + 0x80000000u) | ((uint64_t)right[row] + 0x80000000u);

@@ -9,10 +9,39 @@ enum NumberParser {
         let others = ((values &+ 0x7676_7676_7676_7676) | values) & 0x8080_8080_8080_8080
         let count = min(others.trailingZeroBitCount &>> 3, limit)
         let half = UInt64(truncatingIfNeeded: 32 &- 4 &* count)
-        var value = (values &<< half) &<< half
-        value = ((value &* 2_561) &>> 8) & 0x00FF_00FF_00FF_00FF
-        value = ((value &* 6_553_601) &>> 16) & 0x0000_FFFF_0000_FFFF
-        return ((value &* 42_949_672_960_001) &>> 32, count)
+        return (self.value(ofDigits: (values &<< half) &<< half), count)
+    }
+
+    /// Returns the number whose eight digits are the bytes of a word, with the most significant in the lowest byte.
+    @inline(__always) private static func value(ofDigits word: UInt64) -> UInt64 {
+        let pairs = ((word &* 2_561) &>> 8) & 0x00FF_00FF_00FF_00FF
+        let quads = ((pairs &* 6_553_601) &>> 16) & 0x0000_FFFF_0000_FFFF
+        return (quads &* 42_949_672_960_001) &>> 32
+    }
+
+    /// Reads a number of 1 to 8 bytes without a sign, by removing its point from the word.
+    @inline(__always) private static func short(_ text: Bytes) -> Plain? {
+        let values = (text.word(at: 0) ^ 0x3030_3030_3030_3030) &<< (64 &- 8 &* text.count)
+        let others = ((values &+ 0x7676_7676_7676_7676) | values) & 0x8080_8080_8080_8080
+        guard others != 0 else {
+            return Plain(
+                mantissa: self.value(ofDigits: values),
+                wholeCount: text.count,
+                fractionCount: 0,
+                isNegative: false
+            )
+        }
+        let point = others &>> 7
+        guard others & (others &- 1) == 0, values & (point &* 0xFF) == point &* 0x1E, text.count > 1 else { return nil }
+        let joined = (values & (point &- 1)) &<< 8 | values & (0 &- (point &<< 8))
+        let places = others.leadingZeroBitCount &>> 3
+        let whole = text.count &- 1 &- places
+        return Plain(
+            mantissa: self.value(ofDigits: joined),
+            wholeCount: whole,
+            fractionCount: places,
+            isNegative: false
+        )
     }
 
     /// Reads up to 16 digits at an offset.
@@ -34,6 +63,7 @@ enum NumberParser {
 
     @inline(__always) private static func plain(_ text: Bytes, _ powers: Cells<UInt64>) -> Plain? {
         guard text.count > 0 else { return nil }
+        if text.count <= 8, let short = self.short(text) { return short }
         let start = text[0] == UInt8(ascii: "-") ? 1 : 0
         let (whole, count) = self.run(text, at: start, powers)
         let point = start &+ count

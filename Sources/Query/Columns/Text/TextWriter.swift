@@ -4,7 +4,9 @@
 @safe @usableFromInline
 package struct TextWriter {
     @usableFromInline var buffer = Buffer(byteCount: 128)
-    @usableFromInline var cells: Cells<UInt8>
+
+    /// The buffer, whose first ``count`` bytes may be changed in place.
+    @usableFromInline package private(set) var cells: Cells<UInt8>
     @usableFromInline package var count = 0
     package private(set) var isTooLong = false
     private let lengthLimit: Int

@@ -113,7 +113,7 @@ enum DateParts {
     private static func functions(_ part: DatePart) -> [ScalarFunction] {
         let name = part.rawValue
         var functions = [
-            ScalarFunction(name, [.date], .bigint, [], .int64 { part.value(days: $0.int64(0)) }),
+            ScalarFunction(name, [.date], .bigint, [], .batch { self.values(part, ofDates: $0.arguments[0]) }),
             ScalarFunction(name, [.timestamp], .bigint, [], .int64 { part.value(timestamp: $0.int64(0)) }),
         ]
         if part.isOfTime {
@@ -125,6 +125,23 @@ enum DateParts {
             )
         }
         return functions
+    }
+
+    private static func values(_ part: DatePart, ofDates column: Column) -> Column {
+        var result = Column(.int64, count: column.count)
+        let (days, values) = (column.int64s, result.int64s)
+        // The most common parts have loops of their own, which compute nothing else of the date.
+        switch part {
+        case .year:
+            for row in 0..<column.count {
+                let year = CivilDate(days: days[row]).year
+                values[row] = year > 0 ? year : year &- 1
+            }
+        case .month: for row in 0..<column.count { values[row] = CivilDate(days: days[row]).month }
+        default: for row in 0..<column.count { values[row] = part.value(days: days[row]) }
+        }
+        result.setNulls(column.nulls)
+        return result
     }
 
     private static let epochs: [ScalarFunction] = [

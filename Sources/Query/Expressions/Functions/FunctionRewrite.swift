@@ -30,9 +30,9 @@ struct FunctionRewrite: Sendable {
             return values.count == 1 ? values[0] : Expression(.coalesce, values, type: values[0].type)
         },
         FunctionRewrite("nullif", "value, value", 2...2) { arguments, range throws(QueryError) in
-            let test = try Expression.makeComparison(.equal, arguments[0], arguments[1], at: range)
-            let value = try arguments[0].typed(like: arguments[1].type)
-            return Expression(.conditional, [test, .literal(.null, value.type), value], type: value.type)
+            var pair = try Expression.comparable(arguments[0], arguments[1], at: range)
+            if pair[0].type != arguments[0].type { pair = try Expression.unify(arguments, at: range) }
+            return try ScalarFunctions.resolve("nullif", pair, at: range)
         },
         FunctionRewrite("if", "condition, value, value", 3...3) { arguments, range throws(QueryError) in
             try Expression.makeConditional(arguments, at: range)
@@ -82,6 +82,12 @@ struct FunctionRewrite: Sendable {
                 lowered[index] = try ScalarFunctions.resolve("lower", [lowered[index]], at: range)
             }
             return try ScalarFunctions.resolve("like", lowered, at: range)
+        },
+        FunctionRewrite("!~", "text, pattern", 2...2) { arguments, range throws(QueryError) in
+            try Expression.makeCall("~", arguments, at: range).negated
+        },
+        FunctionRewrite("!~*", "text, pattern", 2...2) { arguments, range throws(QueryError) in
+            try Expression.makeCall("~*", arguments, at: range).negated
         },
         FunctionRewrite("~*", "text, pattern", 2...2) { arguments, range throws(QueryError) in
             try ScalarFunctions.resolve("regexp_matches", arguments + [.literal(.text("i"), .text)], at: range)

@@ -4,16 +4,26 @@ internal import CoreTypes
 
 /// The functions and operators for numbers.
 enum NumberFunctions {
-    static let all: [ScalarFunction] = Self.signs + Self.roundings + Self.reals + Self.bits + Self.extremes
-
-    static func typeOfFirst(_ arguments: [Expression]) -> SQLType { arguments[0].type }
+    static let all: [ScalarFunction] = Self.signs + Self.roundings + Self.reals + Self.bits
 
     private static let signs: [ScalarFunction] =
         [ScalarFunction.Parameter.integer, .bigint, .decimal].flatMap { type -> [ScalarFunction] in
             let traits: [ScalarFunction.Trait] = type == .decimal ? [] : [.fallible]
             return [
-                ScalarFunction("negate", [type], typed: Self.typeOfFirst, traits, .batch { Self.resign($0) { -$0 } }),
-                ScalarFunction("abs", [type], typed: Self.typeOfFirst, traits, .batch { Self.resign($0) { abs($0) } }),
+                ScalarFunction(
+                    "negate",
+                    [type],
+                    typed: ScalarFunction.typeOfFirst,
+                    traits,
+                    .batch { Self.resign($0) { -$0 } }
+                ),
+                ScalarFunction(
+                    "abs",
+                    [type],
+                    typed: ScalarFunction.typeOfFirst,
+                    traits,
+                    .batch { Self.resign($0) { abs($0) } }
+                ),
                 ScalarFunction("sign", [type], .integer, [], .int64 { Int64($0.exact(0).signum()) }),
             ]
         } + [
@@ -64,7 +74,9 @@ enum NumberFunctions {
         let hasPlaces = rule == .toNearestOrAwayFromZero || rule == .towardZero
         let places: [ScalarFunction.Parameter] = hasPlaces ? [.bigint] : []
         let traits: [ScalarFunction.Trait] = hasPlaces ? [.optionalLast, .fallible] : []
-        let exact = Kernel.int128 { self.roundExact($0, rule) }
+        let exact = Kernel.batch { call in
+            self.roundNarrow(call, rule) ?? call.run(.int128 { self.roundExact($0, rule) })
+        }
         return [
             ScalarFunction(name, [.double] + places, .double, traits, .double { self.roundDouble($0, rule) }),
             ScalarFunction(name, [.integer] + places, .integer, traits, exact),
@@ -81,6 +93,25 @@ enum NumberFunctions {
             scale = min(max(Int(places), 0), scale)
         }
         return .decimal(wholeDigits: type.wholeDigits + 1, scale: scale)
+    }
+
+    /// Rounds 64-bit values to the scale of the result, or returns nil if the call asks for anything else.
+    private static func roundNarrow(_ call: FunctionCall, _ rule: FloatingPointRoundingRule) -> Column? {
+        let (column, scale) = (call.arguments[0], Int128(call.type.scale))
+        guard column.storage == .int64, call.arguments.count == 1 || call.arguments[1].isWithin(scale...scale),
+            let unit = Int64(exactly: PowersOfTen.wide(call.types[0].scale - call.type.scale))
+        else { return nil }
+        var result = Column(.int64, count: column.count)
+        let (from, to) = (column.int64s, result.int64s)
+        // A remainder at or beyond one of these limits moves the quotient away from zero.
+        let up = rule == .up ? 1 : rule == .toNearestOrAwayFromZero ? (unit + 1) / 2 : unit
+        let down = rule == .down ? -1 : rule == .toNearestOrAwayFromZero ? -up : -unit
+        for row in 0..<column.count {
+            let (quotient, remainder) = from[row].quotientAndRemainder(dividingBy: unit)
+            to[row] = quotient &+ (remainder >= up ? 1 : 0) &- (remainder <= down ? 1 : 0)
+        }
+        result.setNulls(Column.nulls(inAnyOf: call.arguments))
+        return result
     }
 
     private static func roundExact(_ row: Row, _ rule: FloatingPointRoundingRule) -> Int128? {
@@ -162,7 +193,7 @@ enum NumberFunctions {
 
     private static func random(_ call: FunctionCall) -> Column {
         let result = Column(.double, count: call.count)
-        var generator = SplitMix64(seed: .random(in: .min ... .max))
+        var generator = SplitMix64(seed: .random(in: .min ... .max))  // tidy:allow SQL asks for a new value
         for row in 0..<call.count { result.doubles[row] = Double(generator.next() >> 11) * 0x1p-53 }
         return result
     }
@@ -209,36 +240,5 @@ enum NumberFunctions {
         var (first, second) = (row.int64(0).magnitude, row.int64(1).magnitude)
         while second != 0 { (first, second) = (second, first % second) }
         return Int128(first)
-    }
-
-    private static let extremes: [ScalarFunction] = [
-        ScalarFunction(
-            "greatest",
-            [.any],
-            typed: Self.typeOfFirst,
-            [.variadic, .acceptsNull],
-            .batch { Self.extreme($0, .greater) }
-        ),
-        ScalarFunction(
-            "least",
-            [.any],
-            typed: Self.typeOfFirst,
-            [.variadic, .acceptsNull],
-            .batch { Self.extreme($0, .less) }
-        ),
-    ]
-
-    /// Returns the greatest or least argument that is not NULL.
-    private static func extreme(_ call: FunctionCall, _ comparison: Expression.Comparison) -> Column {
-        let all = Selection(range: 0..<call.count)
-        var best = call.arguments[0]
-        for other in call.arguments.dropFirst() {
-            let isBetter = ComparisonKernel.compare(comparison, other, best, call.type)
-            let flags = isBetter.flags
-            if let nulls = best.nullFlags { for row in 0..<call.count { flags[row] |= nulls[row] } }
-            let rows = isBetter.rows(where: true)
-            best = Column(merging: [(all, best), (rows, other.gathered(rows))], count: call.count, call.type)
-        }
-        return best
     }
 }

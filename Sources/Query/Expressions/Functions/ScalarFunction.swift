@@ -79,6 +79,8 @@ struct ScalarFunction: Sendable {
         self.kernel = kernel
     }
 
+    static func typeOfFirst(_ arguments: [Expression]) -> SQLType { arguments[0].type }
+
     var isStrict: Bool { !self.traits.contains(.acceptsNull) }
     var isVolatile: Bool { self.traits.contains(.volatile) }
 

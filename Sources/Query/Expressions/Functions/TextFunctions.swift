@@ -205,6 +205,7 @@ enum TextFunctions {
 
     /// Maps each character to one character, so that `ß` stays as it is in upper case.
     private static func changeCase(_ text: Bytes, _ wanted: LetterCase, _ output: inout TextWriter) -> Bool {
+        if wanted != .initial, self.changeASCIICase(text, isUpper: wanted == .upper, &output) { return true }
         var (offset, isInWord) = (0, false)
         while offset < text.count {
             let isUpper = wanted == .upper || (wanted == .initial && !isInWord)
@@ -229,6 +230,22 @@ enum TextFunctions {
                 output.append(character)
             }
         }
+        return true
+    }
+
+    /// Changes eight bytes at a time, and returns false without output if the text is not ASCII.
+    private static func changeASCIICase(_ text: Bytes, isUpper: Bool, _ output: inout TextWriter) -> Bool {
+        guard output.count == 0, output.reserve(text.count) else { return false }
+        let ones: UInt64 = 0x0101_0101_0101_0101
+        let (first, last): (UInt64, UInt64) = isUpper ? (97, 122) : (65, 90)
+        let target = unsafe UnsafeMutableRawPointer(output.cells.base)
+        for offset in stride(from: 0, to: text.count, by: 8) {
+            let word = text.word(at: offset) & (UInt64.max &>> (8 &* max(offset &+ 8 &- text.count, 0)))
+            guard word & (ones &* 0x80) == 0 else { return false }
+            let letters = (word &+ ones &* (128 &- first)) & ~(word &+ ones &* (127 &- last)) & (ones &* 0x80)
+            unsafe target.storeBytes(of: word ^ (letters &>> 2), toByteOffset: offset, as: UInt64.self)
+        }
+        output.count = text.count
         return true
     }
 

@@ -12,7 +12,9 @@
    Every input and output is followed by at least 16 bytes of padding, which these functions may read and write. */
 
 /* Each of these sets a flag for each row to its test, or to the opposite if `invert` is 1. */
-void weir_column_between(const int64_t *values, long count, int64_t lower, int64_t upper, uint8_t invert, uint8_t *flags);
+void weir_column_between(
+    const int64_t *values, long count, int64_t lower, int64_t upper, uint8_t invert, uint8_t *flags
+);
 void weir_column_equal(const int64_t *left, const int64_t *right, long count, uint8_t invert, uint8_t *flags);
 void weir_column_less(const int64_t *left, const int64_t *right, long count, uint8_t invert, uint8_t *flags);
 
