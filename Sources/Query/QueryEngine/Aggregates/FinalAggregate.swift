@@ -22,7 +22,7 @@ package final class FinalAggregate {
 
     package init(_ step: AggregateStep, _ context: OperatorContext) {
         self.step = step
-        self.layout = AggregateLayout(step.calls)
+        self.layout = step.layout
         self.context = context
     }
 
@@ -79,7 +79,8 @@ package final class FinalAggregate {
         var start = 0
         while !next.isSatisfied, let batch = try results() {
             try self.context.checkCancellation()
-            let columns = keys[start..<start + batch.count].columns.map(\.droppingUnusedNulls) + batch.columns
+            var columns = keys[start..<start + batch.count].columns.map(\.droppingUnusedNulls) + batch.columns
+            for key in self.step.intervalKeys.reversed() { columns[key] = columns.removeLast() }
             try next.consume(ColumnBatch(columns, count: batch.count))
             start += batch.count
         }

@@ -12,6 +12,47 @@ protocol Fold: BitwiseCopyable {
 
     /// Merges another state into this one, and returns whether that overflowed.
     mutating func merge(_ other: Self) -> Bool
+
+    /// Merges each row into the total of its group, or into the first total, and returns whether that overflowed.
+    ///
+    /// The loops are requirements so that the compiler specialises them for each state.
+    static func merge(_ states: [Column], into totals: Buffer, _ groups: Selection?) -> Bool
+
+    /// Computes running states as ``ScanningAccumulator`` describes them, and returns whether that overflowed.
+    static func scan(_ states: Buffer, into totals: Buffer, starts: Column, isBackward: Bool) -> Bool
+}
+
+extension Fold {
+    static func merge(_ states: [Column], into totals: Buffer, _ groups: Selection?) -> Bool {
+        let rows = Column.interleaving(states)
+        defer { extendLifetime(rows) }
+        let cells = rows.cells(Self.self)
+        return self.merge(states[0].count, into: totals.cells(), groups) { cells[$0] }
+    }
+
+    @inline(__always) fileprivate static func merge(
+        _ count: Int,
+        into totals: Cells<Self>,
+        _ groups: Selection?,
+        _ value: (Int) -> Self
+    ) -> Bool {
+        guard let numbers = groups?.rows else {
+            var total = totals[0]
+            for row in 0..<count where total.merge(value(row)) { return true }
+            totals[0] = total
+            return false
+        }
+        for row in 0..<count where totals[Int(numbers[row])].merge(value(row)) { return true }
+        return false
+    }
+
+    static func scan(_ states: Buffer, into totals: Buffer, starts: Column, isBackward: Bool) -> Bool {
+        let (values, totals) = (states.cells(Self.self), totals.cells(Self.self))
+        return starts.scanSegments(isBackward: isBackward) { row, previous in
+            totals[row] = values[row]
+            return previous >= 0 && totals[row].merge(totals[previous])
+        }
+    }
 }
 
 struct CountFold: Fold {
@@ -34,6 +75,17 @@ struct ExactSumFold: Fold {
         let result = self.sum.addingReportingOverflow(other.sum)
         self.sum = result.partialValue
         return result.overflow
+    }
+
+    static func merge(_ states: [Column], into totals: Buffer, _ groups: Selection?) -> Bool {
+        let column = states[0]
+        defer { extendLifetime(column) }
+        guard column.storage == .int64 else {
+            let wide = column.int128s
+            return self.merge(column.count, into: totals.cells(), groups) { Self(sum: wide[$0]) }
+        }
+        let narrow = column.int64s
+        return self.merge(column.count, into: totals.cells(), groups) { Self(sum: Int128(narrow[$0])) }
     }
 }
 
@@ -134,48 +186,9 @@ final class FoldAccumulator<State: Fold>: ScanningAccumulator {
     private static var fieldCount: Int { MemoryLayout<State>.stride / State.storage.width }
 
     func merge(_ states: [Column], into groups: Selection?, groupCount: Int) throws(QueryError) {
-        if State.isNullable { self.markPresent(states[0], groups, groupCount) }
+        if State.isNullable { states[0].markPresent(in: &self.nulls, groups, growing: self.values.count..<groupCount) }
         self.values.resize(groupCount)
-        let (count, overflows): (Int, Bool)
-        count = states[0].count
-        if State.self == ExactSumFold.self, states[0].storage == .int64 {
-            let narrow = states[0].int64s
-            overflows = Self.fold(self.values.buffer.cells(), groups, count) { ExactSumFold(sum: Int128(narrow[$0])) }
-        } else {
-            let rows = Column.interleaving(states)
-            defer { extendLifetime(rows) }
-            let cells = rows.cells(State.self)
-            overflows = Self.fold(self.values.cells, groups, count) { cells[$0] }
-        }
-        extendLifetime(states)
-        if overflows { throw self.source.overflow }
-    }
-
-    @inline(__always) private static func fold<Value: Fold>(
-        _ totals: Cells<Value>,
-        _ groups: Selection?,
-        _ count: Int,
-        _ value: (Int) -> Value
-    ) -> Bool {
-        guard let numbers = groups?.rows else {
-            var total = totals[0]
-            for row in 0..<count where total.merge(value(row)) { return true }
-            totals[0] = total
-            return false
-        }
-        for row in 0..<count where totals[Int(numbers[row])].merge(value(row)) { return true }
-        return false
-    }
-
-    private func markPresent(_ state: Column, _ groups: Selection?, _ groupCount: Int) {
-        if self.nulls == nil, state.nulls != nil {
-            self.nulls = GrowingCells()
-            self.nulls?.resize(self.values.count)
-        }
-        self.nulls?.resize(groupCount, filling: 1)
-        guard let isEmpty = self.nulls?.cells else { return }
-        let (nulls, numbers) = (state.nullFlags, groups?.rows)
-        for row in 0..<state.count { isEmpty[Int(numbers?[row] ?? 0)] &= nulls?[row] ?? 0 }
+        if State.merge(states, into: self.values.buffer, groups) { throw self.source.overflow }
     }
 
     func states(of groups: Range<Int>) -> [Column] {
@@ -185,25 +198,50 @@ final class FoldAccumulator<State: Fold>: ScanningAccumulator {
 
     func scan(_ states: [Column], starts: Column, isBackward: Bool) throws(QueryError) -> [Column] {
         let (count, input) = (starts.count, Column.interleaving(states))
-        let (output, outputNulls) = (Buffer(byteCount: count * MemoryLayout<State>.stride), Buffer(byteCount: count))
-        defer { extendLifetime((input, states)) }
-        let (values, totals, flags) = (input.cells(State.self), output.cells(State.self), starts.flags)
-        let (nulls, isEmpty) = (states[0].nullFlags, outputNulls.cells(UInt8.self))
-        for index in 0..<count {
-            let row = isBackward ? count &- 1 &- index : index
-            totals[row] = values[row]
-            isEmpty[row] = nulls?[row] ?? 0
-            guard index > 0, flags[isBackward ? row &+ 1 : row] == 0 else { continue }
-            let previous = isBackward ? row &+ 1 : row &- 1
-            if totals[row].merge(totals[previous]) { throw self.source.overflow }
-            isEmpty[row] &= isEmpty[previous]
-        }
-        let resultNulls = State.isNullable ? outputNulls : nil
-        return Column.fields(Self.fieldCount, of: output, State.storage, rows: 0..<count, nulls: resultNulls)
+        let output = Buffer(byteCount: count * MemoryLayout<State>.stride)
+        if State.scan(input, into: output, starts: starts, isBackward: isBackward) { throw self.source.overflow }
+        let nulls = State.isNullable ? states[0].runningNulls(starts: starts, isBackward: isBackward) : nil
+        return Column.fields(Self.fieldCount, of: output, State.storage, rows: 0..<count, nulls: nulls)
     }
 }
 
 extension Column {
+    /// Clears the null flag of each group that receives a value, for a table that is adding the groups `added`.
+    fileprivate func markPresent(in flags: inout GrowingCells<UInt8>?, _ groups: Selection?, growing added: Range<Int>)
+    {
+        if flags == nil, self.nulls != nil {
+            flags = GrowingCells()
+            flags?.resize(added.lowerBound)
+        }
+        flags?.resize(added.upperBound, filling: 1)
+        guard let isEmpty = flags?.cells else { return }
+        let (nulls, numbers) = (self.nullFlags, groups?.rows)
+        for row in 0..<self.count { isEmpty[Int(numbers?[row] ?? 0)] &= nulls?[row] ?? 0 }
+    }
+
+    /// Returns flags for the rows up to which a scan of their segment has found only NULL.
+    fileprivate func runningNulls(starts: Column, isBackward: Bool) -> Buffer? {
+        guard let nulls = self.nullFlags else { return nil }
+        let result = Buffer(byteCount: self.count)
+        let isEmpty = result.cells(UInt8.self)
+        _ = starts.scanSegments(isBackward: isBackward) { row, previous in
+            isEmpty[row] = nulls[row] & (previous < 0 ? 1 : isEmpty[previous])
+            return false
+        }
+        return result
+    }
+
+    /// Passes each row with the one that was visited before it in its segment, or -1, until `stops` returns true.
+    @inline(__always) fileprivate func scanSegments(isBackward: Bool, _ stops: (Int, Int) -> Bool) -> Bool {
+        let (starts, step) = (self.flags, isBackward ? -1 : 1)
+        for index in 0..<self.count {
+            let row = isBackward ? self.count &- 1 &- index : index
+            let isFirst = index == 0 || starts[isBackward ? row &+ 1 : row] == 1
+            if stops(row, isFirst ? -1 : row &- step) { return true }
+        }
+        return false
+    }
+
     /// Returns the values row by row, for one column of any storage or several of doubles.
     fileprivate static func interleaving(_ columns: [Column]) -> Buffer {
         guard columns.count > 1 else { return columns[0].values }

@@ -14,7 +14,7 @@ package final class PartialAggregate: BatchConsumer {
     private static let bypassFactor = 16
 
     private let layout: AggregateLayout
-    private let keyStorages: [Storage]
+    private let keyTypes: [SQLType]
     private let keys: Evaluator
     private let rowStates: StateEvaluator
     private let context: OperatorContext
@@ -28,21 +28,22 @@ package final class PartialAggregate: BatchConsumer {
     private var bypassCount = 0
 
     package init(_ step: AggregateStep, _ context: OperatorContext, _ next: any BatchConsumer) throws(QueryError) {
-        self.layout = AggregateLayout(step.calls)
-        self.keyStorages = step.keys.map(\.type.storage)
+        self.layout = step.layout
+        self.keyTypes = step.keys.map(\.type)
         self.keys = try Evaluator(step.keys)
         self.rowStates = try StateEvaluator(self.layout)
         self.context = context
         self.next = next
         self.isHolistic = self.layout.states.contains(where: \.isHolistic)
-        self.table = makeGroupTable(self.keyStorages)
+        self.table = makeGroupTable(self.keyTypes.map(\.storage))
         self.states = GroupStates(self.layout, context: context)
     }
 
     package var isSatisfied: Bool { self.next.isSatisfied }
 
     package func consume(_ batch: ColumnBatch) throws(QueryError) {
-        let keys = ColumnBatch(try self.keys.evaluate(batch), count: batch.count)
+        let keyColumns = zip(try self.keys.evaluate(batch), self.keyTypes).map { $0.asKey(of: $1) }
+        let keys = ColumnBatch(keyColumns, count: batch.count)
         guard self.bypassCount <= 0, !self.isHolistic else {
             self.bypassCount -= batch.count
             let states = try self.rowStates.evaluate(batch)
@@ -77,7 +78,7 @@ package final class PartialAggregate: BatchConsumer {
                 ColumnBatch(keys[groups].columns + self.states.states(of: groups), count: groups.count)
             )
         }
-        self.table = makeGroupTable(self.keyStorages)
+        self.table = makeGroupTable(self.keyTypes.map(\.storage))
         self.states = GroupStates(self.layout, context: self.context)
         self.rowCount = 0
     }

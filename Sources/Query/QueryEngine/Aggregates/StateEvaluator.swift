@@ -103,10 +103,8 @@ final class StateEvaluator {
     private func columns(of state: AggregateState, _ inputs: [Column], count: Int) -> [Column] {
         defer { extendLifetime(inputs) }
         let arguments = Array(inputs.prefix(state.arguments.count))
-        let order =
-            state.order.isEmpty
-            ? []
-            : [KeyEncoding.encode(Array(inputs.suffix(state.order.count)), state.order.map(\.keyOrder), count: count)]
+        let keys = zip(inputs.suffix(state.order.count), state.order).map { $0.asKey(of: $1.expression.type) }
+        let order = keys.isEmpty ? [] : [KeyEncoding.encode(keys, state.order.map(\.keyOrder), count: count)]
         switch state.kind {
         case .count:
             guard let nulls = arguments.first?.nullFlags else { return [self.ones[0..<count]] }
@@ -121,7 +119,7 @@ final class StateEvaluator {
             var key = order.first ?? Column.computed(.byte, count: count) { _ in UInt8(1) }
             if skipsNulls { key.setNulls(Column.nulls(inAnyOf: arguments)) }
             return [key, arguments[0]]
-        case .sketch: return [SketchAccumulator.sketches(of: arguments[0])]
+        case .sketch: return [SketchAccumulator.sketches(of: arguments[0].asKey(of: state.arguments[0].type))]
         case .pieces(isJSON: false): return arguments + order
         case .pieces:
             let json = TextConversion.json(arguments[0], state.arguments[0].type)

@@ -17,6 +17,15 @@ extension SortKey {
     var keyOrder: KeyOrder { KeyOrder(isDescending: self.isDescending, areNullsFirst: self.areNullsFirst) }
 }
 
+extension Column {
+    /// Returns values of a type in a form in which equal values are stored alike, which only intervals require.
+    func asKey(of type: SQLType) -> Column {
+        guard type == .interval else { return self }
+        let intervals = self.int128s
+        return .computed(.int128, count: self.count, nulls: self.nulls) { (intervals[$0] >> 64) << 64 }
+    }
+}
+
 /// An encoding of keys whose bytes compare as the keys do.
 ///
 /// Each key has a marker byte, which places NULL, followed by its value, which is inverted in a descending key. A number

@@ -95,21 +95,25 @@ private struct SortInput {
     /// The positions of the input's columns.
     let columns: [Int]
     private let computedKeys: Evaluator
+    private let computedTypes: [SQLType]
 
     init(_ keys: [SortKey], _ types: [SQLType]) throws(QueryError) {
         var computed: [Expression] = []
         var positions: [Int] = []
         for key in keys {
-            positions.append(key.expression.columnID ?? types.count + computed.count)
-            if key.expression.columnID == nil { computed.append(key.expression) }
+            let position = key.expression.type == .interval ? nil : key.expression.columnID
+            positions.append(position ?? types.count + computed.count)
+            if position == nil { computed.append(key.expression) }
         }
         let storages = (types + computed.map(\.type)).map(\.storage)
         self.schema = SortSchema(storages: storages, keys: positions, orders: keys.map(\.keyOrder))
         self.columns = Array(types.indices)
         self.computedKeys = try Evaluator(computed)
+        self.computedTypes = computed.map(\.type)
     }
 
     func addingKeys(to batch: ColumnBatch) throws(QueryError) -> ColumnBatch {
-        ColumnBatch(batch.columns + (try self.computedKeys.evaluate(batch)), count: batch.count)
+        let keys = zip(try self.computedKeys.evaluate(batch), self.computedTypes).map { $0.asKey(of: $1) }
+        return ColumnBatch(batch.columns + keys, count: batch.count)
     }
 }

@@ -122,7 +122,7 @@ extension WindowCall {
 /// The values that the first pass stores for one call.
 private final class WindowInput {
     private let window: WindowCall
-    private let orders: [KeyOrder]
+    private let order: [SortKey]
     private let rowStates: StateEvaluator?
 
     /// The evaluator of the frame's bounds that are values, followed by the argument of a function such as `lag`.
@@ -143,7 +143,7 @@ private final class WindowInput {
         let bounds = Array(window.expressions.dropFirst(window.call.expressions.count))
         let value = window.isAggregate || window.isRanking ? [] : [window.call.arguments[0]]
         self.window = window
-        self.orders = order.map(\.keyOrder)
+        self.order = order
         self.rowStates = window.isAggregate ? try StateEvaluator(layout) : nil
         self.evaluator = try Evaluator(bounds + value)
         self.boundCount = bounds.count
@@ -155,8 +155,8 @@ private final class WindowInput {
     func append(_ batch: ColumnBatch, lastKey: Column?) throws(QueryError) {
         let columns = try self.evaluator.evaluate(batch)
         if self.boundCount > 0, let lastKey {
-            let keys = [lastKey] + columns.prefix(self.boundCount)
-            let encoded = keys.map { KeyEncoding.encode([$0], self.orders, count: batch.count) }
+            let keys = [lastKey] + columns.prefix(self.boundCount).map { $0.asKey(of: self.order[0].expression.type) }
+            let encoded = keys.map { KeyEncoding.encode([$0], [self.order[0].keyOrder], count: batch.count) }
             try self.bounds.append(ColumnBatch(encoded, count: batch.count))
         }
         if let rowStates = self.rowStates { try self.values.append(rowStates.evaluate(batch)) }

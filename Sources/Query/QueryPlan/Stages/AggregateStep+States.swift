@@ -1,7 +1,18 @@
 package import Columns
-internal import Expressions
+package import Expressions
 
 extension AggregateStep {
     /// The types of the partial phase's output: the keys followed by the columns of the states.
-    package var partialTypes: [SQLType] { self.keys.map(\.type) + AggregateLayout(self.calls).types }
+    package var partialTypes: [SQLType] { self.keys.map(\.type) + self.layout.types }
+
+    /// The positions of the keys that are intervals.
+    ///
+    /// Equal intervals, such as 1 day and 24 hours, differ in their stored form, so they are grouped by their length.
+    package var intervalKeys: [Int] { self.keys.indices.filter { self.keys[$0].type == .interval } }
+
+    /// The states of the calls, followed by those of one more call for each interval key, which keeps one of its forms.
+    package var layout: AggregateLayout {
+        let forms = self.intervalKeys.map { AggregateCall("any_value", [self.keys[$0]], type: .interval) }
+        return AggregateLayout(self.calls + forms)
+    }
 }
