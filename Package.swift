@@ -138,6 +138,8 @@ let cLibraries: [Target] = [
     cTarget("CKernels", links: "m"),
     .target(name: "CPlatform", path: "Sources/Base/C/CPlatform"),
     .target(name: "CRocksdb", path: "Sources/Base/C/CRocksdb"),
+    cTarget("CColumnKernels", links: "m"),
+    .target(name: "CLineEditor", path: "Sources/Base/C/CLineEditor"),
     cTarget("CCrypto", links: "crypto"),
     cTarget("CTLS", links: "ssl", "crypto"),
     systemLibrary("CZstd", pkgConfig: "libzstd", debian: "libzstd-dev"),
@@ -145,6 +147,9 @@ let cLibraries: [Target] = [
     systemLibrary("CLzma", pkgConfig: "liblzma", debian: "liblzma-dev"),
     systemLibrary("CBzip2", pkgConfig: nil, debian: "libbz2-dev"),
     systemLibrary("CLz4", pkgConfig: "liblz4", debian: "liblz4-dev"),
+    systemLibrary("CSnappy", pkgConfig: nil, debian: "libsnappy-dev"),
+    systemLibrary("CBrotli", pkgConfig: "libbrotlidec", debian: "libbrotli-dev"),
+    systemLibrary("CLz4Block", pkgConfig: "liblz4", debian: "liblz4-dev"),
     systemLibrary("CRdkafka", pkgConfig: "rdkafka", debian: "librdkafka-dev"),
     systemLibrary("CPcre2", pkgConfig: "libpcre2-8", debian: "libpcre2-dev"),
 ]
@@ -153,7 +158,7 @@ let base: [Target] = [
     target("Base/CoreTypes"),
     target("Base/WireFormat", ["CoreTypes"]),
     target("Base/RegularExpressions", ["CPcre2"]),
-    target("Base/Compression", ["CZstd", "CZlib", "CLzma", "CBzip2", "CLz4"]),
+    target("Base/Compression", ["CZstd", "CZlib", "CLzma", "CBzip2", "CLz4", "CBrotli", "CLz4Block", "CSnappy"]),
     target("Base/Environment", ["CoreTypes"]),
     target("Base/PathCalls"),
     target("Base/Platform", ["CoreTypes", "Environment", "PathCalls", "CPlatform"]),
@@ -171,6 +176,23 @@ let engine: [Target] = [
         "Engine",
         ["CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "ConnectorKit", "RegularExpressions", "CKernels"]
     )
+]
+
+let query: [Target] = [
+    target("Query/Columns", []),
+    target("Query/Expressions", ["CColumnKernels", "Columns", "CoreTypes", "RegularExpressions"]),
+    target("Query/SQLSyntax", ["Columns", "CoreTypes"], isCold: true),
+    target("Query/QueryPlan", ["Columns", "Expressions"]),
+    target("Query/SQLBinder", ["Columns", "Expressions", "QueryPlan", "SQLSyntax"], isCold: true),
+    target("Query/QueryEngine", ["Columns", "Expressions", "QueryPlan"]),
+    target("Query/Parquet", ["Columns", "Compression"]),
+    target(
+        "Query/TableFormats",
+        [
+            "CKernels", "Columns", "Compression", "ConnectorKit", "CoreTypes", "Engine", "Expressions",
+            "FilesConnector", "JobPlan", "Parquet", "SQLBinder", "WireFormat",
+        ]
+    ),
 ]
 
 let consensus: [Target] = [
@@ -263,7 +285,14 @@ let services: [Target] = [
             "Storage", "SecureChannels", "Telemetry", "WorkerService",
         ]
     ),
-    target("Services/Jobs/QueryExecution", ["CoreTypes", "JobsCore", "ConnectorKit", "Engine", "WorkerService"]),
+    target(
+        "Services/Jobs/QueryExecution",
+        [
+            "CoreTypes", "JobsCore", "ConnectorKit", "Engine", "WorkerService", "Columns", "Environment", "Expressions",
+            "FluentSyntax", "JobExecution", "PathCalls", "Platform", "QueryEngine", "QueryPlan", "SQLBinder",
+            "SQLSyntax", "Storage", "TableFormats", "Telemetry", "WireFormat",
+        ]
+    ),
     target(
         "Services/Jobs/JobManagement",
         [
@@ -461,6 +490,30 @@ let testTargets: [Target] = [
             "RegularExpressions", "Environment", "Platform", "Storage", "CKernels",
         ]
     ),
+    tests("ExpressionsTests", ["Columns", "CoreTypes", "Expressions", "SQLSyntax"]),
+    tests("SQLBinderTests", ["Columns", "Expressions", "QueryPlan", "SQLBinder", "SQLSyntax"]),
+    tests("QueryEngineTests", ["Columns", "CoreTypes", "Expressions", "QueryEngine", "QueryPlan"]),
+    tests("ParquetTests", ["Columns", "CoreTypes", "Parquet"], resources: ["Fixtures"]),
+    tests(
+        "TableFormatsTests",
+        ["Columns", "ConnectorKit", "CoreTypes", "FilesConnector", "GeneratorConnector", "SQLBinder", "TableFormats"]
+    ),
+    tests(
+        "QueryExecutionTests",
+        [
+            "Columns", "ConnectorKit", "CoreTypes", "EngineTestKit", "Environment", "Expressions", "JobExecution",
+            "JobsCore", "Platform", "QueryEngine", "QueryExecution", "QueryPlan", "WorkerService",
+        ]
+    ),
+    tests(
+        "QueryTests",
+        [
+            "Columns", "ConnectorKit", "CoreTypes", "Environment", "Expressions", "JobExecution", "JobsCore",
+            "Platform", "QueryEngine", "QueryExecution", "QueryPlan", "SQLBinder", "SQLSyntax", "Storage",
+            "WorkerService",
+        ],
+        resources: ["generated-queries.txt", "known-failures.txt"]
+    ),
     tests("TidyTests", []),
     tests("CompressionTests", ["Compression", "CoreTypes"]),
     tests("TelemetryTests", ["Telemetry", "CoreTypes", "Environment", "WireFormat", tracing]),
@@ -564,6 +617,9 @@ let fuzzTargets: [Target] =
         fuzz("ClusterMessages", ["ClusterMessages"]),
         fuzz("Credentials", ["Credentials", "CoreTypes"]),
         fuzz("Bookmarks", ["FilesConnector", "ConnectorKit"]),
+        fuzz("SQL", ["Columns", "QueryPlan", "SQLBinder", "SQLSyntax"]),
+        fuzz("ColumnBatch", ["Columns"]),
+        fuzz("Parquet", ["Columns"]),
         fuzz("URL", ["HTTPCore"]),
         fuzz("RaftLog", ["RaftStorage", "RaftCore", "Simulation", "CoreTypes"]),
         fuzz("Data", ["DataCore", "ClusterCore", "CoreTypes"]),
@@ -574,7 +630,7 @@ let fuzzTargets: [Target] =
     ]
 
 let allTargets: [Target] =
-    cLibraries + base + language + engine + consensus + cluster + services + runtime + programs + simulation
+    cLibraries + base + language + engine + query + consensus + cluster + services + runtime + programs + simulation
     + connectors
     + testTargets + fuzzTargets
 
