@@ -228,6 +228,9 @@ struct StoredShuffleWorld {
             let found = served.compactMap { id in self.disks[worker.place]?.first { $0.id == id } }
             self.sent[run, default: []] += found
             if found.count < served.count { self.brokenRuns.insert(run) }
+            // An output may have been damaged before the job accepted it, which its worker notices when it sends it.
+            let missing = served.filter { id in !found.contains { $0.id == id } }
+            self.pendingInputs += missing.map { .outputLost($0, .transient) }
             self.apply(.opened(run, by: worker))
         case .begin(let run):
             for attempt in self.workers[worker]?.opened[run] ?? [] {
