@@ -87,6 +87,8 @@ final class StagePlanner {
     }
 
     func close(_ fragment: Fragment, keys: [Int], partitionCount: Int, types: [SQLType]? = nil) -> Edge {
+        // Equal intervals, such as 1 month and 30 days, may have different hashes.
+        let keys = keys.filter { (types ?? fragment.types)[$0] != .interval }
         let isHashed = partitionCount > 1 && !keys.isEmpty
         return self.close(
             fragment,
