@@ -107,7 +107,7 @@ bench-services: build ## Benchmark services against nginx, Node, etcd and Erlang
 	@scripts/setup --bench-cluster
 	scripts/bench-services $(WEIR) $(if $(FILTER),--filter '$(FILTER)')
 
-.PHONY: sql-tools check-sql bench-sql
+.PHONY: sql-tools check-sql chaos-sql bench-sql
 SQL_PYTHON := .build/sql/bin/python
 sql-tools:
 	@scripts/setup --sql
@@ -115,6 +115,9 @@ sql-tools:
 check-sql: build sql-tools ## Compare SQL results with DuckDB's, and run the suites in SUITES (SQL_SEEDS=0-999 generates more queries)
 	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) $(if $(SQL_SEEDS),--seeds $(SQL_SEEDS))
 	$(if $(wildcard $(SUITES)/parquet),$(SQL_PYTHON) scripts/check-parquet $(WEIR) $(SUITES)/parquet)
+
+chaos-sql: build sql-tools ## Run the TPC-H queries in SUITES on three nodes, and kill a node during each (QUERIES=03,18 selects some)
+	$(if $(wildcard $(SUITES)/tpch),$(SQL_PYTHON) scripts/chaos-sql $(WEIR) --suites $(SUITES) --queries '$(QUERIES)')
 
 bench-sql: build sql-tools ## Benchmark the TPC-H queries in SUITES against DuckDB (FILTER=parquet selects rows)
 	$(SQL_PYTHON) scripts/bench-sql $(WEIR) --suites $(SUITES) $(if $(FILTER),--filter '$(FILTER)')
@@ -148,7 +151,7 @@ verify:          ## Run the CI checks: all tests, and one part of the long check
 	@$(MAKE) --no-print-directory -o build-tests test
 	@echo 'verify: passed, with part $(PART) of the long checks'
 
-verify-full: lint layers test verify-binary $(PARTS:%=verify-part-%) ## Run all tests and all long checks
+verify-full: lint layers test verify-binary chaos-sql $(PARTS:%=verify-part-%) ## Run all tests and all long checks
 	scripts/test-replacement $(WEIR)
 	@FUZZ_BUILD=debug FUZZ_SKIP='$(NIGHT_FUZZ)' $(MAKE) --no-print-directory fuzz
 
