@@ -25,9 +25,11 @@ import Testing
     }
 
     /// Returns the options of one constructor across all its roles, each with its allowed values.
+    ///
+    /// The first role is the batch role, which allows the most values.
     private static func options(of declarations: [ConnectorDeclaration]) -> [String: String] {
         var options: [String: String] = [:]
-        for option in declarations.flatMap(\.options) {
+        for option in declarations.flatMap(\.options) where options[option.name] == nil {
             if let text = self.text(of: option.rule) { options[option.name] = text }
         }
         return options
@@ -41,7 +43,7 @@ import Testing
         case .word(let words), .format(let words): words.joined(separator: "|")
         case .text, .meaningful, .separator: "string"
         case .texts: "string or array"
-        case .map: "object"
+        case .map(let example, _): example.hasPrefix("[") ? "array" : "object"
         case .either(let rules): rules.compactMap { self.text(of: $0) }.joined(separator: " or ")
         case .refused: nil
         }

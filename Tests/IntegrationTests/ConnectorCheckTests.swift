@@ -103,7 +103,7 @@ import Testing
 
         #expect(checked.code == 0, "\(checked.notes)")
         #expect(refused.code == 1)
-        let problem = "option :compression must be one of 'none, 'zstd, not \"lzma\""
+        let problem = "option :compression must be one of 'none, 'zstd, 'snappy, 'gzip, not \"lzma\""
         expect(refused.notes, contains: ["job.fl:5:11", problem])
         #expect(run.code == 0, "\(run.notes)")
     }

@@ -28,6 +28,10 @@ public indirect enum SettingRule: Sendable {
     case format([String])
     /// A single ASCII character other than a quote or a line break.
     case separator
+    /// A map whose entries the connector validates.
+    ///
+    /// If the example is written in square brackets, the entries are ordered. The value must then be a list, which is
+    /// passed to `check` as a whole.
     case map(example: String, check: EntryCheck)
     case either([SettingRule])
     /// An option that this use of the connector does not allow.
@@ -38,6 +42,11 @@ public indirect enum SettingRule: Sendable {
     var isRefusal: Bool { if case .refused = self { true } else { false } }
 
     private var isMap: Bool { if case .map = self { true } else { false } }
+
+    /// The check of a map with ordered entries, or nil for any other rule.
+    private var listCheck: EntryCheck? {
+        if case .map(let example, let check) = self, example.hasPrefix("[") { check } else { nil }
+    }
 
     /// A description of the valid values, for error messages.
     var expectation: String {
@@ -51,7 +60,7 @@ public indirect enum SettingRule: Sendable {
             "one of \(names.map { "'\($0)" }.joined(separator: ", "))"
                 + (names.contains("csv") ? " or (csv :header true)" : "")
         case .separator: "a string of one ASCII character other than a quote or a line break"
-        case .map(let example, _): "a map, such as \(example)"
+        case .map(let example, _): "a \(self.listCheck == nil ? "map" : "list of pairs"), such as \(example)"
         case .either(let rules): rules.map(\.expectation).joined(separator: ", or ")
         case .refused(let reason): reason
         }
@@ -69,7 +78,10 @@ public indirect enum SettingRule: Sendable {
         if case .either(let rules) = self, case .map = value, let rule = rules.first(where: \.isMap) {
             return rule.refusal(of: value)
         }
-        if case .map(let entries) = value, case .map(_, let check) = self {
+        if case .list = value, let check = self.listCheck {
+            return check("", value).map { Refusal(predicate: "is invalid: \($0)", isOfType: false) }
+        }
+        if case .map(let entries) = value, case .map(_, let check) = self, self.listCheck == nil {
             let problem = entries.sorted { $0.key < $1.key }.lazy.compactMap { check($0.key, $0.value) }.first
             return problem.map { Refusal(predicate: "is invalid: \($0)", isOfType: false) }
         }
@@ -81,6 +93,9 @@ public indirect enum SettingRule: Sendable {
         var help = ""
         if case .string(let word) = value, let nearest = NearestName.of(word, among: self.words) {
             help = "did you mean '\(nearest)?"
+        }
+        if case .format = self, value == .string("parquet") {
+            help = "Parquet is supported only for the files of batch jobs and tables, and not for streams or pipes"
         }
         return Refusal(predicate: predicate, help: help, isOfType: !self.isOfType(value))
     }

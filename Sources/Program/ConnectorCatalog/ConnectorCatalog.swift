@@ -5,6 +5,7 @@ internal import HTTPConnector
 internal import KafkaConnector
 internal import StdoutConnector
 internal import Synchronization
+internal import TableFormats
 
 /// The catalogue of all connectors in this build.
 ///
@@ -69,7 +70,7 @@ package struct ConnectorCatalog: ConnectorResolver {
     /// - Throws: An error if no connector has that name, the connector is only a sink, or a setting is invalid.
     package func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> any Source {
         for factory in try self.factories(of: call, as: "source") {
-            if let source = try factory.makeSource(call) { return source }
+            if let source = try factory.makeSource(call) { return ParquetRecords.wrapping(source, of: call) }
         }
         throw call.error("it is a sink, and cannot be read")
     }
@@ -79,7 +80,7 @@ package struct ConnectorCatalog: ConnectorResolver {
     /// - Throws: An error if no connector has that name, the connector is only a source, or a setting is invalid.
     package func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> any Sink {
         for factory in try self.factories(of: call, as: "sink") {
-            if let sink = try factory.makeSink(call) { return sink }
+            if let sink = try factory.makeSink(call) { return try ParquetRecords.wrapping(sink, of: call) }
         }
         throw call.error("it is a source, and cannot be written")
     }

@@ -42,12 +42,27 @@ public struct FilesConnector: ConnectorFactory {
         .meaningful("the name of an encoding, such as \"windows-1252\"", check: TextEncoding.problem)
     )
 
+    private static let batchFormats = OptionDeclaration.formats + ["parquet"]
+
+    /// The format options of a batch source, which include those of Parquet.
+    private static let batchFormat =
+        OptionDeclaration.readFormat(Self.batchFormats) + [
+            OptionDeclaration("decimals", .word(["text", "scaled", "rounded"])),
+            OptionDeclaration("times", .word(["millis", "micros", "text"])),
+        ]
+
+    private static let batchSinkFormat =
+        OptionDeclaration.writtenFormat.filter { $0.name != "format" } + [
+            OptionDeclaration("columns", OutputColumn.rule), OptionDeclaration("format", .format(Self.batchFormats)),
+            OptionDeclaration("compression", .word(["none", "zstd", "snappy", "gzip"])),
+        ]
+
     private static func files(as role: ConnectorRole, follow: SettingRule) -> ConnectorDeclaration {
         ConnectorDeclaration(
             "distributed-files",
             as: [role],
             arguments: .paths("a path or a pattern", count: 1...Int.max),
-            options: OptionDeclaration.readFormat() + [
+            options: (role == .batchSource ? Self.batchFormat : OptionDeclaration.readFormat()) + [
                 Self.encoding, OptionDeclaration("folders", .boolean), OptionDeclaration("follow", follow),
                 OptionDeclaration("from", role == .streamSource ? .word(["earliest", "latest"]) : follow),
                 OptionDeclaration("recursive", .boolean),
@@ -56,13 +71,15 @@ public struct FilesConnector: ConnectorFactory {
     }
 
     private static func path(as role: ConnectorRole, options: [OptionDeclaration]) -> ConnectorDeclaration {
-        let format = role == .streamSink ? OptionDeclaration.writtenStreamFormat : OptionDeclaration.writtenFormat
+        let streamed =
+            OptionDeclaration.writtenStreamFormat + [OptionDeclaration("compression", .word(["none", "zstd"]))]
+        let format = role == .streamSink ? streamed : Self.batchSinkFormat
         return ConnectorDeclaration(
             "distributed-path",
             as: [role],
             arguments: .paths("the path of a directory", count: 1...1),
             options: format + options + [
-                OptionDeclaration("compression", .word(["none", "zstd"])), OptionDeclaration("durable", .boolean),
+                OptionDeclaration("durable", .boolean),
                 OptionDeclaration("overwrite", .boolean),
             ]
         )
@@ -75,6 +92,7 @@ public struct FilesConnector: ConnectorFactory {
         let role: ConnectorRole =
             call.options["follow"] == nil && call.options["from"] == nil ? .batchSource : .streamSource
         guard try self.accepts(call, as: role) else { return nil }
+        try Self.refuseUnlessParquet(["decimals", "times"].first { call.text($0) != nil }.map { ":\($0)" }, of: call)
         let encoding = call.text("encoding").flatMap { TextEncoding(name: $0) }
         let ends = Self.recordEnds(of: call)
         guard call.name != Self.standardInput else { return StandardInputSource(encoding: encoding, ends: ends) }
@@ -118,6 +136,9 @@ public struct FilesConnector: ConnectorFactory {
 
     public func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any Sink)? {
         guard try self.accepts(call, as: .batchSink), let path = call.paths.first else { return nil }
+        if case .list = call.options["columns"] { try Self.refuseUnlessParquet(":columns", of: call) }
+        let codec = call.text("compression").flatMap { ["snappy", "gzip"].contains($0) ? $0 : nil }
+        try Self.refuseUnlessParquet(codec.map { ":compression '\($0)" }, of: call)
         return PathSink(path: FileFinder.normalised(path), options: Self.options(of: call))
     }
 
@@ -126,13 +147,20 @@ public struct FilesConnector: ConnectorFactory {
         return PathStreamSink(path: FileFinder.normalised(path), options: Self.options(of: call))
     }
 
+    /// Throws if a setting that applies only to Parquet was given for another format.
+    private static func refuseUnlessParquet(_ setting: String?, of call: ConnectorSettings) throws(ConnectorError) {
+        guard let setting, call.text("format") != "parquet" else { return }
+        throw call.error("\(setting) applies only with :format 'parquet")
+    }
+
     /// Returns the options of the sink.
     ///
     /// The engine handles sorting and formatting.
     private static func options(of call: ConnectorSettings) -> PathSinkOptions {
         PathSinkOptions(
             replacesOutput: call.boolean("overwrite") ?? false,
-            compresses: call.text("compression") == "zstd",
+            // Parquet compresses its pages and not the file.
+            compresses: call.text("compression") == "zstd" && call.text("format") != "parquet",
             isDurable: call.boolean("durable") ?? false,
             directories: call.text("directories").flatMap(DatedDirectories.init)
         )

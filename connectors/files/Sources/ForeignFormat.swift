@@ -1,7 +1,7 @@
 internal import Compression
 internal import ConnectorKit
 
-/// The binary formats that Weir does not read, with advice on converting each to text.
+/// The binary formats that cannot be read as text, with advice on reading or converting each.
 enum ForeignFormat: CaseIterable {
     case tar, spreadsheet, openDocument, zip, sevenZip, rar
     case parquet, orc, avro, arrow, sequenceFile, hdf5, sqlite
@@ -101,7 +101,7 @@ enum ForeignFormat: CaseIterable {
         case .zip: "unpack it with `unzip \(name)`, or pipe it with `unzip -p \(name)` into a job that reads (stdin)"
         case .sevenZip: "unpack it with `7z x \(name)`"
         case .rar: "unpack it with `unrar x \(name)`"
-        case .parquet: "convert it to JSON with `duckdb -c \"COPY (FROM \(name)) TO 'out.json'\"`"
+        case .parquet: "read it with :format 'parquet"
         case .orc: "convert it to JSON with `orc-contents \(name)`"
         case .avro: "convert it to JSON with `avro-tools tojson \(name)`"
         case .arrow: "convert it to CSV with pyarrow or DuckDB"

@@ -128,7 +128,7 @@ final class SingleFileSink: Sink {
     }
 }
 
-extension PathSink {
+extension PathSink: FileSink {
     package var singleFile: any Sink { SingleFileSink(path: self.path, options: self.options) }
 
     package func namingParts(suffix: String) -> any Sink {

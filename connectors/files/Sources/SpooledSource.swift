@@ -5,7 +5,7 @@ internal import PathCalls
 private import Synchronization
 
 /// A copy of a pipe in a temporary file, which has no name and therefore disappears with the process.
-final class Spool: Sendable {
+final class Spool: RandomAccessFile {
     /// The copies by the names of their pipes, which are kept because a pipe cannot be read again.
     private static let made = Mutex<[String: Spool]>([:])
 
@@ -49,11 +49,13 @@ final class Spool: Sendable {
 }
 
 /// A source that reads the copy of a pipe as one split.
-struct SpooledSource: Source {
+struct SpooledSource: FileSource {
     let spool: Spool
     let encoding: TextEncoding?
 
     var summary: String { self.spool.file.path }
+
+    func openFile(_ resource: String) throws(ConnectorError) -> any RandomAccessFile { self.spool }
 
     func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
         [Split(id: SplitID(rawValue: 0), resource: self.summary, start: 0, end: nil, weightBytes: self.spool.byteCount)]
@@ -80,7 +82,7 @@ struct SpooledSource: Source {
     }
 }
 
-extension StandardInputSource {
+extension StandardInputSource: SpoolingSource {
     func spooled() throws(ConnectorError) -> any Source {
         let spool = try Spool.of(StandardInput.name) { () throws(ConnectorError) in
             try StandardInput.checkIsPiped()
@@ -91,7 +93,7 @@ extension StandardInputSource {
     }
 }
 
-extension FilesSource {
+extension FilesSource: SpoolingSource {
     package func spooled() throws(ConnectorError) -> any Source {
         guard self.patterns.count == 1, let path = self.patterns.first, NamedPipe.exists(at: path) else { return self }
         let spool = try Spool.of(path) { () throws(ConnectorError) in try NamedPipe.openAndWait(path) }

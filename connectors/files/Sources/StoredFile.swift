@@ -1,9 +1,9 @@
-internal import ConnectorKit
+package import ConnectorKit
 
 /// A file whose stored bytes are read at arbitrary offsets.
 ///
 /// The file is opened for each read, so that a table of many files needs no descriptors between reads.
-struct StoredFile: Sendable {
+struct StoredFile: RandomAccessFile {
     private let path: String
     private let status: FileStatus
 
@@ -19,6 +19,12 @@ struct StoredFile: Sendable {
         let file = try SplitOpening.open(self.path)
         try unsafe file.fill(buffer, at: offset)
         guard (try? file.status()) == self.status else { throw ConnectorError.changed(self.path, "was modified") }
+    }
+}
+
+extension FilesSource: FileSource {
+    package func openFile(_ resource: String) throws(ConnectorError) -> any RandomAccessFile {
+        try StoredFile(resource)
     }
 }
 

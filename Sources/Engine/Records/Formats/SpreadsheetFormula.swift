@@ -1,5 +1,5 @@
 /// A detector of text that a spreadsheet would evaluate when it opens a CSV file.
-enum SpreadsheetFormula {
+package enum SpreadsheetFormula {
     /// A bit set of `=`, `+`, `-`, tab and carriage return.
     ///
     /// `@` is byte 64, so it is tested separately.
@@ -16,7 +16,7 @@ enum SpreadsheetFormula {
     /// Returns whether the text is a formula.
     ///
     /// A signed number is not treated as a formula.
-    static func matches(_ text: Bytes) -> Bool { self.mayMatch(text) && CellClass(text)?.isNumeric != true }
+    package static func matches(_ text: Bytes) -> Bool { self.mayMatch(text) && CellClass(text)?.isNumeric != true }
 
     static func warning(about text: Bytes) -> String {
         let shown = text.slice(0, min(text.count, CellExample.byteLimit)).string.filter { !$0.isNewline }

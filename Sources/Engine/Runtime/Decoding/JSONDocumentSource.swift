@@ -38,6 +38,9 @@ package struct JSONDocumentSource: Source {
     package func place(of split: Split) -> SplitPlace? { self.source.place(of: split) }
 
     package func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
+        guard !(self.source is any DecodingSource) else {
+            return try self.source.makeReader(for: split, framing: framing)
+        }
         if case .lines(let limit) = framing, split.start == 0, split.end == nil, split.weightBytes == 0 {
             // A resource without a size may be a pipe, which can be read only once.
             let reader = try self.source.makeReader(for: split, framing: .stream)

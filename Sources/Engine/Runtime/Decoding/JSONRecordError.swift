@@ -1,5 +1,5 @@
 /// The error for a line or message that is not a JSON record, including the text that was found instead.
-struct JSONRecordError: Error, CustomStringConvertible {
+package struct JSONRecordError: Error, CustomStringConvertible {
     private let error: JSONError
     private let found: String?
     private let isLine: Bool
@@ -7,7 +7,7 @@ struct JSONRecordError: Error, CustomStringConvertible {
     /// Creates an error.
     ///
     /// `isLine` indicates whether the record is a line of a file rather than a message.
-    init(_ error: JSONError, in record: Bytes, isLine: Bool) {
+    package init(_ error: JSONError, in record: Bytes, isLine: Bool) {
         self.error = error
         self.isLine = isLine
         switch error {
@@ -26,7 +26,7 @@ struct JSONRecordError: Error, CustomStringConvertible {
         return text.isEmpty ? "byte \(record[offset])" : "'\(text)'"
     }
 
-    var description: String {
+    package var description: String {
         guard let found = self.found else { return "\(self.error)" }
         return "\(self.error), found \(found); expected one JSON value per \(self.isLine ? "line" : "message")"
     }

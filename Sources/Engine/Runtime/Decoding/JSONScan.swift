@@ -5,7 +5,7 @@ internal import CKernels
 /// The text ends at `limit` and must be followed by ``readAhead`` readable bytes of any content. A result may exceed
 /// the limit, depending on those bytes, so a caller that scans a whole text must compare its final offset with the
 /// limit. A negative offset means that the text is invalid, or that these functions cannot decide.
-enum JSONScan {
+package enum JSONScan {
     /// The number of bytes after a text that wide loads may touch.
     static let readAhead = 128
 
@@ -158,7 +158,7 @@ enum JSONScan {
 
     /// Returns the offset after the value that starts at `start`.
     @inline(__always)
-    static func valueEnd(_ text: Bytes, _ start: Int, limit: Int, depth: Int) -> Int {
+    package static func valueEnd(_ text: Bytes, _ start: Int, limit: Int, depth: Int) -> Int {
         switch text[start] {
         case UInt8(ascii: "\""): self.stringEnd(text, start &+ 1, limit: limit)
         case UInt8(ascii: "{"), UInt8(ascii: "["): self.containerEnd(text, start, limit: limit, depth: depth)

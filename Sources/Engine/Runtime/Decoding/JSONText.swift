@@ -1,5 +1,5 @@
 /// The decoding of escape sequences in JSON strings.
-enum JSONText {
+package enum JSONText {
     @inline(__always)
     static func hexadecimal(_ byte: UInt8) -> UInt32? {
         switch byte {
@@ -15,7 +15,7 @@ enum JSONText {
     /// Returns nil if the arena is full.
     ///
     /// An unpaired surrogate becomes U+FFFD.
-    static func unescaped(_ raw: Bytes, in arena: inout Arena) -> Value? {
+    package static func unescaped(_ raw: Bytes, in arena: inout Arena) -> Value? {
         // No escape sequence decodes to more bytes than it occupies.
         guard let storage = unsafe arena.allocate(raw.count) else { return nil }
         let output = unsafe storage.assumingMemoryBound(to: UInt8.self)

@@ -3,7 +3,7 @@ internal import JobPlan
 /// The classification of a CSV cell's text, which is used to infer the type of its column.
 package struct CellClass: Hashable, Sendable {
     /// The notation that the cell uses.
-    enum Form: UInt8, CaseIterable {
+    package enum Form: UInt8, CaseIterable {
         case text
         case boolean
         /// An integer such as `1250`.
@@ -31,15 +31,15 @@ package struct CellClass: Hashable, Sendable {
     }
 
     /// The information that would be lost if the cell were read as a number.
-    enum Loss: UInt8, CaseIterable {
+    package enum Loss: UInt8, CaseIterable {
         case nothing
         /// A leading zero or plus sign, as in postal codes and telephone numbers.
         case prefix
         case digits
     }
 
-    let form: Form
-    let loss: Loss
+    package let form: Form
+    package let loss: Loss
 
     init(_ form: Form, _ loss: Loss = .nothing) {
         self.form = form
@@ -60,7 +60,7 @@ package struct CellClass: Hashable, Sendable {
     }
 
     /// Whether the cell is a valid number in at least one number format.
-    var isNumeric: Bool { self.form != .text && self.form != .boolean }
+    package var isNumeric: Bool { self.form != .text && self.form != .boolean }
 
     /// Returns the type of the cell under the given number format, ignoring any loss of information.
     func type(in style: CSVNumberStyle) -> CSVCellType {
@@ -176,7 +176,7 @@ extension Bytes {
     private static let missingWords = ["null", "\\n", "na", "n/a", "#n/a", "nan", "none", "nil"].map { Self.packed($0) }
     private static let (trueWord, falseWord) = (Self.packed("true"), Self.packed("false"))
 
-    var isMissingValue: Bool { self.count <= 4 && Self.missingWords.contains(self.packedLowercase) }
+    package var isMissingValue: Bool { self.count <= 4 && Self.missingWords.contains(self.packedLowercase) }
 
     var booleanWord: Bool? {
         guard self.count <= 5 else { return nil }

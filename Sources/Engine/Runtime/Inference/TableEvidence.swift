@@ -1,21 +1,21 @@
 internal import WireFormat
 
 /// A CSV cell that is quoted as an example in a warning.
-struct CellExample: Hashable, Comparable, Sendable, CustomStringConvertible {
+package struct CellExample: Hashable, Comparable, Sendable, CustomStringConvertible {
     let resource: String
 
     /// The byte offset of the record that contains the cell.
     let offset: Int64
-    let text: String
+    package let text: String
 
     /// The length to which a cell's text is truncated.
     static let byteLimit = 60
 
-    static func < (left: Self, right: Self) -> Bool {
+    package static func < (left: Self, right: Self) -> Bool {
         (left.resource, left.offset, left.text) < (right.resource, right.offset, right.text)
     }
 
-    var description: String { "'\(self.text)' (in the record at byte \(self.offset) of '\(self.resource)')" }
+    package var description: String { "'\(self.text)' (in the record at byte \(self.offset) of '\(self.resource)')" }
 }
 
 /// Type inference statistics for one column: the number of cells in each ``CellClass``, and the first example of each.

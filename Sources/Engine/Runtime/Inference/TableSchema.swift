@@ -5,7 +5,7 @@ package import JobPlan
 /// A column is an integer, float or boolean column if all of its cells can be read as that type without loss. Every
 /// other column is text.
 package final class TableSchema: Sendable {
-    struct Column: Hashable, Sendable {
+    package struct Column: Hashable, Sendable {
         var type = CSVCellType.string
 
         /// The number format for each field separator.
@@ -13,13 +13,13 @@ package final class TableSchema: Sendable {
 
         /// A cell such as `1.250` that is assumed to be a decimal fraction, although its point could be a thousands
         /// separator.
-        var assumedFraction: CellExample?
+        package var assumedFraction: CellExample?
 
         /// The reason why the column is read as text even though it was probably meant to hold numbers.
-        var doubt: Doubt?
+        package var doubt: Doubt?
     }
 
-    enum Doubt: Hashable, Sendable {
+    package enum Doubt: Hashable, Sendable {
         /// A minority of the cells are not numbers.
         ///
         /// `type` is the type of the other cells.
@@ -37,7 +37,7 @@ package final class TableSchema: Sendable {
         var isNumber: Bool { self.type == .integer || self.type == .float }
     }
 
-    let columns: [String: Column]
+    package let columns: [String: Column]
 
     /// The number formats found in the columns, keyed by the field separator of their files.
     private let tableStyles: [UInt8: Set<CSVNumberStyle>]
@@ -80,7 +80,7 @@ package final class TableSchema: Sendable {
     /// A column without any values is text.
     package func type(of name: String) -> CSVCellType { self.columns[name]?.type ?? .string }
 
-    func style(of name: String, separator: UInt8) -> CSVNumberStyle {
+    package func style(of name: String, separator: UInt8) -> CSVNumberStyle {
         self.columns[name]?.styles[separator] ?? Self.style(own: [], table: self.tableStyles[separator] ?? [])
     }
 

@@ -116,7 +116,7 @@ extension Lowering {
         }
     }
 
-    private static let formats = ["text", "json", "csv", "bytes"]
+    private static let formats = ["text", "json", "csv", "bytes", "parquet"]
 
     private mutating func lowerFormat(_ value: SyntaxNode) -> Expression {
         if value.headSymbol == "csv", !self.scope.contains("csv"), self.globals["csv"] == nil {

@@ -155,6 +155,13 @@ extension JobOptionReader {
         switch value.optionText {
         case "text": return .text
         case "json": return .json
+        // The connector converts between rows and JSON records.
+        case "parquet" where call.option("format") == value: return .json
+        case "parquet":
+            let message = ":format 'parquet must be an option of the source"
+            let help = "write (distributed-files \"…\" :format 'parquet)"
+            self.problems.append(Diagnostic(.error, "option-value", message, help: help, at: self.place(of: "format")))
+            return .json
         case "bytes": return .bytes
         case "csv": return .csv(self.dialect(of: call))
         default:

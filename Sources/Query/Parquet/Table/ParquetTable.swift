@@ -122,6 +122,14 @@ package final class ParquetTable: Table {
         return splits
     }
 
+    /// Returns the numbers of a split's rows in its file, starting at 0.
+    package func rows(of split: TableSplit) throws(QueryError) -> Range<Int64> {
+        let cached = self.cache.withLock { $0[split.resource] }
+        let footer = if let cached { cached } else { try self.open(split.resource).footer }
+        let count = { (end: Int64) in footer.rowGroups.prefix(Int(end)).reduce(Int64(0)) { $0 + Int64($1.rowCount) } }
+        return count(split.start)..<count(split.end ?? .max)
+    }
+
     package func makeReader(for request: ScanRequest) throws(QueryError) -> any TableReader {
         ParquetReader(self, request)
     }

@@ -1,6 +1,6 @@
 internal import CKernels
 internal import Columns
-@testable internal import Engine
+internal import Engine
 
 /// An index of the cells of consecutive regular records, which is built 64 bytes at a time.
 ///
@@ -143,7 +143,7 @@ struct CSVBlockIndex {
     }
 
     /// Returns the cells of a field, for all indexed records or the selected ones.
-    func cells(_ field: Int, rows: Columns.Selection?, of window: TextWindow, nulls: NullTexts) -> Column {
+    func cells(_ field: Int, rows: Selection?, of window: TextWindow, nulls: NullTexts) -> Column {
         let (text, ends, fieldCount) = (window.bytes, self.cellEnds.cells(Int32.self), self.fieldCount)
         let (count, selected) = (rows?.count ?? self.rowCount, rows?.rows)
         let mayEndInReturn = field == fieldCount - 1 && self.syntax.lineEnd != UInt8(ascii: "\r")

@@ -1,6 +1,6 @@
 internal import Columns
 internal import ConnectorKit
-@testable internal import Engine
+internal import Engine
 internal import JobPlan
 
 /// A reader of the cells of CSV files, which matches their columns by name.
@@ -61,9 +61,9 @@ final class CSVCellReader: CellReader {
         } else {
             let start = try self.starts.first(atOrAfter: split.start, in: file, mayGuess: self.request.isSampling)
             self.window.close()
-            if start < split.end ?? .max {
-                try self.window.open(split.moved(to: start), of: self.input.source, framing: .stream)
-            }
+            // A split inside one long record has no rows.
+            guard start < split.end ?? .max else { return self.consumedBytes += split.weightBytes }
+            try self.window.open(split.moved(to: start), of: self.input.source, framing: .stream)
         }
         self.split = split
         self.needsParser = self.index == nil
@@ -165,7 +165,7 @@ final class CSVCellReader: CellReader {
         throw self.error("the record is longer than 16 MiB", help: help, at: self.window.offset)
     }
 
-    func cells(_ position: Int, rows: Columns.Selection?) -> Column {
+    func cells(_ position: Int, rows: Selection?) -> Column {
         if let column = self.parsed?.columns[position] { return rows.map(column.gathered) ?? column }
         guard let place = self.places[position], let index = self.index else {
             return Column(.bytes, repeating: .null, count: rows?.count ?? self.index?.rowCount ?? 0)

@@ -1,6 +1,6 @@
 internal import CKernels
 internal import Columns
-@testable internal import Engine
+internal import Engine
 
 /// An encoder for CSV, in which NULL has no quotes and text that looks like NULL has them.
 final class CSVEncoder: TableEncoder {

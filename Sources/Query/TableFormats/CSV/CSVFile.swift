@@ -1,5 +1,5 @@
 internal import Columns
-@testable internal import Engine
+internal import Engine
 internal import JobPlan
 
 /// The options for reading the CSV files of a table.

@@ -1,6 +1,6 @@
 internal import Columns
 internal import ConnectorKit
-@testable internal import Engine
+internal import Engine
 internal import JobPlan
 internal import WireFormat
 

@@ -1,6 +1,6 @@
 internal import Columns
 internal import ConnectorKit
-@testable internal import Engine
+internal import Engine
 internal import JobPlan
 
 /// The inference of the types, number formats and statistics of CSV columns.

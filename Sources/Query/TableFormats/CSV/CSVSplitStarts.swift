@@ -1,18 +1,18 @@
 internal import Columns
 internal import ConnectorKit
-@testable internal import Engine
+internal import Engine
 internal import Synchronization
 
 /// A finder of the first record of each split, which takes line breaks in quoted fields into account.
 ///
 /// After a line break, the scanner is either at the start of a record or inside quotes. If both assumptions lead to the
-/// same record, a short look behind the split gives the exact result. Otherwise the file is scanned for quotes from the
+/// same record, a short scan before the split gives the exact result. Otherwise the file is scanned for quotes from the
 /// last known record.
 ///
 /// Isolation: any thread. A lock is held during a long scan, because the other readers need its result too.
 final class CSVSplitStarts: Sendable {
     /// The number of bytes before a split in which the two assumptions can converge.
-    private static let lookBehindBytes: Int64 = 32 << 10
+    private static let lookBackBytes: Int64 = 32 << 10
 
     private let input: TableInput
 
@@ -26,12 +26,12 @@ final class CSVSplitStarts: Sendable {
 
     /// Returns the position of the first record that starts at or after `edge`, or `Int64.max` if there is none.
     ///
-    /// If `mayGuess` is set, an inconclusive look behind is taken to be outside quotes.
+    /// If `mayGuess` is set, an inconclusive short scan is taken to start outside quotes.
     func first(atOrAfter edge: Int64, in file: CSVFile, mayGuess: Bool) throws(QueryError) -> Int64 {
         let first = Int64(file.firstRecord)
         guard edge > first else { return first }
         do throws(ConnectorError) {
-            if edge - Self.lookBehindBytes > first, let start = try self.converge(at: edge, file, mayGuess) {
+            if edge - Self.lookBackBytes > first, let start = try self.converge(at: edge, file, mayGuess) {
                 return start
             }
             return try self.known.withLock { known throws(ConnectorError) in
@@ -47,13 +47,13 @@ final class CSVSplitStarts: Sendable {
 
     private func converge(at edge: Int64, _ file: CSVFile, _ mayGuess: Bool) throws(ConnectorError) -> Int64? {
         let syntax = file.layout.syntax
-        let block = SourceBlock(capacity: 2 * Int(Self.lookBehindBytes))
-        let reader = try self.input.makeReader(of: file.resource, from: edge - Self.lookBehindBytes)
+        let block = SourceBlock(capacity: 2 * Int(Self.lookBackBytes))
+        let reader = try self.input.makeReader(of: file.resource, from: edge - Self.lookBackBytes)
         defer { reader.close() }
         guard try reader.poll(into: block) == .block else { return nil }
         let text = unsafe Columns.Bytes(block.base, count: block.count)
-        let behind = min(text.count, Int(Self.lookBehindBytes) - 1)
-        guard let newline = (0..<behind).first(where: { text[$0] == syntax.lineEnd }) else { return nil }
+        let searched = min(text.count, Int(Self.lookBackBytes) - 1)
+        guard let newline = (0..<searched).first(where: { text[$0] == syntax.lineEnd }) else { return nil }
         let (rest, position) = (text[newline + 1..<text.count].engineBytes, block.position + Int64(newline) + 1)
         var (outside, inside) = (CSVRecordStarts(syntax), CSVRecordStarts(syntax))
         let start = outside.scan(rest, at: position, edge: edge)

@@ -1,7 +1,7 @@
 internal import CKernels
 internal import Columns
 internal import ConnectorKit
-@testable internal import Engine
+internal import Engine
 internal import JobPlan
 
 /// A reader of the top-level fields of JSON lines and of JSON documents.
@@ -174,7 +174,7 @@ final class JSONCellReader: CellReader {
         self.input.warnings.report("\(place()): \(problem); \(help)", about: "unknown field")
     }
 
-    func cells(_ position: Int, rows: Columns.Selection?) -> Column {
+    func cells(_ position: Int, rows: Selection?) -> Column {
         let column = self.request.isSampling ? position : self.request.columns[position]
         let (count, selected) = (rows?.count ?? self.rowCount, rows?.rows)
         guard let numbers = self.members[column]?.cells(UInt32.self) else {

@@ -11,11 +11,12 @@ final class JSONRowEncoder: TableEncoder {
     private var text = EncodedText()
     private var hasRows = false
 
-    init(_ fields: [Field], isArray: Bool) {
+    /// Creates an encoder, which numbers names that differ only in case unless `keepsNames` is set.
+    init(_ fields: [Field], isArray: Bool, keepsNames: Bool = false) {
         self.fields = fields
         self.isArray = isArray
         // A reader would keep only one of several equal keys.
-        let names = [TextColumn](keys: fields.map(\.name)).map { Scalar.text($0.field.name) }
+        let names = [TextColumn](keys: fields.map(\.name)).map { Scalar.text(keepsNames ? $0.key : $0.field.name) }
         let keys = TextConversion.json(Column(.bytes, names), .text)
         self.prefixes = fields.indices.map { index in
             let opening = UInt8(ascii: index == 0 ? "{" : ",")
@@ -34,7 +35,7 @@ final class JSONRowEncoder: TableEncoder {
             if self.isArray { text.reserveAndAppend(self.hasRows || row > 0 ? ",\n" : "[\n") }
             for index in views.indices {
                 let value = nulls[index]?[row] == 1 ? null : views[index].bytes(at: row)
-                text.reserve(prefixes[index].count &+ value.count &+ 2)
+                text.reserve(prefixes[index].count &+ value.count)
                 text.append(padded: prefixes[index])
                 guard isJSON[index] else {
                     text.append(padded: value)
@@ -45,6 +46,8 @@ final class JSONRowEncoder: TableEncoder {
                     text.append(value[place])
                 }
             }
+            if views.isEmpty { text.reserveAndAppend("{") }
+            text.reserve(2)
             text.append(UInt8(ascii: "}"))
             if !self.isArray { text.append(UInt8(ascii: "\n")) }
         }

@@ -1,6 +1,6 @@
 internal import CKernels
 internal import Columns
-@testable internal import Engine
+internal import Engine
 
 /// A column of a text format, with the rules for converting its cells.
 struct TextColumn: Sendable {

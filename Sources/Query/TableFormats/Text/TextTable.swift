@@ -1,6 +1,6 @@
 internal import Columns
 internal import ConnectorKit
-@testable internal import Engine
+internal import Engine
 internal import WireFormat
 
 /// The columns and statistics of a text table, which are either derived from a sample or read from a description.
@@ -112,7 +112,7 @@ private final class TextTableReader: TableReader {
     private var invalidCount: Int64 = 0
 
     /// If errors are skipped, the converted columns of the current records and the records that are valid.
-    private var checked: (columns: [Column], rows: Columns.Selection)?
+    private var checked: (columns: [Column], rows: Selection)?
 
     init(_ table: TextTable, columns: [Int], cells: any CellReader) {
         self.table = table
@@ -140,7 +140,7 @@ private final class TextTableReader: TableReader {
                 for row in invalidRows { isValid[row] = false }
                 columns.append(values)
             }
-            let rows = Columns.Selection((0..<count).filter { isValid[$0] })
+            let rows = Selection((0..<count).filter { isValid[$0] })
             self.invalidCount += Int64(count - rows.count)
             self.checked = (columns, rows)
             if rows.count > 0 { return rows.count }
@@ -148,7 +148,7 @@ private final class TextTableReader: TableReader {
         return 0
     }
 
-    func column(_ position: Int, rows: Columns.Selection?) throws(QueryError) -> Column {
+    func column(_ position: Int, rows: Selection?) throws(QueryError) -> Column {
         if let checked = self.checked {
             return checked.columns[position].gathered(rows.map(checked.rows.selecting) ?? checked.rows)
         }

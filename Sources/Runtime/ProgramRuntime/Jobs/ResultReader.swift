@@ -30,11 +30,13 @@ final class ResultReader {
             )
         }
         let paths = definition.output.arguments.map { SettingValue($0) }
+        let format = definition.output.settings(overwriting: false).options["format"]
+        let options = format == .string("parquet") ? ["format": SettingValue.string("parquet")] : [:]
         self.format = definition.sinkFormat
         self.range = range
         do {
             self.source = try connectors.makeSource(
-                ConnectorSettings(name: "distributed-files", arguments: paths, options: [:])
+                ConnectorSettings(name: "distributed-files", arguments: paths, options: options)
             )
             self.splits = try self.source.enumerateSplits(framing: Self.framing, targetBytes: .max)
         } catch {

@@ -42,8 +42,12 @@ struct StreamAssembly {
     func sources(of stream: StreamDefinition) throws(EvaluationError) -> StreamSources {
         var parts: [StreamSources.Part] = []
         for source in stream.sources {
-            do {
+            do throws(ConnectorError) {
                 var made = try self.connectors.makeSource(source.call.settings(overwriting: false))
+                guard !(made is any DecodingSource) else {
+                    let message = "a stream cannot read Parquet files; use a batch job, or convert them with `weir sql`"
+                    throw ConnectorError(.user, retry: .never, message)
+                }
                 made = (made as? any PipeSource)?.pipeStream ?? made
                 if case .csv = stream.settings.format {
                     let step = StreamPlan(stream, options: PlanOptions(parallelism: 1)).decode

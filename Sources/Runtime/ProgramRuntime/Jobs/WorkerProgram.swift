@@ -73,9 +73,9 @@ package struct WorkerProgram: Sendable {
             deadLetters = try JoinedSink(call, by: description.sinkTickets[BatchWork.deadLetterSink], self.connectors)
         }
         let input = try self.connectors.makeSource(definition.input.settings(overwriting: false))
-        let text = FailureText(source: source, sight: RecordExcerpt([input]))
         let job = try CompiledJob(planned.graph, limits: MachineLimits(description), source: source)
         let typed = InferringSource.wrapping(input, decodedBy: job.decode)
+        let text = FailureText(source: source, sight: RecordExcerpt([typed is InferringSource ? input : typed]))
         (typed as? InferringSource)?.adoptEvidence(of: description)
         var endpoints = WorkerEndpoints(
             source: typed,

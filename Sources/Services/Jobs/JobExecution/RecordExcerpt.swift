@@ -28,11 +28,14 @@ package struct RecordExcerpt: Sendable {
 
         /// The start of the record's text, with control characters escaped.
         let text: String
+
+        /// Whether the record is a row of a binary file, which has no lines and no meaningful offset.
+        var isRow = false
     }
 
     /// Returns the line on which a record starts, or nil if its file cannot be read.
     func line(of place: RecordPlace) -> Line? {
-        guard !place.isGroup, place.offset <= Self.byteLimit else { return nil }
+        guard !place.isGroup else { return nil }
         for source in self.sources {
             if let line = try? self.line(of: place, in: source) { return line }
         }
@@ -40,6 +43,11 @@ package struct RecordExcerpt: Sendable {
     }
 
     private func line(of place: RecordPlace, in source: any Source) throws(ConnectorError) -> Line? {
+        if let source = source as? any DecodingSource {
+            let record = try source.record(at: place.offset, in: place.resource)
+            return record.map { Line(number: $0.row, text: Self.shown($0.text), isRow: true) }
+        }
+        guard place.offset <= Self.byteLimit else { return nil }
         let split = Split(id: SplitID(rawValue: 0), resource: place.resource, start: 0, end: nil, weightBytes: 0)
         let reader = try source.makeReader(for: split, framing: .stream)
         defer { reader.close() }

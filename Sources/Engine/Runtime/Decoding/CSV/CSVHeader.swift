@@ -18,7 +18,7 @@ package struct CSVColumn: Sendable {
 ///
 /// They are taken from the header, with surrounding whitespace, including non-breaking spaces, removed. An unnamed
 /// column is named after its position, as in `column5`, and a duplicate name is numbered, as in `name_2`.
-struct CSVHeader {
+package struct CSVHeader {
     private(set) var names: [String] = []
 
     init() {}
@@ -30,7 +30,7 @@ struct CSVHeader {
     /// Makes the column names unique.
     ///
     /// The first column with a given name keeps it.
-    static func distinct(_ written: [String]) -> [String] {
+    package static func distinct(_ written: [String]) -> [String] {
         let reserved = Set(written)
         var taken: Set<String> = []
         return written.enumerated().map { index, text in
@@ -46,7 +46,7 @@ struct CSVHeader {
         }
     }
 
-    static func positionalName(_ index: Int) -> String { "column\(index + 1)" }
+    package static func positionalName(_ index: Int) -> String { "column\(index + 1)" }
 
     /// Returns a name as it is written in a program: a keyword if possible, and otherwise a string.
     static func literal(_ name: String) -> String {
@@ -73,7 +73,7 @@ struct CSVHeader {
         return names
     }
 
-    static func trimmed(_ name: String) -> String {
+    package static func trimmed(_ name: String) -> String {
         let scalars = name.unicodeScalars
         guard let first = scalars.firstIndex(where: { !Self.isBlank($0) }) else { return "" }
         let last = scalars.lastIndex { !Self.isBlank($0) } ?? first

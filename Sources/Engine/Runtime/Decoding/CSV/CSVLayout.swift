@@ -1,4 +1,4 @@
-internal import JobPlan
+package import JobPlan
 
 /// The format of a CSV resource, as detected from its first bytes.
 ///
@@ -16,16 +16,16 @@ package struct CSVLayout: Hashable, Sendable {
     package private(set) var start = 0
 
     /// Whether every separator is followed by a space, which is then not part of any field.
-    private(set) var hasSpacedSeparators = false
+    package private(set) var hasSpacedSeparators = false
 
     /// The 1-based number of the line that probably holds the column names, if the first line does not seem to.
-    private(set) var likelyHeaderLine: Int?
+    package private(set) var likelyHeaderLine: Int?
 
     /// An alternative separator that fits the first records as well as the detected one does, if there is any.
-    private(set) var otherSeparator: UInt8?
+    package private(set) var otherSeparator: UInt8?
 
     /// The position of the first record in which an unbalanced quote seems to have absorbed subsequent records.
-    private(set) var swallowingRecord: Int?
+    package private(set) var swallowingRecord: Int?
 
     private static let separators = Array(",;\t|".utf8)
 
@@ -39,7 +39,7 @@ package struct CSVLayout: Hashable, Sendable {
     ///
     /// `names` lists the required columns. `block` is the resource's first block, which has at least ``headBytes``
     /// bytes unless the resource is shorter.
-    init(_ dialect: CSVDialect, names: [String], of block: Bytes) {
+    package init(_ dialect: CSVDialect, names: [String], of block: Bytes) {
         self.syntax = CSVSyntax(dialect)
         let isWhole = block.count < Self.headBytes
         let head = block.slice(0, min(block.count, Self.headBytes))

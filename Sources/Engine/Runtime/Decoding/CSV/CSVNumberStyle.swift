@@ -1,5 +1,5 @@
 /// The format of the numbers in a column.
-enum CSVNumberStyle: Hashable {
+package enum CSVNumberStyle: Hashable, Sendable {
     /// The format `1234.5`, without thousands separators.
     case plain
     /// The format `1,234.5`.
@@ -11,10 +11,10 @@ enum CSVNumberStyle: Hashable {
     /// Text is accepted as a number only if it has the same value in both formats.
     case unclear
 
-    init(decimal: UInt8) { self = decimal == UInt8(ascii: ",") ? .comma : .point }
+    package init(decimal: UInt8) { self = decimal == UInt8(ascii: ",") ? .comma : .point }
 
     /// Parses an integer in this format, including one wider than 64 bits.
-    func integer(of text: Bytes) -> Value? {
+    package func integer(of text: Bytes) -> Value? {
         if let integer = NumberText.integer(of: text) { return Value(integer) }
         if let (digits, isWhole) = LongInteger.digits(of: text) {
             return isWhole ? Value(.longInteger, text: digits) : nil
@@ -30,7 +30,7 @@ enum CSVNumberStyle: Hashable {
     /// Parses `7.0` or `7.00` as an integer, because pandas writes integer columns with missing values that way.
     ///
     /// Three zeros are not accepted, because they could be a thousands group.
-    func wholeNumber(of text: Bytes) -> Value? {
+    package func wholeNumber(of text: Bytes) -> Value? {
         let mark = UInt8(ascii: self == .comma ? "," : ".")
         var end = text.count
         while end > 0, text[end - 1] == UInt8(ascii: "0") { end -= 1 }
@@ -38,7 +38,7 @@ enum CSVNumberStyle: Hashable {
         return self.integer(of: text.slice(0, end - 1))
     }
 
-    func float(of text: Bytes) -> Value? {
+    package func float(of text: Bytes) -> Value? {
         switch self {
         case .plain:
             if let float = NumberText.float(of: text) { return Value(float) }

@@ -1,14 +1,19 @@
 internal import JobPlan
 
 /// The bytes of a record, without its line terminator.
-struct CSVRecord {
+package struct CSVRecord {
     let bytes: Bytes
 
     /// The escape character, or 0 if there is none.
     let escape: UInt8
 
+    package init(bytes: Bytes, escape: UInt8) {
+        self.bytes = bytes
+        self.escape = escape
+    }
+
     /// Returns a field's text as a `String`, for use outside the hot path.
-    func text(of field: CSVField) -> String {
+    package func text(of field: CSVField) -> String {
         let text = self.bytes.slice(Int(field.start), Int(field.end))
         guard field.isEscaped else { return text.string }
         var unescaped: [UInt8] = []
@@ -17,7 +22,7 @@ struct CSVRecord {
     }
 
     @inline(__always)
-    func value(of field: CSVField, in arena: inout Arena) throws(CSVError) -> Value {
+    package func value(of field: CSVField, in arena: inout Arena) throws(CSVError) -> Value {
         let text = self.bytes.slice(Int(field.start), Int(field.end))
         return field.isEscaped ? try self.unescaped(text, in: &arena) : Value(.string, text: text)
     }

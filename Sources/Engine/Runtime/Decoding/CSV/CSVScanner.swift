@@ -5,15 +5,15 @@ internal import JobPlan
 ///
 /// A quote opens a quoted field if only spaces precede it in the field. Any other quote is an ordinary character.
 /// Positions are relative to the record's first byte.
-struct CSVScanner {
-    struct Fault {
-        enum Kind {
+package struct CSVScanner {
+    package struct Fault {
+        package enum Kind {
             case textAfterQuote
             case unclosedQuote
             case oversized
         }
 
-        let kind: Kind
+        package let kind: Kind
         let position: Int
     }
 
@@ -35,11 +35,11 @@ struct CSVScanner {
         case comment
     }
 
-    private(set) var fault: Fault?
+    package private(set) var fault: Fault?
 
     /// Whether the scanned line is a comment rather than a record.
-    private(set) var isComment = false
-    var syntax: CSVSyntax
+    package private(set) var isComment = false
+    package var syntax: CSVSyntax
     private var state = State.recordStart
     private var fieldStart = 0
     private var isQuoted = false
@@ -48,11 +48,11 @@ struct CSVScanner {
     /// The position of the most recent quote.
     private var quoteEnd = 0
 
-    init(_ syntax: CSVSyntax) {
+    package init(_ syntax: CSVSyntax) {
         self.syntax = syntax
     }
 
-    mutating func beginRecord() {
+    package mutating func beginRecord() {
         self.fault = nil
         self.isComment = false
         self.state = .recordStart
@@ -64,7 +64,8 @@ struct CSVScanner {
     /// `position` is the position of the block's index 0 within the record.
     ///
     /// Returns the index after the record's line terminator, or nil if the block ends first.
-    mutating func scan(_ block: Bytes, from start: Int, position: Int, into fields: inout CSVFieldList) -> Int? {
+    package mutating func scan(_ block: Bytes, from start: Int, position: Int, into fields: inout CSVFieldList) -> Int?
+    {
         var index = start
         while index < block.count {
             let byte = block[index]
@@ -105,7 +106,7 @@ struct CSVScanner {
     }
 
     /// Ends the record at the end of the resource.
-    mutating func finish(at position: Int, into fields: inout CSVFieldList) {
+    package mutating func finish(at position: Int, into fields: inout CSVFieldList) {
         switch self.state {
         case .recordStart, .comment: return
         case .quoted, .escaped: self.fail(.unclosedQuote, at: 0)

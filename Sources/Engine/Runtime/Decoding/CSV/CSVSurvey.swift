@@ -60,7 +60,7 @@ struct CSVSurvey {
 extension Bytes {
     /// Returns the bytes without a trailing `lineEnd` and any carriage return before it.
     @inline(__always)
-    func withoutLineEnd(_ lineEnd: UInt8) -> Bytes {
+    package func withoutLineEnd(_ lineEnd: UInt8) -> Bytes {
         var end = self.count
         if end > 0, self[end &- 1] == lineEnd { end &-= 1 }
         if end > 0, lineEnd != UInt8(ascii: "\r"), self[end &- 1] == UInt8(ascii: "\r") { end &-= 1 }

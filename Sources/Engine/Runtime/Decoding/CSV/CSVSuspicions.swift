@@ -2,8 +2,8 @@ internal import CKernels
 internal import JobPlan
 
 /// A detector for repeated header lines, such as those in the output of `cat *.csv`.
-struct RepeatedHeader {
-    enum Match {
+package struct RepeatedHeader {
+    package enum Match {
         case other
         /// The record is a header and not data.
         case repeated
@@ -32,9 +32,9 @@ struct RepeatedHeader {
     /// If so, a data record can be identical to the header.
     private var hasNumericName = false
 
-    init() {}
+    package init() {}
 
-    init(_ header: Bytes, _ fields: borrowing CSVFieldList) {
+    package init(_ header: Bytes, _ fields: borrowing CSVFieldList) {
         self.bytes = header.array
         self.length = header.count
         self.byteSum = Self.sum(of: header)
@@ -53,12 +53,12 @@ struct RepeatedHeader {
     ///
     /// The record must not be empty.
     @inline(__always)
-    func mayMatch(_ record: Bytes) -> Bool {
+    package func mayMatch(_ record: Bytes) -> Bool {
         UInt(bitPattern: record.count &- self.length) <= 3 && self.firstBytes & Self.bit(of: record[0]) != 0
     }
 
     @inline(never)
-    func match(_ record: Bytes, _ syntax: CSVSyntax) -> Match {
+    package func match(_ record: Bytes, _ syntax: CSVSyntax) -> Match {
         let hasMark = record.count == self.length + 3 && record.hasPrefix(Self.byteOrderMark)
         let line = hasMark ? record.slice(3, record.count) : record
         guard line.count == self.length, hasMark || !self.hasNumericName, Self.sum(of: line) == self.byteSum else {
@@ -78,7 +78,7 @@ struct RepeatedHeader {
 extension CSVSyntax {
     /// Returns whether a record has several lines that would each be a complete record if quotes were ordinary
     /// characters.
-    func swallowsLines(_ record: Bytes, fieldCount: Int) -> Bool {
+    package func swallowsLines(_ record: Bytes, fieldCount: Int) -> Bool {
         let text = record.withoutLineEnd(self.lineEnd)
         guard fieldCount > 1, unsafe weir_find_byte(text.start, self.lineEnd, text.count) < text.count else {
             return false
@@ -95,9 +95,9 @@ extension CSVSyntax {
 }
 
 /// A detector for the line of totals at the end of many spreadsheet exports.
-struct TotalLine {
+package struct TotalLine {
     /// The last line read so far, if it looks like a totals row.
-    private(set) var text: String?
+    package private(set) var text: String?
 
     /// The maximum length of a line that is examined.
     private static let byteLimit = 4_096
@@ -107,10 +107,12 @@ struct TotalLine {
         "total général", "total general", "totale", "totaal", "totalt", "suma", "razem", "итого", "合計", "合计", "总计",
     ]
 
+    package init() {}
+
     /// Examines the last line of a block.
     ///
     /// `carried` is the partial line that was carried over from the previous block.
-    mutating func examine(_ block: Bytes, after carried: Bytes, isFirst: Bool, _ syntax: CSVSyntax) {
+    package mutating func examine(_ block: Bytes, after carried: Bytes, isFirst: Bool, _ syntax: CSVSyntax) {
         let lowest = max(block.count - Self.byteLimit, 0)
         var end = block.count
         while end > lowest, block[end - 1] <= UInt8(ascii: " ") || block[end - 1] == syntax.separator { end -= 1 }

@@ -19,7 +19,7 @@ package struct CSVSyntax: Hashable, Sendable {
     /// Whether every quoted field is checked for embedded lines that look like records.
     ///
     /// This is useful for tab-separated and pipe-separated files, which often do not use quoting.
-    var distrustsQuotes = false
+    package var distrustsQuotes = false
 
     package init() {}
 
@@ -33,24 +33,24 @@ package struct CSVSyntax: Hashable, Sendable {
 }
 
 /// A field of a record, with offsets relative to the record's first byte.
-struct CSVField {
+package struct CSVField {
     /// The start of the field's text, excluding quotes.
-    let start: Int32
-    var end: Int32
+    package let start: Int32
+    package var end: Int32
 
     /// Whether the text has doubled or escaped quotes.
-    let isEscaped: Bool
-    let isQuoted: Bool
+    package let isEscaped: Bool
+    package let isQuoted: Bool
 }
 
 /// The fields of one record.
 @safe
-struct CSVFieldList: ~Copyable {
-    private(set) var count = 0
+package struct CSVFieldList: ~Copyable {
+    package private(set) var count = 0
     private var capacity = 64
     private var memory: UnsafeMutablePointer<CSVField>
 
-    init() {
+    package init() {
         unsafe self.memory = .allocate(capacity: self.capacity)
     }
 
@@ -59,10 +59,10 @@ struct CSVFieldList: ~Copyable {
     }
 
     @inline(__always)
-    subscript(index: Int) -> CSVField { unsafe self.memory[index] }
+    package subscript(index: Int) -> CSVField { unsafe self.memory[index] }
 
     @inline(__always)
-    mutating func removeAll() { self.count = 0 }
+    package mutating func removeAll() { self.count = 0 }
 
     @inline(__always)
     mutating func append(_ field: CSVField) {
@@ -74,7 +74,7 @@ struct CSVFieldList: ~Copyable {
     /// Trims the last field to the end of the record, because a trailing carriage return may be part of the line
     /// terminator.
     @inline(__always)
-    mutating func endLast(at end: Int) {
+    package mutating func endLast(at end: Int) {
         let last = self.count &- 1
         guard last >= 0, unsafe Int(self.memory[last].end) > end else { return }
         unsafe self.memory[last].end = max(Int32(truncatingIfNeeded: end), self.memory[last].start)

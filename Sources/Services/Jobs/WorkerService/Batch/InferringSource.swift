@@ -38,6 +38,8 @@ package final class InferringSource: Source {
     /// Wraps `source` for type inference, or returns it unchanged if `step` does not infer types or it is a stream
     /// source.
     ///
+    /// A source that decodes its records itself is restricted to the fields of `step` instead.
+    ///
     /// `call` is needed only if other nodes may have to read some of the files.
     package static func wrapping(
         _ source: any Source,
@@ -45,6 +47,9 @@ package final class InferringSource: Source {
         decodedBy step: DecodeStep,
         threadCount: Int = 1
     ) -> any Source {
+        if let source = source as? any DecodingSource, let fields = step.fields {
+            return source.reading(fields.map(\.name), required: fields.filter { !$0.isOptional }.map(\.name))
+        }
         guard let inspection = CSVInspection(step), !(source is any StreamSource) else { return source }
         return InferringSource(source, request: InspectionRequest(inspection, of: call), threadCount: threadCount)
     }

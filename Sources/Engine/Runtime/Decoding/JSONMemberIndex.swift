@@ -1,5 +1,4 @@
 internal import CKernels
-@testable package import Engine
 
 /// An index of the keys and values of consecutive JSON objects, for readers that convert whole columns.
 ///
@@ -31,7 +30,7 @@ package struct JSONMemberIndex {
     package init() {}
 
     /// Indexes at most `recordLimit` objects of a text that is followed by ``JSONFieldExtractor/readAhead`` bytes.
-    package mutating func build(_ text: Engine.Bytes, from start: Int, recordLimit: Int) {
+    package mutating func build(_ text: Bytes, from start: Int, recordLimit: Int) {
         self.members.removeAll(keepingCapacity: true)
         self.records.removeAll(keepingCapacity: true)
         self.invalidLineEnd = nil
@@ -54,7 +53,7 @@ package struct JSONMemberIndex {
         self.end = offset
     }
 
-    private mutating func readObject(_ text: Engine.Bytes, _ start: Int, limit: Int) -> Int {
+    private mutating func readObject(_ text: Bytes, _ start: Int, limit: Int) -> Int {
         guard text[start] == UInt8(ascii: "{") else { return JSONScan.failure }
         var offset = JSONScan.skipSpace(text, start &+ 1, limit: limit)
         if text[offset] == UInt8(ascii: "}") { return offset &+ 1 }

@@ -1,6 +1,3 @@
-package import ConnectorKit
-@testable internal import FilesConnector
-
 /// A source of files whose stored bytes can be read in any order, as binary formats require.
 package protocol FileSource: Source {
     /// Opens the resource of a split, without decompressing or decoding it.
@@ -30,18 +27,11 @@ package protocol FileSink: Sink {
     func namingParts(suffix: String) -> any Sink
 }
 
-extension StoredFile: RandomAccessFile {}
-extension PathSink: FileSink {}
-extension StandardInputSource: SpoolingSource {}
+/// A source that decodes a binary format itself, and delivers each record as a JSON object on its own line.
+package protocol DecodingSource: Source {
+    /// Returns a source that decodes only the given fields, and fails if no file has one of the required ones.
+    func reading(_ fields: [String], required: [String]) -> any Source
 
-extension FilesSource: FileSource, SpoolingSource {
-    package func openFile(_ resource: String) throws(ConnectorError) -> any RandomAccessFile {
-        try StoredFile(resource)
-    }
+    /// Returns the record at a position of this source's blocks, and the number of its row, starting at 1.
+    func record(at position: Int64, in resource: String) throws(ConnectorError) -> (row: Int64, text: [UInt8])?
 }
-
-extension SpooledSource: FileSource {
-    package func openFile(_ resource: String) throws(ConnectorError) -> any RandomAccessFile { self.spool }
-}
-
-extension Spool: RandomAccessFile {}

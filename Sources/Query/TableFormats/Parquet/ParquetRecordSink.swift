@@ -1,0 +1,258 @@
+internal import Columns
+internal import ConnectorKit
+internal import Engine
+internal import Parquet
+
+/// A sink that takes the JSON lines of a Lisp job, and writes each part as a Parquet file.
+struct ParquetRecordSink: Sink {
+    private var sink: any Sink
+    fileprivate let fields: [Field]
+    fileprivate let options: ParquetEncoder.Options
+
+    init(_ sink: any Sink, call: ConnectorSettings) throws(ConnectorError) {
+        guard let columns = call.options["columns"].flatMap({ try? OutputColumn.list($0) }) else {
+            throw call.error(
+                "Parquet output needs the names and types of its columns, as in :columns \(OutputColumn.example)"
+            )
+        }
+        self.sink = sink
+        self.fields = columns.map { Field($0.name, Self.type(of: $0.kind)) }
+        self.options = .init(compression: call.text("compression").flatMap { .init(rawValue: $0) } ?? .zstd)
+    }
+
+    private static func type(of kind: OutputColumn.Kind) -> SQLType {
+        switch kind {
+        case .string: .text
+        case .integer: .bigint
+        case .float: .double
+        case .boolean: .boolean
+        case .bytes: .bytea
+        case .date: .date
+        case .time: .timestamptz
+        case .decimal(let precision, let scale): .decimal(precision: precision, scale: scale)
+        case .nested: .json
+        }
+    }
+
+    var summary: String { self.sink.summary }
+    var ticket: String? { self.sink.ticket }
+
+    func checkSpares(_ resources: [String]) throws(ConnectorError) { try self.sink.checkSpares(resources) }
+    func prepare() throws(ConnectorError) { try self.sink.prepare() }
+    func commit(_ parts: [SinkPart]) throws(ConnectorError) { try self.sink.commit(parts) }
+    func abort() { self.sink.abort() }
+
+    func joined(by ticket: String) throws(ConnectorError) -> (any Sink)? {
+        guard let sink = try self.sink.joined(by: ticket) else { return nil }
+        var joined = self
+        joined.sink = sink
+        return joined
+    }
+
+    func makeWriter(partition: Int, attempt: Int, contentType: SinkContent) throws(ConnectorError) -> any SinkWriter {
+        let encoder: ParquetEncoder
+        do { encoder = try ParquetEncoder(fields: self.fields, options: self.options) } catch {
+            throw ConnectorError(error)
+        }
+        let writer = try self.sink.makeWriter(partition: partition, attempt: attempt, contentType: .bytes)
+        return ParquetRecordWriter(self, encoder: encoder, writer: writer)
+    }
+}
+
+/// A writer that spreads the key and the value of each result over the columns.
+private final class ParquetRecordWriter: SinkWriter {
+    private let sink: ParquetRecordSink
+    private let names: [[UInt8]]
+    private let encoder: ParquetEncoder
+    private let writer: any SinkWriter
+    private var lines = JSONMemberIndex()
+    private var object = JSONMemberIndex()
+    private var unescaped = Arena(limitBytes: 1 << 30)
+
+    /// The JSON text of each column in the current result.
+    private var row: [Columns.Bytes?]
+
+    init(_ sink: ParquetRecordSink, encoder: ParquetEncoder, writer: any SinkWriter) {
+        self.sink = sink
+        self.names = sink.fields.map { Array($0.name.utf8) }
+        self.encoder = encoder
+        self.writer = writer
+        self.row = sink.fields.map { _ in nil }
+    }
+
+    func write(_ bytes: UnsafeRawBufferPointer) throws(ConnectorError) {
+        let buffer = Buffer(byteCount: bytes.count + JSONFieldExtractor.readAhead, isZeroed: true)
+        unsafe UnsafeMutableRawBufferPointer(start: buffer.base, count: bytes.count).copyMemory(from: bytes)
+        var start = 0
+        do throws(QueryError) {
+            while start < bytes.count {
+                self.lines.build(
+                    buffer.bytes[0..<bytes.count].engineBytes,
+                    from: start,
+                    recordLimit: ColumnBatch.rowLimit
+                )
+                guard self.lines.invalidLineEnd == nil else { throw self.error("a result is nested too deeply") }
+                start = self.lines.end
+                if !self.lines.records.isEmpty { try self.encoder.encode(self.batch(in: buffer), to: self.pass) }
+            }
+        } catch {
+            throw ConnectorError(error)
+        }
+    }
+
+    func finish() throws(ConnectorError) -> SinkPart {
+        do { try self.encoder.finish(to: self.pass) } catch { throw ConnectorError(error) }
+        return try self.writer.finish()
+    }
+
+    func discard() { self.writer.discard() }
+
+    private func pass(_ bytes: Columns.Bytes) throws(QueryError) {
+        do {
+            unsafe try self.writer.write(UnsafeRawBufferPointer(start: bytes.base, count: bytes.count))
+        } catch {
+            throw QueryError("connector", error.message, cause: error.domain == .user ? .query : .permanent)
+        }
+    }
+
+    private func error(_ problem: String, help: String = "") -> QueryError {
+        QueryError("invalid-value", "cannot write to '\(self.sink.summary)': \(problem)", help: help)
+    }
+
+    private func batch(in buffer: Buffer) throws(QueryError) -> ColumnBatch {
+        let (records, members, fields) = (self.lines.records, self.lines.members, self.sink.fields)
+        var cells = fields.map { _ in CellColumn(capacity: records.count) }
+        var first = 0
+        for (number, record) in records.enumerated() {
+            let parts = members[first..<Int(record.memberEnd)]
+            first = parts.endIndex
+            for index in self.row.indices { self.row[index] = nil }
+            // Named fields are placed first, so that the other values fill the remaining columns.
+            for part in parts { try self.placeFields(of: buffer.bytes[Int(part.valueStart)..<Int(part.valueEnd)]) }
+            for (index, part) in parts.enumerated() {
+                let value = buffer.bytes[Int(part.valueStart)..<Int(part.valueEnd)]
+                try self.place(value, isLast: index == parts.count - 1)
+            }
+            for index in fields.indices {
+                let view = try self.row[index].flatMap { value throws(QueryError) in
+                    try self.cell(value, of: fields[index], in: &cells[index].arena)
+                }
+                if let view { cells[index].set(number, view) } else { cells[index].setNull(number) }
+            }
+        }
+        var columns: [Column] = []
+        for (cells, field) in zip(cells, fields) {
+            columns.append(try self.converted(cells.finish(count: records.count, owners: [buffer]), to: field))
+        }
+        return ColumnBatch(columns, count: records.count)
+    }
+
+    /// The first column that has no value yet.
+    private var nextColumn: Int? { self.row.firstIndex { $0 == nil } }
+
+    /// Returns whether a value is a map whose fields are columns, which requires that one of them is.
+    private func isRecord(_ value: Columns.Bytes) -> Bool {
+        guard value[0] == UInt8(ascii: "{") else { return false }
+        self.object.build(value.engineBytes, from: 0, recordLimit: 1)
+        guard self.sink.fields.contains(where: { $0.type == .json }) else { return true }
+        return self.object.members.contains { self.column(named: value[Int($0.keyStart)..<Int($0.keyEnd)]) != nil }
+    }
+
+    private func column(named key: Columns.Bytes) -> Int? {
+        if let index = self.names.firstIndex(where: key.equals) { return index }
+        defer { self.unescaped.reset() }
+        return JSONText.unescaped(key.engineBytes, in: &self.unescaped).flatMap {
+            self.names.firstIndex(of: $0.text.array)
+        }
+    }
+
+    private func placeFields(of value: Columns.Bytes) throws(QueryError) {
+        guard self.isRecord(value) else { return }
+        for member in self.object.members {
+            let key = value[Int(member.keyStart)..<Int(member.keyEnd)]
+            guard let column = self.column(named: key) else {
+                throw self.error("the field '\(key.excerpt)' has no column", help: "add it to :columns, or remove it")
+            }
+            self.row[column] = value[Int(member.valueStart)..<Int(member.valueEnd)]
+        }
+    }
+
+    /// Puts a key or value that is no record, or each element of a list, into the next column without a value.
+    private func place(_ value: Columns.Bytes, isLast: Bool) throws(QueryError) {
+        guard !self.isRecord(value) else { return }
+        guard let next = self.nextColumn else {
+            // A key that repeats a field of the value, or is nil, needs no column.
+            if value[0] == UInt8(ascii: "n") || !isLast && self.row.contains(where: { $0?.equals(value) == true }) {
+                return
+            }
+            throw self.error("there is no column for \(value.excerpt)", help: "add one to :columns")
+        }
+        guard value[0] == UInt8(ascii: "["), self.sink.fields[next].type != .json else {
+            self.row[next] = value
+            return
+        }
+        var start = 1
+        while start < value.count - 1 {
+            let end = JSONScan.valueEnd(value.engineBytes, start, limit: value.count, depth: 1)
+            guard end > start, end < value.count, let column = self.nextColumn else {
+                throw self.error("there are too few columns for \(value.excerpt)", help: "add one for each element")
+            }
+            self.row[column] = value[start..<end]
+            start = end + 1
+        }
+    }
+
+    /// Returns the text from which a value is parsed, or nil for NULL.
+    private func cell(
+        _ value: Columns.Bytes,
+        of field: Field,
+        in arena: inout TextArena
+    ) throws(QueryError) -> TextView? {
+        guard value[0] != UInt8(ascii: "n") else { return nil }
+        guard field.type != .json else { return TextView(padded: value) }
+        guard value[0] != UInt8(ascii: "\"") else {
+            defer { self.unescaped.reset() }
+            let content = value[1..<value.count - 1]
+            guard let text = JSONText.unescaped(content.engineBytes, in: &self.unescaped)?.text else {
+                throw self.error("a value of the column '\(field.name)' is too long")
+            }
+            return unsafe arena.store(Columns.Bytes(text.start, count: text.count))
+        }
+        guard field.type == .date || field.type == .timestamptz else {
+            // A float without a fraction is a valid integer.
+            let isWhole = field.type == .bigint && value.count > 2 && value.word(at: value.count - 2) & 0xFFFF == 0x302E
+            return TextView(padded: isWhole ? value[0..<value.count - 2] : value)
+        }
+        // The marker distinguishes milliseconds from the text of a date.
+        let output = arena.reserve(value.count + 1)
+        output[0] = Self.numberMarker
+        for index in 0..<value.count { output[index + 1] = value[index] }
+        return arena.commit(value.count + 1)
+    }
+
+    /// A byte that never occurs in UTF-8.
+    private static let numberMarker: UInt8 = 0xFF
+
+    private func converted(_ cells: Column, to field: Field) throws(QueryError) -> Column {
+        guard field.type.storage != .bytes else { return cells }
+        var values = try TextConversion.parse(cells, as: field.type, isLenient: true)
+        guard values.nulls != nil else { return values }
+        for row in 0..<cells.count where values.isNull(row) && !cells.isNull(row) {
+            var text = cells.texts.bytes(at: row)
+            let isNumber = text.count > 0 && text[0] == Self.numberMarker
+            if isNumber { text = text[1..<text.count] }
+            guard isNumber, let milliseconds = Int64(text.string), Self.millisecondRange.contains(milliseconds) else {
+                let problem = "'\(text.excerpt)' is not a valid \(field.type) for the column '\(field.name)'"
+                throw self.error(problem, help: "change the value, or the type in :columns")
+            }
+            let day = Interval.dayMicroseconds / 1_000
+            values.int64s[row] =
+                field.type == .date ? milliseconds / day - (milliseconds % day < 0 ? 1 : 0) : milliseconds * 1_000
+        }
+        values.nulls = cells.nulls
+        return values
+    }
+
+    /// The times of the years 1 to 9999.
+    private static let millisecondRange: Range<Int64> = -62_135_596_800_000..<253_402_300_800_000
+}
