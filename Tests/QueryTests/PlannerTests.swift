@@ -42,6 +42,22 @@ import Testing
         #expect(text.contains(step), "\(text)")
     }
 
+    @Test func `a long union of literal rows has one stage`() throws {
+        let graph = try Self.graph((0..<500).map { "SELECT \($0)" }.joined(separator: " UNION ALL "))
+
+        #expect(graph.stages.count == 1)
+    }
+
+    @Test func `the plan of nested correlated subqueries does not double with each level`() throws {
+        let query = (1...12).reversed().reduce("SELECT 1") { inner, level in
+            "SELECT max(id) FROM small t\(level) WHERE t\(level).id <= t\(level - 1).id AND t\(level).size <= (\(inner))"
+        }
+
+        let graph = try Self.graph("SELECT (\(query)) FROM small t0")
+
+        #expect(graph.stages.count < 300)
+    }
+
     @Test func `tables that are listed without a condition between them are not joined first`() throws {
         let graph = try Self.graph("SELECT 1 FROM small s, other o, big b WHERE b.kind = s.id AND b.amount = o.id")
 

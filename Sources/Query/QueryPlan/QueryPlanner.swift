@@ -39,6 +39,13 @@ package enum QueryPlanner {
         // The outer rows of a subquery are filtered before they are shared.
         if options.optimises { shared.rewrite(&plans, with: FilterPushdown.rewrite) }
         shared.rewrite(&plans, with: Decorrelation(shared: shared).rewrite)
+        guard !identifiers.isExhausted else {
+            throw QueryError(
+                "too-complex",
+                "the query is too complex to plan",
+                help: "store the result of an inner subquery in a table"
+            )
+        }
         if options.optimises { shared.rewrite(&plans, with: FilterPushdown.rewrite) }
         shared.rewrite(&plans, with: MarkLowering(shared: shared).rewrite)
         shared.rewrite(&plans, with: DistinctLowering(identifiers: identifiers).rewrite)

@@ -130,6 +130,11 @@ extension LogicalPlan {
 }
 
 extension PlanIdentifiers {
+    /// The number of columns beyond which the optimiser gives up, because deeply nested subqueries multiply a plan.
+    private static let columnLimit = 500_000
+
+    var isExhausted: Bool { self.names.count > Self.columnLimit }
+
     func makeCopy(of column: PlanColumn) -> PlanColumn { self.makeColumn(self.names[column.id], column.type) }
 
     /// Returns a new column for the value of an expression.

@@ -10,7 +10,9 @@ struct Decorrelation {
 
     func rewrite(_ original: LogicalPlan) -> LogicalPlan {
         let plan = original.mapInputs(self.rewrite)
-        guard case .join(let kind, let condition) = plan.operation else { return plan }
+        guard case .join(let kind, let condition) = plan.operation, !self.shared.identifiers.isExhausted else {
+            return plan
+        }
         let (left, right) = (plan.inputs[0], plan.inputs[1])
         let free = right.outerColumnIDs
         let outer = left.columns.filter { free.contains($0.id) }
@@ -22,11 +24,26 @@ struct Decorrelation {
         if kind == .inner || (kind == .left && condition == .always), let joined = lifter.joinOneRow(right, to: left) {
             return joined.filtered(condition)
         }
-        // A plan that is itself correlated cannot be computed on its own, so it is computed twice.
-        let source = left.outerColumnIDs.isEmpty ? self.shared.share(left, as: "outer rows") : left
-        let (inner, values) = DomainJoin(outer: outer, source: source, shared: self.shared).push(into: right)
+        let enclosing = left.outerColumnIDs
+        // A plan that is itself correlated cannot be shared, so the domain computes it a second time.
+        let source = enclosing.isEmpty ? self.shared.share(left, as: "outer rows") : left
+        let domain = enclosing.isEmpty || Self.needsGuard(right) ? source : Self.superset(of: left, without: enclosing)
+        let (inner, values) = DomainJoin(outer: outer, source: domain, shared: self.shared).push(into: right)
         let matches = zip(outer, values).map { Expression.same($0.expression, $1.expression) }
         return source.joined(kind, inner, on: .all(matches + condition.conjuncts))
+    }
+
+    private static func needsGuard(_ plan: LogicalPlan) -> Bool {
+        if case .join(.single, _) = plan.operation { return true }
+        return plan.expressions.contains(where: \.needsGuard) || plan.inputs.contains(where: self.needsGuard)
+    }
+
+    /// Returns a plan with at least the same rows, without the conditions at its top that read the given columns.
+    ///
+    /// A domain may have values that are not needed. If it stayed correlated, each level of nesting would double the plan.
+    private static func superset(of plan: LogicalPlan, without ids: Set<Int>) -> LogicalPlan {
+        guard case .filter(let condition) = plan.operation, !condition.needsGuard else { return plan }
+        return self.superset(of: plan.input, without: ids).filtered(condition.conjuncts.filter { !$0.readsAny(ids) })
     }
 }
 

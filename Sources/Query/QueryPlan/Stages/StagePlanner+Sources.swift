@@ -14,6 +14,34 @@ extension StagePlanner {
         return Fragment(.values(batches), "values", layout: layout, parallelism: 1, rows: Double(rows.count))
     }
 
+    /// Returns the values as literals, if they only name literals and the columns of a single literal row.
+    func literalRow(_ values: [Expression], over fragment: Fragment) -> [Expression]? {
+        guard fragment.stages.count == 1, let batches = fragment.stages[0].literalRows, batches.count == 1,
+            batches[0].count == 1,
+            values.allSatisfy(\.arguments.isEmpty), !values.contains(where: \.isVolatile)
+        else { return nil }
+        return values.map(self.binding(to: fragment.layout)).map { value in
+            guard let position = value.columnID else { return value }
+            return .literal(batches[0].columns[position][0], value.type)
+        }
+    }
+
+    /// Combines adjacent branches of a union that are literal rows, so that a long union needs only one stage.
+    static func mergingValues(_ stages: [QueryStage]) -> [QueryStage] {
+        var merged: [QueryStage] = []
+        var rest = stages[...]
+        while var stage = rest.first {
+            let run = rest.prefix { $0.literalRows != nil }
+            if !run.isEmpty {
+                stage.source = .values(run.flatMap { $0.literalRows ?? [] })
+                stage.estimates = [run.reduce(0) { $0 + $1.estimates[0] }]
+            }
+            merged.append(stage)
+            rest = rest.dropFirst(max(run.count, 1))
+        }
+        return merged
+    }
+
     private func value(of constant: Expression) -> Scalar {
         if let value = constant.literalValue { return value }
         do {
@@ -86,5 +114,13 @@ extension StagePlanner {
         case .greater, .greaterOrEqual: ColumnBound(field: fields[position], lower: value, upper: nil)
         case .notEqual: nil
         }
+    }
+}
+
+extension QueryStage {
+    /// The rows of a stage that consists only of literal rows.
+    fileprivate var literalRows: [ColumnBatch]? {
+        guard case .values(let batches) = self.source, self.operators.isEmpty else { return nil }
+        return batches
     }
 }

@@ -154,6 +154,10 @@ final class StagePlanner {
     func project(_ fragment: inout Fragment, _ outputs: [(column: PlanColumn, value: Expression)]) {
         let layout = outputs.map(\.column)
         guard outputs.map(\.value) != fragment.layout.map(\.expression) else { return fragment.relabel(layout) }
+        if let row = self.literalRow(outputs.map(\.value), over: fragment) {
+            fragment = self.values([row], as: layout)
+            return
+        }
         let computed = outputs.map(\.value).filter { $0.columnID == nil }
         let label = computed.isEmpty ? "select \(self.text(outputs.map(\.value)))" : "compute \(self.text(computed))"
         fragment.append(.project(outputs.map(\.value).map(self.binding(to: fragment.layout))), label, layout: layout)
@@ -227,7 +231,7 @@ final class StagePlanner {
                 return self.fragment(input, needed: ids, hints: renamed).stages
             }
             return Fragment(
-                stages: branches,
+                stages: Self.mergingValues(branches),
                 layout: plan.columns.filter { needed.contains($0.id) },
                 rows: self.rows(of: plan)
             )
