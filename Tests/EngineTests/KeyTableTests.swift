@@ -4,6 +4,21 @@ import Testing
 @testable import Engine
 
 @Suite struct KeyTableTests {
+    @Test(arguments: [false, true])
+    func `a table grows early only if one of its regions is overfull`(isClustered: Bool) {
+        let slotCount = 1 << 13
+        var table = KeyTable(payloadWordCount: 1, hasAddress: false, slotCount: slotCount, isDense: true)
+        let keys = (UInt64(1)...).lazy.map { KeyWords(a: $0, b: 1) }
+        let chosen = keys.filter { !isClustered || Int($0.hash % UInt64(slotCount)) < slotCount / 4 }
+        for key in chosen.prefix(slotCount * 3 / 8) { _ = unsafe table.payload(of: key, hash: key.hash) }
+        let before = table.bytes
+
+        table.growIfClustered(at: UInt64(slotCount / 8))
+
+        let after = table.bytes
+        #expect(after == (isClustered ? 2 * before : before))
+    }
+
     /// Starts with the smallest table, so that it grows several times.
     @Test(arguments: 0..<UInt64(10))
     func `payloads of short keys match a dictionary as the table grows`(seed: UInt64) {

@@ -159,6 +159,23 @@ package struct KeyTable: ~Copyable {
         }
     }
 
+    /// The length of a run of occupied slots that does not occur by chance.
+    private static let runLengthLimit: UInt64 = 1_024
+
+    /// Doubles the table if the region in which `hash` belongs is overfull.
+    ///
+    /// Keys that arrive in the slot order of another table overfill one region long before the whole table is full, and
+    /// inserting them would take quadratic time.
+    @inline(never)
+    mutating func growIfClustered(at hash: UInt64) {
+        guard self.count > Int(max(self.mask / 4, Self.runLengthLimit)) else { return }
+        for distance in 0..<Self.runLengthLimit {
+            let words = unsafe self.slot((hash &+ distance) & self.mask).assumingMemoryBound(to: UInt64.self)
+            if unsafe words[1] == 0 { return }
+        }
+        self.grow()
+    }
+
     private static func areEqual(_ left: UnsafeRawPointer, _ right: UnsafeRawPointer, count: Int) -> Bool {
         var offset = 0
         while offset + 8 <= count {

@@ -121,11 +121,13 @@ extension SliceTable {
         var waiting = WaitingEntries<WaitingInsert>()
         var ahead = 0
         for _ in 0..<Self.rowsAhead where ahead < count { ahead += unsafe self.fetch(RecordRow(start + ahead)) }
-        var offset = 0
+        var (offset, rowCount) = (0, 0)
         while offset < count {
             if ahead < count { ahead += unsafe self.fetch(RecordRow(start + ahead)) }
             let row = unsafe RecordRow(start + offset)
             let key = KeyWords(a: row.a, b: row.b)
+            rowCount &+= 1
+            if rowCount % Self.clusterCheckRows == 0 { self.relieveCluster(at: key, &waiting) }
             // Queued inserts hold pointers to states, so they must be applied before the states move.
             if self.mayMoveStates(forLongKey: row.keyBytes > 0) { self.insert(&waiting) }
             let states = unsafe self.states(of: key, longKey: row.keyBytes > 0 ? row.key : nil)

@@ -6,7 +6,10 @@ extension SliceTable {
         // Prefetching stale slot addresses after the table has grown is harmless.
         let slots = self.short.view
         var waiting = WaitingEntries<WaitingInsert>()
+        var rowCount = 0
         other.forEachRowFetched(ahead: { slots.prefetch($0.hash) }) { row in
+            rowCount &+= 1
+            if rowCount % Self.clusterCheckRows == 0 { self.relieveCluster(at: row.key, &waiting) }
             // Queued inserts hold pointers to states, so they must be applied before the states move.
             if self.mayMoveStates(forLongKey: unsafe row.longKey != nil) { self.insert(&waiting) }
             let states = unsafe self.states(of: row.key, longKey: row.longKey)
@@ -14,6 +17,17 @@ extension SliceTable {
             unsafe self.merge(others, of: other, into: states, columns: self.layout.columns, &waiting)
         }
         self.insert(&waiting)
+    }
+
+    /// The number of merged rows between two checks for an overfull region of the table.
+    static let clusterCheckRows = 128
+
+    /// Grows a table whose region around a key is overfull, because the merged rows arrive in slot order.
+    @inline(never)
+    mutating func relieveCluster(at key: KeyWords, _ waiting: inout WaitingEntries<WaitingInsert>) {
+        self.insert(&waiting)
+        self.short.growIfClustered(at: key.hash)
+        self.long.growIfClustered(at: key.hash)
     }
 
     /// Merges a key's states from another table with the same layout.
