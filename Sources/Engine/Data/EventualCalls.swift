@@ -85,7 +85,11 @@ package struct EventualCalls: ~Copyable {
         guard self.deferred == nil, (try? ValueCodec.encodeKey(key, into: &self.buffer)) != nil,
             handle.store.copyValue(of: self.buffer.bytes, in: handle.collection, to: &self.copy)
         else { return nil }
-        return try? ValueCodec.decode(self.copy.bytes, in: &arena, text: .copied)
+        let bytes = self.copy.bytes
+        if bytes.count == 9, bytes[0] == ValueCodec.Mark.integer {
+            return Value(Int64(littleEndian: unsafe UnsafeRawPointer(bytes.start + 1).loadUnaligned(as: Int64.self)))
+        }
+        return try? ValueCodec.decode(bytes, in: &arena, text: .copied)
     }
 
     @inline(__always)
