@@ -7,7 +7,7 @@ extension Unicode.Scalar {
     ///
     /// Source: the wide blocks of Unicode Standard Annex 11. Scalars that only some fonts draw wide count as one
     /// column.
-    var columnCount: Int {
+    package var columnCount: Int {
         if self.value < 0x300 { return 1 }
         switch self.properties.generalCategory {
         case .nonspacingMark, .enclosingMark, .format: return 0

@@ -80,7 +80,7 @@ package final class QuerySession {
         return DeepStack.run {
             let run = StatementRun(self, text: text, output: output, cancellation: cancellation)
             do throws(QueryError) {
-                try body(run, try SQLParser.statements(source.bytes))
+                try body(run, try text.statements())
                 return (.finished, run.findings)
             } catch {
                 return (run.outcome(of: error), run.findings)

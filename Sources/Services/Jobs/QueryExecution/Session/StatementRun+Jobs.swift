@@ -129,15 +129,11 @@ extension StatementRun {
         return QueryError("job-failed", summary.failure)
     }
 
-    private func makeDriver(
-        _ job: QueryJob,
-        id: JobID,
-        _ planned: PlannedQuery,
-        _ draft: JobDraft
-    ) throws(QueryError) -> DistributedJob {
+    /// Returns the description of a job that is sent to worker processes.
+    func description(of planned: PlannedQuery, _ draft: JobDraft) -> JobDescription {
         var description = JobDescription()
         (description.sourceName, description.source) = (self.text.source.name, self.text.source.bytes)
-        description.jobName = job.name
+        description.jobName = self.text.jobName(at: draft.members[0].offset)
         description.plan = WorkerPlan.encoded(draft, text: self.text, graph: planned.graph)
         description.parameters = self.options.parameters
         description.parallelism = planned.resources.planning.parallelism
@@ -145,12 +141,21 @@ extension StatementRun {
         description.tableBytes = planned.resources.tableBytes
         description.threadCount = planned.resources.threadCount
         description.spillDirectory = self.options.spillDirectory
+        if self.options.cluster != nil { description.spaceMilliseconds = Self.spaceMilliseconds }
+        return description
+    }
+
+    private func makeDriver(
+        _ job: QueryJob,
+        id: JobID,
+        _ planned: PlannedQuery,
+        _ draft: JobDraft
+    ) throws(QueryError) -> DistributedJob {
         var settings = DistributedJob.Settings()
         settings.workerCount = self.options.settings.workerCount ?? 1
         var launcher: any WorkerLauncher = ChildWorkerLauncher(scratchDirectory: self.options.spillDirectory)
         if let cluster = self.options.cluster {
             Self.configure(&settings, for: cluster.options, tickets: job.sinks.compactMap(\.ticket))
-            description.spaceMilliseconds = Self.spaceMilliseconds
             do {
                 launcher = try cluster.launcher(draft.inputs.compactMap(\.reference.filePatterns)).reportingAllExits
             } catch {
@@ -163,7 +168,7 @@ extension StatementRun {
             id: id,
             graph: job,
             spill: planned.resources.spill,
-            description: description,
+            description: self.description(of: planned, draft),
             settings: settings,
             launcher: launcher,
             trace: self.options.trace

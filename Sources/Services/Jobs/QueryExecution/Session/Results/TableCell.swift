@@ -1,5 +1,5 @@
 internal import Columns
-@testable internal import FluentSyntax
+internal import FluentSyntax
 
 /// The text of one value in an aligned table, in which control characters are escaped.
 struct TableCell {

@@ -18,16 +18,29 @@ package struct QueryText: Sendable {
     }
 
     /// The sorted names of the parameters that the text reads as `$name`.
-    package var parameterNames: [String] {
+    package var parameterNames: [String] { Set(self.parameterUses.map(\.name)).sorted() }
+
+    private var parameterUses: [(name: String, range: Range<Int>)] {
         guard self.source.bytes.contains(UInt8(ascii: "$")) else { return [] }
         var scanner = LenientScanner(bytes: self.source.bytes)
-        var names: Set<String> = []
+        var uses: [(name: String, range: Range<Int>)] = []
         while let token = scanner.next() {
-            if token.kind == .parameter {
-                names.insert(String(decoding: self.source.bytes[token.range], as: UTF8.self))
-            }
+            guard token.kind == .parameter else { continue }
+            let name = String(decoding: self.source.bytes[token.range], as: UTF8.self)
+            uses.append((name, token.range.lowerBound - 1..<token.range.upperBound))
         }
-        return names.sorted()
+        return uses
+    }
+
+    /// Parses the statements, and checks that every parameter has a value.
+    func statements() throws(QueryError) -> [Statement] {
+        let statements = try SQLParser.statements(self.source.bytes)
+        let given = Set(self.parameters.keys.map { $0.lowercased() })
+        guard let (name, range) = self.parameterUses.first(where: { !given.contains($0.name.lowercased()) }) else {
+            return statements
+        }
+        let help = "set it with -D \(name)=VALUE"
+        throw QueryError("unknown-parameter", "the parameter $\(name) has no value", help: help, at: range)
     }
 
     /// The first syntax error, or nil if the text parses.

@@ -29,7 +29,7 @@ package struct SQLSecrets {
                 if let name, self.isSecret(name) {
                     self.ranges.append(token.range)
                 } else {
-                    name = lists.last == true && name == nil ? token : lists.last == true ? name : nil
+                    name = lists.last == true ? token : nil
                 }
             case .assignment, .parameter, .other: break
             }
