@@ -9,6 +9,7 @@ internal import JobManagement
 internal import JobPlan
 internal import JobsCore
 internal import ProgramRuntime
+internal import QueryExecution
 internal import ServingService
 
 /// A runner that evaluates the programs submitted to a node and connects them to the node's services.
@@ -28,7 +29,7 @@ struct NodeProgramRunner: ProgramRunner {
     func definesStream(_ submission: JobSubmission) -> Bool { self.runtime.definesStream(submission) }
 
     func usesNodeServices(_ submission: JobSubmission) -> Bool {
-        submission.job.isEmpty
+        submission.job.isEmpty && !submission.isSQL
             && self.check(SourceFile(name: submission.name, bytes: submission.source))?.usesNodeServices == true
     }
 
@@ -58,6 +59,22 @@ struct NodeProgramRunner: ProgramRunner {
         options.eventual = self.eventual
         options.actors = .cluster(self.actors(of: attempt))
         return LocalProgram(program, connectors: connectors, options: options, observer: observer)
+    }
+
+    func prepareQueries(
+        _ attempt: ProgramAttempt,
+        connectors: any ConnectorResolver,
+        observer: any RunObserver
+    ) -> any RunnableProgram {
+        let submission = attempt.submission
+        var options = QueryOptions()
+        options.parameters = submission.runParameters
+        options.settings = submission.settings
+        options.settings.workerCount = attempt.workerCount
+        options.cluster = QueryCluster(attempt.cluster, ownOutputs: attempt.ownOutputs, attempt.sharedInputLauncher)
+        options.trace = attempt.trace
+        let source = SourceFile(name: submission.name, bytes: submission.source)
+        return QueryProgram(source, options: options, connectors: connectors, observer: observer)
     }
 
     /// Removes the journals of all jobs that have ended, not only that of the given job, because a node may have

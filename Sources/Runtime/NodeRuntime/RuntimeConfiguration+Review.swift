@@ -5,9 +5,11 @@ package import JobManagement
 internal import JobPlan
 package import JobsCore
 package import ProgramRuntime
+internal import QueryExecution
 
 extension RuntimeConfiguration {
     func content(of program: JobSubmission) -> SlotQueue.Content {
+        if program.isSQL { return .batchJobs }
         if self.definesStream(program) { return .streams }
         let source = SourceFile(name: program.name, bytes: program.source)
         let forms = Frontend.check(source, connectors: self.checking).program?.forms ?? []
@@ -18,6 +20,7 @@ extension RuntimeConfiguration {
     ///
     /// The cluster stores the state of such programs.
     package func definesStream(_ program: JobSubmission) -> Bool {
+        guard !program.isSQL else { return false }
         let source = SourceFile(name: program.name, bytes: program.source)
         guard let checked = Frontend.check(source, connectors: self.checking).program else { return false }
         return checked.definesStream(for: program)
@@ -30,6 +33,7 @@ extension RuntimeConfiguration {
         _ submission: JobSubmission,
         isWanted: @escaping @Sendable () -> Bool
     ) -> ProgramReview {
+        guard !submission.isSQL else { return self.review(queries: submission, isWanted: isWanted) }
         var review = ProgramReview()
         let source = SourceFile(name: submission.name, bytes: submission.source)
         let checked = Frontend.check(source, connectors: self.checking)
@@ -47,6 +51,26 @@ extension RuntimeConfiguration {
         return review
     }
 
+    /// Checks the statements of a SQL job against the files that this node sees.
+    private func review(queries submission: JobSubmission, isWanted: @escaping @Sendable () -> Bool) -> ProgramReview {
+        var options = QueryOptions()
+        options.parameters = submission.runParameters
+        let session = QuerySession(
+            options: options,
+            connectors: self.connectors(options.parameters),
+            observer: ProgramReport()
+        )
+        let found = session.check(
+            SourceFile(name: submission.name, bytes: submission.source),
+            cancellation: QueryCancellation(unless: isWanted)
+        )
+        var review = ProgramReview()
+        // A file that cannot be opened now may exist when the job starts.
+        if let failure = found.failure, failure.isRefusal { review.problem = failure.text }
+        review.inputs = found.inputs.flatMap(\.parts)
+        return review
+    }
+
     /// Returns the files that a program reads and writes.
     ///
     /// If `isWanted` returns false, only the definitions evaluated so far are included.
@@ -55,7 +79,8 @@ extension RuntimeConfiguration {
         isWanted: @escaping @Sendable () -> Bool = { true }
     ) -> ProgramFiles {
         let source = SourceFile(name: submission.name, bytes: submission.source)
-        guard let program = Frontend.check(source, connectors: self.checking).program else {
+        // The files of a SQL job are located statement by statement.
+        guard !submission.isSQL, let program = Frontend.check(source, connectors: self.checking).program else {
             return ProgramFiles(inputs: [], outputs: [])
         }
         return self.files(of: submission, program, isWanted: isWanted)
@@ -87,6 +112,15 @@ extension RuntimeConfiguration {
             FilePatterns(call.settings(overwriting: false))?.without(directories: outputs)?.parts ?? []
         }
         return ProgramFiles(inputs: inputs, outputs: outputs)
+    }
+}
+
+extension JobSubmission {
+    /// The submission as it may be displayed, with the secrets in the options of SQL statements masked.
+    package var withoutSecretsInSource: JobSubmission {
+        var shown = self
+        if self.isSQL { shown.source = QueryText(SourceFile(name: self.name, bytes: self.source)).displayed.bytes }
+        return shown
     }
 }
 

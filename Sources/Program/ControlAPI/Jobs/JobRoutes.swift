@@ -20,6 +20,7 @@ import Telemetry
 /// | Request | Effect |
 /// | --- | --- |
 /// | `POST /v1/jobs` with `{"source": "(define-mapreduce …)", "name": "count.fl", "args": {"in": "…"}}` | submits a program: 202 |
+/// | `POST /v1/jobs` with `{"source": "COPY …", "name": "report.sql"}` | submits SQL statements: 202 |
 /// | `POST /v1/eval` with the same body | evaluates a program and returns the values of its forms when it has ended |
 /// | `GET /v1/jobs`, `GET /v1/jobs/ID` | returns the status; `?wait=25s` waits up to that long for the job to end |
 /// | `DELETE /v1/jobs/ID` | cancels the job |
@@ -128,6 +129,7 @@ struct JobRoutes {
         var candidate = try await self.candidate(in: request, context) {
             try await self.reviews.evaluate($0, for: client)
         }
+        if candidate.program.isSQL { try await self.checkSharesInput(of: candidate.review) }
         let nodes = await self.node.workerNodes.with(candidate.program.labels).map(\.id)
         let locality = await FileSurvey(self.node).locality(of: candidate.review, among: nodes)
         candidate.deployment = try await self.deployment(of: candidate.program, candidate.review)
@@ -167,7 +169,7 @@ struct JobRoutes {
         }
         let key = try RequestIdentity.submissionKey(of: request, path: context.endpointPath ?? request.uri.path)
         var program = JobSubmission(
-            name: body.name ?? "program.fl",
+            name: body.programName,
             source: Array(body.source.utf8),
             parameters: try Self.parameters(body.args ?? [:], in: request),
             settings: body.settings,
@@ -202,6 +204,7 @@ struct JobRoutes {
                     + "\(JobSubmission.parameterBytesLimit >> 10) KiB each; read large data from files instead"
             )
         }
+        if program.isSQL { try await self.checkAccepts(queries: body) }
         let found = try await review(program)
         if let problem = found.problem { throw Problem(.unprocessableContent, problem) }
         guard program.savepoint.isEmpty || found.definesStream else {

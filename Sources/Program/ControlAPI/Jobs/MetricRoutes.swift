@@ -32,7 +32,7 @@ struct MetricRoutes {
         router.get("/v1/jobs/:id/program") { _, context in
             let job = try await self.job(try context.parameters.require("id"))
             let hasStream = self.runtime.definesStream(job.program)
-            return try Response.json(ProgramDocument(job.program, hasStream: hasStream))
+            return try Response.json(ProgramDocument(job.program.withoutSecretsInSource, hasStream: hasStream))
         }
         router.get("/v1/jobs/:id/history") { _, context in
             let job = try await self.job(try context.parameters.require("id"))

@@ -24,6 +24,11 @@ package struct JobsClient: Sendable {
         get async { await self.node.version(of: .jobs) >= JobCatalog.handoverVersion }
     }
 
+    /// Whether all nodes can run SQL jobs.
+    package var supportsSQL: Bool {
+        get async { await self.node.version(of: .jobs) >= JobCatalog.sqlVersion }
+    }
+
     /// Submits a program.
     ///
     /// `isStream` is true if the program has streams, whose parallelism may change from run to run. `places` lists the

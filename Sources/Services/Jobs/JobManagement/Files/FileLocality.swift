@@ -170,6 +170,19 @@ package struct InputLocality: Sendable {
         return input
     }
 
+    /// The reason why a SQL job cannot be accepted, if only some nodes can access one of its inputs.
+    ///
+    /// Any node may become the manager of the job, and must then be able to plan it.
+    package var objectionToQuery: String? {
+        for (input, locality) in zip(self.inputs, self.locality) where locality.values.contains(.seen) {
+            let blind = locality.filter { $0.value != .seen }.keys.sorted()
+            guard !blind.isEmpty else { continue }
+            return "node\(blind.count == 1 ? "" : "s") \(blind.list) cannot access '\(input.summary)'; "
+                + SharedInput.advice
+        }
+        return nil
+    }
+
     /// The warnings for the user who submits the program, one sentence each.
     package var remarks: [String] {
         zip(self.inputs, self.locality).flatMap { input, locality -> [String] in

@@ -228,10 +228,11 @@ final class ProgramRun: ManagedRun {
             return failure
         }
         let source = SourceFile(name: self.job.program.name, bytes: self.job.program.source)
-        guard let program = self.runner.check(source) else {
+        let program = self.job.program.isSQL ? nil : self.runner.check(source)
+        guard program != nil || self.job.program.isSQL else {
             return end(.failed, "the program does not compile on this node; run the same version of weir on all nodes")
         }
-        self.state.withLock { $0.registersActors = program.definesActors && self.job.program.job.isEmpty }
+        self.state.withLock { $0.registersActors = program?.definesActors == true && self.job.program.job.isEmpty }
         self.waitForInput()
         var attempt: ProgramAttempt
         do {
@@ -250,7 +251,7 @@ final class ProgramRun: ManagedRun {
             guard self.state.withLock({ $0.end != .abandoned }) else { return "another node has taken over the job" }
             let (state, failure) = outcome.ending(of: source)
             guard state == .failed, retryPolicy.failed(after: self.clock.now - startedAt), self.pause() else {
-                defer { self.runner.cleanUp(after: program, job: self.job.id) }
+                defer { if let program { self.runner.cleanUp(after: program, job: self.job.id) } }
                 return end(JobCatalog.Job.State(state), failure)
             }
             // The first line of a failure summarises it.
@@ -288,16 +289,15 @@ final class ProgramRun: ManagedRun {
         }
     }
 
-    private func run(_ program: Program, _ attempt: ProgramAttempt, _ report: ProgramReport) -> RunOutcome {
+    /// Runs a checked program, or the statements of a SQL job if `program` is nil.
+    private func run(_ program: Program?, _ attempt: ProgramAttempt, _ report: ProgramReport) -> RunOutcome {
         let directory = self.catalog.node.configuration.directory
         PrintedOutput.removeOldest(in: directory)
         let connectors = self.runner.connectors(for: self.job.program.runParameters)
-        let local = self.runner.prepare(
-            program,
-            attempt,
-            connectors: PrintedOutput(connectors, of: self.job.id, in: directory),
-            observer: report
-        )
+        let printing = PrintedOutput(connectors, of: self.job.id, in: directory)
+        let local =
+            program.map { self.runner.prepare($0, attempt, connectors: printing, observer: report) }
+            ?? self.runner.prepareQueries(attempt, connectors: printing, observer: report)
         let wasEnded = self.state.withLock { state in
             state.report = report
             state.program = local
@@ -357,8 +357,32 @@ final class ProgramRun: ManagedRun {
             epoch: epoch,
             submission: self.job.program,
             workerCount: workerCount,
-            cluster: cluster
+            cluster: cluster,
+            sharedInputLauncher: { [needs] inputs throws(ConnectorError) in
+                try self.makeWorkers(on: needs, count: workerCount, reading: inputs, survey)
+            }
         )
+    }
+
+    /// Creates a launcher for the nodes that have the same input files as this one.
+    private func makeWorkers(
+        on needs: NodeNeeds,
+        count: Int,
+        reading inputs: [FilePatterns],
+        _ survey: FileSurvey
+    ) throws(ConnectorError) -> JobWorkers {
+        let connectors = self.runner.connectors(for: self.job.program.runParameters)
+        let candidates = self.workers.nodes.meeting(needs).map(\.id)
+        let seeing = try SharedInput(connectors: connectors, survey: survey, ownNode: self.workers.id)
+            .nodes(reading: inputs, among: candidates)
+        guard candidates.isEmpty || !seeing.isEmpty else {
+            let message = "none of the nodes that may run the job can access its input; \(SharedInput.advice)"
+            throw ConnectorError(.user, retry: .never, message)
+        }
+        var needs = needs
+        // Files that all nodes see may be on a shared file system, which nodes that join later also see.
+        if seeing.count < candidates.count { needs.seeing = seeing }
+        return self.makeWorkers(on: needs, count: count, readerCount: count)
     }
 
     private func makeWorkers(on needs: NodeNeeds, count: Int, readerCount: Int) -> JobWorkers {

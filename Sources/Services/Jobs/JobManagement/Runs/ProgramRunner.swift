@@ -32,6 +32,13 @@ package protocol ProgramRunner: Sendable {
         observer: any RunObserver
     ) -> any RunnableProgram
 
+    /// Prepares one run of the statements of a SQL job.
+    func prepareQueries(
+        _ attempt: ProgramAttempt,
+        connectors: any ConnectorResolver,
+        observer: any RunObserver
+    ) -> any RunnableProgram
+
     /// Removes the data that other services have stored for a job that has ended.
     func cleanUp(after program: Program, job: UInt64)
 }
@@ -45,6 +52,11 @@ package struct ProgramAttempt: Sendable {
     package let submission: JobSubmission
     package let workerCount: Int
     package let cluster: ClusterRunOptions
+
+    /// A function that returns a launcher for the nodes that have the same input files as this one.
+    ///
+    /// It throws an error if a node has different files. SQL jobs use it, because any worker may read any split.
+    package let sharedInputLauncher: @Sendable ([FilePatterns]) throws(ConnectorError) -> any WorkerLauncher
     package internal(set) var trace: SpanParent?
 
     /// The identifiers of the sink outputs that earlier runs wrote and that this run may overwrite.

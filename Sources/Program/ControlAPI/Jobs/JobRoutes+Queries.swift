@@ -1,0 +1,46 @@
+internal import APIClient
+import ClusterService
+import HTTPTypes
+internal import JobManagement
+import JobsCore
+
+extension JobRoutes {
+    /// Checks that all nodes can run SQL, and that the request has no option that only programs support.
+    func checkAccepts(queries body: SubmissionDocument) async throws {
+        let options = [
+            ("replace", body.replace == true), ("from", body.from != nil), ("job", body.job != nil),
+            ("checkpointInterval", body.settings.checkpointInterval != nil),
+            ("untilIdle", body.settings.untilIdle != nil),
+        ]
+        if let name = options.first(where: \.1)?.0 {
+            throw Problem(.badRequest, "cannot use '\(name)': a SQL job is a batch job; remove the option")
+        }
+        guard await self.jobs.supportsSQL else {
+            throw Problem(.conflict, "cannot run SQL: some nodes run an older version of Weir; upgrade them first")
+        }
+    }
+
+    /// Checks that no input of a SQL job is accessible to only some of the nodes.
+    func checkSharesInput(of review: ProgramReview) async throws {
+        let nodes = await self.node.workerNodes.map(\.id)
+        guard let objection = await FileSurvey(self.node).locality(of: review, among: nodes).objectionToQuery else {
+            return
+        }
+        throw Problem(.conflict, "cannot accept the job: \(objection)")
+    }
+}
+
+extension SubmissionDocument {
+    private static let statementKeywords = [
+        "select", "with", "from", "values", "create", "insert", "copy", "describe", "explain",
+    ]
+
+    /// The given name, or else a default whose extension matches the language of the source.
+    var programName: String {
+        if let name { return name }
+        let text = self.source.drop(while: \.isWhitespace)
+        let word = text.prefix { !$0.isWhitespace }.lowercased()
+        let isSQL = text.hasPrefix("--") || text.hasPrefix("/*") || Self.statementKeywords.contains(word)
+        return isSQL ? "query.sql" : "program.fl"
+    }
+}

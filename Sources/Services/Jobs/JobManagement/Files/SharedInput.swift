@@ -1,0 +1,57 @@
+internal import ConnectorKit
+internal import CoreTypes
+internal import JobExecution
+internal import Platform
+internal import WorkerService
+
+/// A check that the nodes of a SQL job see the same input files as its manager.
+///
+/// The manager derives the plan from its own files, and any worker may read any split. A node with other files under
+/// the same pattern would therefore make the result incomplete or ambiguous.
+struct SharedInput: Sendable {
+    let connectors: any ConnectorResolver
+    let survey: FileSurvey
+    let ownNode: ReplicaID
+
+    /// The advice of all errors about files that only some nodes have.
+    static let advice =
+        "a SQL job needs the same files on every node, so put them on a shared file system or copy them to all nodes"
+
+    /// Returns the nodes that have the manager's files, omitting those that have none of them or do not respond.
+    ///
+    /// - Throws: An error if a node has different files.
+    func nodes(reading inputs: [FilePatterns], among candidates: [ReplicaID]) throws(ConnectorError) -> Set<ReplicaID> {
+        var nodes = Set(candidates)
+        let others = candidates.filter { $0 != self.ownNode }
+        for input in inputs.flatMap(\.parts) where !others.isEmpty {
+            let agreeing = try self.nodes(reading: input, among: others)
+            nodes.formIntersection(agreeing.union([self.ownNode]))
+        }
+        return nodes
+    }
+
+    private func nodes(reading input: FilePatterns, among others: [ReplicaID]) throws(ConnectorError) -> Set<ReplicaID>
+    {
+        let listing = FileListing(input: input, framing: .whole(lengthLimit: .max), targetBytes: 1 << 40)
+        let splits = try self.connectors.makeSource(input.settings)
+            .enumerateSplits(framing: listing.framing, targetBytes: listing.targetBytes)
+        let digests = self.survey.digests(
+            of: ListCommand(listing: listing, number: SystemEntropy().next()),
+            among: others
+        )
+        .compactMapValues { try? $0.get() }
+        let own = splits.digest
+        var different = digests.filter { $0.value != own }.map(\.key)
+        let asked = digests.keys.sorted() + [self.ownNode]
+        let contents = self.survey.locality(of: FileSurvey.sample(of: splits), listing, among: asked, isVital: true)
+            .seeing
+        if let own = contents[self.ownNode] { different += contents.filter { $0.value != own }.map(\.key) }
+        guard let node = different.min() else { return Set(contents.keys) }
+        throw ConnectorError(
+            .user,
+            retry: .never,
+            "cannot read '\(input.summary)': the files on node \(node) differ from those on node \(self.ownNode); "
+                + Self.advice
+        )
+    }
+}
