@@ -1,6 +1,6 @@
 // The view of one job: its progress or result and, on demand, its output, program, logs and trace.
 
-import { batchSections } from "./batches.js";
+import { batchSections, stageGraph } from "./batches.js";
 import { ago, badge, bytes, confirm, count, counted, duration, failure as failureText, h } from "./elements.js";
 import { stateOf, submitted } from "./lists.js";
 import { Problem, request, hasEnded, known } from "./node.js";
@@ -163,6 +163,8 @@ function result(job) {
     h("h2", {}, "Result"),
     failure ? failureText(failure) : null,
     jobs.length ? summaries(jobs) : null,
+    jobs.filter(({ stages }) => stages?.length).map(({ name, stages }) =>
+      [h("h3", { key: `title ${name}`, class: "stages-title" }, name), stageGraph(stages, `stages ${name}`)]),
     lines.length ? h("pre", { key: "lines", class: "lines", tabindex: 0 }, lines.join("\n")) : null,
     canResume ? h("p", { key: "on" },
       "A checkpoint is available. To resume from it, run ", h("code", {}, `weir submit FILE --from ${job.id}`), ".") : null,
