@@ -67,6 +67,10 @@ package enum CommandLineProgram {
         variables: [String: String] = ProcessInfo.processInfo.environment
     ) throws -> any ParsableCommand {
         var arguments = try ParameterSources.resolved(arguments, variables: variables)
+        // The parser would take statements that start with a comment for an option.
+        if arguments.first == "sql" {
+            arguments = arguments.map { $0.hasPrefix("--") && $0.contains(where: \.isNewline) ? " " + $0 : $0 }
+        }
         if arguments.first == "node", !arguments.contains("--help"), !arguments.contains("-h") {
             let own = Array(arguments.dropFirst())
             arguments = ["node"] + (try NodeSettings(own, variables: variables)).completed(own)
@@ -94,7 +98,7 @@ package enum CommandLineProgram {
             return nil
         }
         let names = RootCommand.shownCommandNames
-        guard !first.hasSuffix(".fl") else {
+        guard !first.hasSuffix(".fl"), !QueryFile.isSQL(first) else {
             return "'\(first)' is a program, not a command; try 'weir run \(first)'"
         }
         let nearest = NearestName.of(first, among: names).map { "did you mean '\($0)'? " } ?? ""

@@ -30,8 +30,8 @@ struct RootCommand: ParsableCommand {
             """,
         version: "weir \(ToolVersion.current) (\(ToolVersion.commit))",
         subcommands: [
-            RunCommand.self, CheckCommand.self, FormatCommand.self, ExplainCommand.self, SimulateCommand.self,
-            CheckpointCommand.self,
+            RunCommand.self, SQLCommand.self, SchemaCommand.self, CheckCommand.self, FormatCommand.self,
+            ExplainCommand.self, SimulateCommand.self, CheckpointCommand.self,
             SavepointCommand.self, WhyCommand.self, HistoryCommand.self, NodeCommand.self,
             NodesCommand.self, EvalCommand.self, SubmitCommand.self, JobsCommand.self, JobCommand.self,
             CancelCommand.self, ResultsCommand.self, LogsCommand.self, TraceCommand.self, RescaleCommand.self,

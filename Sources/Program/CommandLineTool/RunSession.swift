@@ -5,6 +5,7 @@ import JobExecution
 import JobPlan
 import Platform
 import ProgramRuntime
+import QueryExecution
 import WireFormat
 
 /// A single run of a program, from reading its file to returning the exit status.
@@ -91,7 +92,9 @@ struct RunSession {
         do {
             let started = try start(&options)
             defer { withExtendedLifetime(started) {} }
-            return self.run(file, options: options)
+            return self.run(file.source, warnings: file.warnings.json, options: options) { [options] observer in
+                self.makeProgram(file, options, observer)
+            }
         } catch {
             self.console.note("error: \(error.message)")
             let state: RunReport.State = error.domain == .user ? .refused : .failed
@@ -99,9 +102,34 @@ struct RunSession {
         }
     }
 
-    private func run(_ file: CheckedFile, options: RunOptions) -> CommandStatus {
+    /// Reads and runs a file of SQL statements.
+    ///
+    /// `streamOptions` lists the stream-only options that were given, which are errors.
+    func run(queries path: String, options: RunOptions, streamOptions: [String]) -> CommandStatus {
+        let source: SourceFile
+        do { source = try ProgramFile.read(path) } catch { return self.refuse([error.message]) }
+        var problems = QueryFile.problems(with: options.parameters.keys, in: source)
+        problems += streamOptions.map { "cannot use \($0): only streams support it, and SQL runs as batch jobs" }
+        guard problems.isEmpty else { return self.refuse(problems) }
+        return self.run(QueryText(source).displayed, warnings: [], options: options) { observer in
+            let program = QueryProgram(
+                source,
+                options: QueryOptions(options),
+                connectors: ConnectorCatalog(defaults: ConnectorDefaults.values(options.parameters)),
+                observer: observer
+            )
+            return RunnableProgram(run: program.run, cancel: program.cancel)
+        }
+    }
+
+    private func run(
+        _ source: SourceFile,
+        warnings: [JSONValue],
+        options: RunOptions,
+        make: (any RunObserver) -> RunnableProgram
+    ) -> CommandStatus {
         let reporter = RunReporter(console: self.console, style: self.style, memory: self.memory)
-        let program = self.makeProgram(file, options, reporter)
+        let program = make(reporter)
         let stop = StopRequest(
             console: self.console,
             note: { reporter.stopNote(options.streaming) },
@@ -118,7 +146,6 @@ struct RunSession {
         )
         let outcome = ticker.during(onOutputFailure: program.cancel, body: program.run)
         withExtendedLifetime(watch) {}
-        let warnings = file.warnings.json
         switch outcome {
         case .finished:
             return self.finish(.finished, jobs: reporter.summaries, failure: nil, diagnostics: warnings)
@@ -128,7 +155,7 @@ struct RunSession {
             if !reporter.hasShown(message) { self.console.note("error: \(message)") }
             return self.finish(.failed, jobs: reporter.summaries, failure: message, diagnostics: warnings)
         case .refused(let diagnostics):
-            let report = DiagnosticReport(source: file.source, diagnostics: diagnostics)
+            let report = DiagnosticReport(source: source, diagnostics: diagnostics)
             self.console.note(report.text)
             return self.finish(.refused, jobs: reporter.summaries, failure: nil, diagnostics: warnings + report.json)
         case .cancelled:

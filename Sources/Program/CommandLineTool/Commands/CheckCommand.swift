@@ -3,6 +3,7 @@ import Engine
 import FluentSyntax
 import JobPlan
 import Platform
+import QueryExecution
 import WireFormat
 
 /// `weir check JOB.fl…`, which reports errors and warnings in programs.
@@ -75,6 +76,13 @@ struct CheckCommand: ToolCommand {
         for path in self.jobs {
             do {
                 let main = try ProgramFile.read(path)
+                if QueryFile.isSQL(path) {
+                    let report = self.check(queries: main, console: console)
+                    read = read?.merged(with: QueryFile.parameters(of: main))
+                    diagnostics += report.json
+                    if report.hasErrors { status = .refused }
+                    continue
+                }
                 let (source, checked) = CheckedFile.bundleAndCheck(
                     main,
                     defaults: self.defaults,
@@ -108,7 +116,8 @@ struct CheckCommand: ToolCommand {
                 read = nil
             }
         }
-        for problem in read?.problems(with: self.parameters.map(\.name), in: self.jobs) ?? [] {
+        let isSQL = self.jobs.allSatisfy(QueryFile.isSQL)
+        for problem in read?.problems(with: self.parameters.map(\.name), in: self.jobs, isSQL: isSQL) ?? [] {
             console.note("error: \(problem)")
             status = .refused
         }
@@ -116,9 +125,16 @@ struct CheckCommand: ToolCommand {
         return status
     }
 
-    private var values: [String: String] {
-        Dictionary(self.parameters.map { ($0.name, $0.value) }) { first, _ in first }
+    /// Checks SQL statements against the files that they read, and shows the result.
+    private func check(queries source: SourceFile, console: Console) -> DiagnosticReport {
+        var options = QueryOptions()
+        options.parameters = self.values
+        let report = DiagnosticReport(QueryFile.session(options, console: console).check(source), in: source)
+        self.show(report, notes: [], console: console)
+        return report
     }
+
+    private var values: [String: String] { ParameterDefinition.values(self.parameters) }
 
     private var defaults: [String: String] { ConnectorDefaults.values(self.values) }
 

@@ -3,6 +3,7 @@ import ConnectorCatalog
 import FluentSyntax
 import JobPlan
 import ProgramRuntime
+import QueryExecution
 import WireFormat
 
 /// `weir explain JOB.fl`, which shows the plans of a program's jobs.
@@ -35,6 +36,7 @@ struct ExplainCommand: ToolCommand {
     }
 
     func perform(_ console: Console) -> CommandStatus {
+        if QueryFile.isSQL(self.program.job) { return self.explainQueries(console) }
         guard let checked = self.program.load(console) else { return .refused }
         let options = self.program.runOptions
         if let problem = checked.program.submissionProblem(.warning) {
@@ -57,6 +59,26 @@ struct ExplainCommand: ToolCommand {
             console.note("error: \(message)")
             return .failed
         }
+    }
+
+    private func explainQueries(_ console: Console) -> CommandStatus {
+        let options = QueryOptions(self.program.runOptions)
+        guard let source = QueryFile.read(self.program.job, console: console),
+            QueryFile.uses(options.parameters.keys, in: source, console: console)
+        else { return .refused }
+        let findings = QueryFile.session(options, console: console).check(source)
+        let report = DiagnosticReport(findings, in: source)
+        if !report.diagnostics.isEmpty { console.note(report.text) }
+        if let failure = findings.failure { return failure.isRefusal ? .refused : .failed }
+        let plans = findings.plans
+        if self.json {
+            console.write(JSONValue.array(plans.map(\.json)).indentedText)
+        } else if self.dot {
+            console.write(text: plans.map(\.dot).joined())
+        } else {
+            console.write(text: plans.isEmpty ? "the file has no queries" : plans.map(\.text).joined(separator: "\n"))
+        }
+        return .done
     }
 
     private func text(of plans: [ProgramPlan], source: SourceFile) -> String {

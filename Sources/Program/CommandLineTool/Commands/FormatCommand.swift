@@ -40,6 +40,9 @@ struct FormatCommand: ToolCommand {
     }
 
     private func format(_ path: String, console: Console) throws(ProgramFileError) -> CommandStatus {
+        guard !QueryFile.isSQL(path) else {
+            throw ProgramFileError("cannot format '\(path)': SQL is not supported; specify a FluentAI file")
+        }
         let source = try ProgramFile.read(path)
         switch Formatter.format(source) {
         case .unreadable(let diagnostics):

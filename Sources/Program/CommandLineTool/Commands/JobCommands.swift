@@ -9,6 +9,7 @@ import JobPlan
 import JobsCore
 import Platform
 import ProgramRuntime
+import QueryExecution
 
 /// `weir submit JOB.fl`, which submits a program to a cluster.
 struct SubmitCommand: ToolCommand {
@@ -37,7 +38,7 @@ struct SubmitCommand: ToolCommand {
             """
     )
 
-    @Argument(help: "The program.")
+    @Argument(help: "The program, a FluentAI or .sql file.")
     var file: String
 
     @Option(name: .customShort("D"), help: ArgumentHelp("Set a parameter.", valueName: "name=value"))
@@ -144,25 +145,46 @@ struct SubmitCommand: ToolCommand {
     }
 
     func perform(_ console: Console) -> CommandStatus {
-        guard let file = CheckedFile.load(self.file, console: console) else { return .refused }
-        guard file.source.bytes.count <= JobSubmission.sourceBytesLimit else {
-            console.note(
-                "error: cannot submit '\(file.source.name)': its size is \(file.source.bytes.count) bytes, but nodes "
-                    + "accept at most \(JobSubmission.sourceBytesLimit); move its data to files"
-            )
-            return .refused
-        }
         let pairs = self.parameters.map { $0.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false) }
         let arguments = Dictionary(pairs.map { (String($0[0]), String($0[1])) }) { $1 }
+        if QueryFile.isSQL(self.file) {
+            guard let source = QueryFile.read(self.file, console: console),
+                QueryFile.uses(arguments.keys, in: source, console: console)
+            else { return .refused }
+            // The names and types are checked by the node, which sees the files.
+            guard let failure = QueryText(source).syntaxFailure else {
+                return self.submit(source, program: nil, arguments, console)
+            }
+            console.note(failure.text)
+            return .refused
+        }
+        guard let file = CheckedFile.load(self.file, console: console) else { return .refused }
         let problems = file.program.parameters.problems(with: arguments.keys, in: [file.source.name])
         guard problems.isEmpty else {
             for problem in problems { console.note("error: \(problem)") }
             return .refused
         }
         self.warn(of: file, arguments, console)
+        return self.submit(file.source, program: file.program, arguments, console)
+    }
+
+    /// Sends a checked program, or SQL statements if `program` is nil.
+    private func submit(
+        _ source: SourceFile,
+        program: Program?,
+        _ arguments: [String: String],
+        _ console: Console
+    ) -> CommandStatus {
+        guard source.bytes.count <= JobSubmission.sourceBytesLimit else {
+            console.note(
+                "error: cannot submit '\(source.name)': its size is \(source.bytes.count) bytes, but nodes "
+                    + "accept at most \(JobSubmission.sourceBytesLimit); move its data to files"
+            )
+            return .refused
+        }
         var submission = SubmissionDocument(
-            source: file.source.bytes,
-            name: file.source.name,
+            source: source.bytes,
+            name: source.name,
             args: arguments,
             self.settings
         )
@@ -183,7 +205,7 @@ struct SubmitCommand: ToolCommand {
             guard self.wait else {
                 if !self.options.json { console.write(job.id) }
                 console.flush()
-                return self.waitForStart(of: job, file.program, console)
+                return program.map { self.waitForStart(of: job, $0, console) } ?? .done
             }
             console.note("submitted \(job.id); Ctrl-C stops waiting but does not stop the job")
             return JobWait(id: job.id, options: self.options, console: console).run(hasResponded: true)

@@ -98,6 +98,13 @@ struct RunCommand: ToolCommand {
         let streamOptions =
             self.streaming.givenNames + (self.watch ? ["--watch"] : []) + self.development.givenNames
         let path = self.program.job
+        if QueryFile.isSQL(path) {
+            var options = self.options
+            let tracing = RunTracing(path, console, isQuiet: self.quiet)
+            defer { withExtendedLifetime(tracing) {} }
+            options.trace = tracing?.parent
+            return session.run(queries: path, options: options, streamOptions: streamOptions)
+        }
         let parameters = self.program.runOptions.parameters
         // This cannot fail, because nothing has claimed standard input yet.
         if path == ProgramFile.standardInput { try? ConnectorCatalog.takeStandardInput(for: "the program itself") }

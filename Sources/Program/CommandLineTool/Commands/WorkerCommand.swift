@@ -4,6 +4,7 @@ import JobsCore
 import JobExecution
 import Platform
 import ProgramRuntime
+import QueryExecution
 import SecureChannels
 import WorkerService
 
@@ -95,8 +96,10 @@ struct WorkerCommand: ToolCommand {
             let end = try session.run { description throws(WorkerRefusal) in
                 var description = description
                 if let outputs { description.outputDirectory = outputs }
+                let connectors = ConnectorCatalog(defaults: ConnectorDefaults.values(description.parameters))
+                guard description.plan.isEmpty else { return try WorkerQuery.prepare(description, connectors) }
                 return try WorkerProgram(
-                    connectors: ConnectorCatalog(defaults: ConnectorDefaults.values(description.parameters)),
+                    connectors: connectors,
                     checking: ConnectorCheck(ConnectorCatalog.standard.declarations),
                     nodeDirectory: self.credentials,
                     parameters: description.parameters

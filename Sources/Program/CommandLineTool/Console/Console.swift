@@ -90,6 +90,16 @@ final class Console: Sendable {
         }
     }
 
+    /// Writes results as they are and without buffering, and returns false if standard output has failed.
+    func writeResults(_ bytes: [UInt8]) -> Bool {
+        self.state.withLock { state in
+            guard state.outputFailure == nil else { return false }
+            state.pending += bytes
+            self.flush(&state)
+            return state.outputFailure == nil
+        }
+    }
+
     /// Writes a message for the user to standard error and appends a newline.
     ///
     /// Control characters are escaped.

@@ -22,6 +22,11 @@ struct ParameterDefinition: Hashable, Sendable {
         return ParameterDefinition(name: String(parts[0]), value: String(parts[1]))
     }
 
+    /// Returns the values by name.
+    static func values(_ definitions: [ParameterDefinition]) -> [String: String] {
+        Dictionary(definitions.map { ($0.name, $0.value) }) { first, _ in first }
+    }
+
     /// Checks that no parameter is given twice.
     ///
     /// - Throws: An error if a parameter is duplicated. The message includes both values unless the name indicates a

@@ -6,7 +6,7 @@ import ProgramRuntime
 
 /// The options shared by the commands that examine a program's jobs.
 struct ProgramOptions: ParsableArguments {
-    @Argument(help: "The program, a FluentAI file; '-' reads it from standard input.")
+    @Argument(help: "The program, a FluentAI or .sql file; '-' reads it from standard input.")
     var job: String
 
     @Option(
@@ -20,6 +20,41 @@ struct ProgramOptions: ParsableArguments {
     )
     var parameters: [ParameterDefinition] = []
 
+    @OptionGroup var resources: ResourceOptions
+
+    @Flag(help: "Run lambdas on the virtual machine only, for comparison.")
+    var noKernels = false
+
+    func validate() throws {
+        try ParameterDefinition.checkUnique(self.parameters)
+    }
+
+    /// Reads the program and checks that it uses the given parameters.
+    ///
+    /// On failure, prints the errors and returns nil.
+    func load(_ console: Console) -> CheckedFile? {
+        let parameters = self.runOptions.parameters
+        guard let checked = CheckedFile.load(self.job, parameters: parameters, console: console) else { return nil }
+        let names = self.parameters.map(\.name)
+        let problems = checked.program.parameters.problems(with: names, in: [checked.source.name])
+        for problem in problems { console.note("error: \(problem)") }
+        return problems.isEmpty ? checked : nil
+    }
+
+    /// The run options derived from these command-line options.
+    var runOptions: RunOptions {
+        var options = RunOptions()
+        for parameter in self.parameters { options.parameters[parameter.name] = parameter.value }
+        options.settings.parallelism = self.resources.parallelism
+        options.memoryBytes = self.resources.memory
+        options.tableBytes = self.resources.tableMemory
+        options.kernelsEnabled = !self.noKernels
+        return options
+    }
+}
+
+/// The options that limit the threads and the memory of local jobs.
+struct ResourceOptions: ParsableArguments {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp("The number of worker threads, from 1 to 256. (default: one per processor)", valueName: "n"),
@@ -46,34 +81,4 @@ struct ProgramOptions: ParsableArguments {
         transform: OptionValue.tableMemory
     )
     var tableMemory: Int64?
-
-    @Flag(help: "Run lambdas on the virtual machine only, for comparison.")
-    var noKernels = false
-
-    func validate() throws {
-        try ParameterDefinition.checkUnique(self.parameters)
-    }
-
-    /// Reads the program and checks that it uses the given parameters.
-    ///
-    /// On failure, prints the errors and returns nil.
-    func load(_ console: Console) -> CheckedFile? {
-        let parameters = self.runOptions.parameters
-        guard let checked = CheckedFile.load(self.job, parameters: parameters, console: console) else { return nil }
-        let names = self.parameters.map(\.name)
-        let problems = checked.program.parameters.problems(with: names, in: [checked.source.name])
-        for problem in problems { console.note("error: \(problem)") }
-        return problems.isEmpty ? checked : nil
-    }
-
-    /// The run options derived from these command-line options.
-    var runOptions: RunOptions {
-        var options = RunOptions()
-        for parameter in self.parameters { options.parameters[parameter.name] = parameter.value }
-        options.settings.parallelism = self.parallelism
-        options.memoryBytes = self.memory
-        options.tableBytes = self.tableMemory
-        options.kernelsEnabled = !self.noKernels
-        return options
-    }
 }

@@ -7,14 +7,15 @@ extension ProgramParameters {
     /// A name that contains a dot, such as `kafka.brokers`, is a connector setting and is always accepted.
     ///
     /// `files` contains the names of the programs.
-    func problems(with given: some Sequence<String>, in files: [String]) -> [String] {
+    func problems(with given: some Sequence<String>, in files: [String], isSQL: Bool = false) -> [String] {
         guard self.isComplete else { return [] }
         return given.sorted().filter { !self.names.contains($0) && !$0.contains(".") }.map { name in
             let place = files.count == 1 ? files[0] : "these programs"
             let nearest = NearestName.of(name, among: self.names).map { "did you mean '\($0)'? " } ?? ""
             let list = self.names.joined(separator: ", ")
             let known = list.isEmpty ? "no parameters are read, so remove it" : "the available parameters are: \(list)"
-            return "cannot use -D \(name)=…: nothing in \(place) reads (param \"\(name)\"); \(nearest)\(known)"
+            let use = isSQL ? "$\(name)" : "(param \"\(name)\")"
+            return "cannot use -D \(name)=…: nothing in \(place) reads \(use); \(nearest)\(known)"
         }
     }
 

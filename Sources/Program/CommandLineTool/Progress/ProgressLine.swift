@@ -42,6 +42,12 @@ struct ProgressLine: Hashable, Sendable {
             self.stage = snapshot.stream?.status.state == "stopping" ? "stopping" : "streaming"
             self.fraction = nil
             self.details = Self.streamDetails(snapshot, bytesPerSecond: bytesPerSecond)
+        case .running where snapshot.batch?.operators.first?.inputs != nil:
+            let stages = snapshot.progress.stages
+            let finishedCount = stages.count { $0.finishedCount == $0.subtaskCount }
+            self.stage = "stage \(min(finishedCount + 1, stages.count)) of \(stages.count)"
+            self.fraction = Self.mapFraction(snapshot)
+            self.details = Self.mapDetails(snapshot, bytesPerSecond: bytesPerSecond)
         case .running:
             let stages = snapshot.progress.stages
             let current = stages.firstIndex { $0.finishedCount < $0.subtaskCount } ?? max(0, stages.count - 1)

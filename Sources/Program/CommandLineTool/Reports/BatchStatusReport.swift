@@ -20,7 +20,8 @@ struct BatchStatusReport {
     /// The job's progress, its bottlenecks and a table of its operators.
     var text: String {
         let verdicts = BatchDiagnosis(self.status).verdicts.map { "  \($0)" }
-        let table = OperatorTable(operators: self.status.operators, now: nil).lines
+        let operators = self.status.operators
+        let table = StageTable(operators)?.lines ?? OperatorTable(operators: operators, now: nil).lines
         return (["\(self.status.job): \(self.status.state)"] + self.advance + verdicts + table).joined(separator: "\n")
     }
 

@@ -21,13 +21,19 @@ struct JobDocumentReport {
             text.add("  \(count) on node\(nodes.count == 1 ? "" : "s") \(nodes.joined(separator: ", "))")
         }
         for stream in self.job.progress?.streams ?? [] { text.add("  \(Self.line(of: stream.status))") }
+        for batch in self.job.progress?.batches ?? [] {
+            for line in StageTable(batch.status.operators)?.lines ?? [] { text.add(line) }
+        }
         for checkpoint in self.job.checkpoints ?? [] {
             let nodes = checkpoint.nodes.sorted().map(String.init).joined(separator: ", ")
             let name = PlainText.line(checkpoint.stream)
             text.add("  \(name): checkpoint \(checkpoint.number) on nodes \(nodes)")
         }
         for line in self.job.result?.lines ?? [] { text.add("  \(PlainText.line(line))") }
-        for job in self.job.result?.jobs ?? [] { text.add(Self.text(of: job)) }
+        for job in self.job.result?.jobs ?? [] {
+            text.add(Self.text(of: job))
+            for line in StageTable(job.stages ?? [])?.lines ?? [] { text.add("  \(line)") }
+        }
         if let failure = self.job.result?.failure { text.add(failure) }
         return text
     }

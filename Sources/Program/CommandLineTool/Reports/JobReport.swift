@@ -48,6 +48,8 @@ struct JobReport: Sendable {
     private var output: String {
         let summary = self.summary
         let records = Self.counted(summary.outputRecords, "record")
+        // The rows of a query that are printed have no sink.
+        guard !summary.output.isEmpty else { return records }
         return "\(summary.output): \(records), \(Quantity.bytes(summary.outputBytes))"
     }
 

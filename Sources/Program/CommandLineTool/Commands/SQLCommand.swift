@@ -1,0 +1,153 @@
+import ArgumentParser
+import ConnectorCatalog
+import FluentSyntax
+private import Glibc
+import JobsCore
+import QueryExecution
+import SQLShell
+
+/// `weir sql [STATEMENTS]`, which runs SQL statements or opens a prompt.
+struct SQLCommand: ToolCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "sql",
+        abstract: "Run SQL queries over CSV, JSON and Parquet files.",
+        discussion: """
+            Runs the statements in order, and prints the result of each query. A quoted path in FROM or \
+            COPY … TO is a file in the format of its extension. Without statements, it opens a prompt on a \
+            terminal, and reads standard input otherwise.
+
+              weir sql "SELECT country, sum(total) FROM 'orders/*.parquet' GROUP BY ALL"
+              weir sql "COPY (FROM 'users.csv') TO 'users.parquet'"
+              weir sql -f report.sql -D year=2024 --format csv > report.csv
+              weir sql
+
+            Exits with 0 on success, 1 if a query failed, 2 if the command line or a statement is invalid, \
+            130 on Ctrl-C, 143 on SIGTERM, and silently with 141 if the output pipe was closed.
+            """
+    )
+
+    @Argument(help: "The statements, separated by semicolons; '-' reads them from standard input.")
+    var statements: String?
+
+    @Option(name: [.short, .long], help: "Read the statements from this file.", completion: .file(extensions: ["sql"]))
+    var file: String?
+
+    @OptionGroup var output: ResultFormatOption
+
+    @Option(
+        name: .customShort("D", allowingJoined: true),
+        parsing: .unconditionalSingleValue,
+        help: ArgumentHelp("A parameter, which the statements read as $name. Repeatable.", valueName: "name=value"),
+        transform: ParameterDefinition.parse
+    )
+    var parameters: [ParameterDefinition] = []
+
+    @OptionGroup var resources: ResourceOptions
+
+    @Option(
+        name: [.long, .customLong("workers")],
+        parsing: .unconditional,
+        help: ArgumentHelp("Run each query in this many worker processes, from 1 to 64.", valueName: "n"),
+        transform: OptionValue.processes
+    )
+    var processes: Int?
+
+    @Flag(help: "Overwrite existing output directories.")
+    var overwrite = false
+
+    func validate() throws {
+        try ParameterDefinition.checkUnique(self.parameters)
+        guard self.statements == nil || self.file == nil else {
+            throw ValidationError("statements and --file cannot be used together")
+        }
+        if let text = self.statements, JobSubmission.isSQL(name: text), !text.contains(where: \.isWhitespace) {
+            throw ValidationError("'\(text)' is a file name, not a statement; try 'weir sql -f \(text)'")
+        }
+    }
+
+    func perform(_ console: Console) -> CommandStatus {
+        var options = QueryOptions()
+        options.parameters = ParameterDefinition.values(self.parameters)
+        options.settings.parallelism = self.resources.parallelism
+        options.settings.workerCount = self.processes
+        options.settings.overwritesOutput = self.overwrite
+        (options.memoryBytes, options.tableBytes) = (self.resources.memory, self.resources.tableMemory)
+        let shell = SQLShell(
+            options: options,
+            connectors: ConnectorCatalog(defaults: ConnectorDefaults.values(options.parameters)),
+            format: self.output.format,
+            console: console
+        )
+        let source: SourceFile?
+        if let text = self.statements, text != ProgramFile.standardInput {
+            source = SourceFile(name: "<input>", text: text)
+        } else {
+            let path = self.file ?? ProgramFile.standardInput
+            // This cannot fail, because nothing has claimed standard input yet.
+            if path == ProgramFile.standardInput { try? ConnectorCatalog.takeStandardInput(for: "the SQL text") }
+            if self.statements == nil, self.file == nil, isatty(STDIN_FILENO) == 1 {
+                return CommandStatus(shell.interact())
+            }
+            source = QueryFile.read(path, console: console)
+        }
+        guard let source, QueryFile.uses(options.parameters.keys, in: source, console: console) else { return .refused }
+        return CommandStatus(shell.run(source))
+    }
+}
+
+/// `weir schema PATH`, which prints the columns of a file.
+struct SchemaCommand: ToolCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "schema",
+        abstract: "Show the columns and types of a CSV, JSON or Parquet file.",
+        discussion: """
+            Shows the columns as SQL queries see them. The types of CSV and JSON columns are inferred from the \
+            data. A pattern or a directory describes all of its files together.
+
+              weir schema orders.parquet
+              weir schema 'logs/*.jsonl' --format json
+            """
+    )
+
+    @Argument(help: "The file, directory or pattern.", completion: .file())
+    var path: String
+
+    @OptionGroup var output: ResultFormatOption
+
+    func perform(_ console: Console) -> CommandStatus {
+        let shell = SQLShell(
+            options: QueryOptions(),
+            connectors: ConnectorCatalog(defaults: ConnectorDefaults.values([:])),
+            format: self.output.format,
+            console: console
+        )
+        return CommandStatus(shell.describe(path: self.path))
+    }
+}
+
+/// The option that selects how query results are printed.
+struct ResultFormatOption: ParsableArguments {
+    @Option(
+        help: ArgumentHelp("Print an aligned table, CSV or JSON lines. (default: table)", valueName: "table|csv|json"),
+        completion: .list(ResultFormat.allCases.map(\.rawValue)),
+        transform: { text in
+            guard let format = ResultFormat(rawValue: text) else { throw ValidationError("use table, csv or json") }
+            return format
+        }
+    )
+    var format = ResultFormat.table
+}
+
+extension Console: ShellConsole {}
+
+extension CommandStatus {
+    fileprivate init(_ status: SQLShell.Status) {
+        switch status {
+        case .finished: self = .done
+        // The console reports why its output failed.
+        case .failed, .outputFailed: self = .failed
+        case .refused: self = .refused
+        case .stopped(let code): self = .stopped(code: code)
+        }
+    }
+}

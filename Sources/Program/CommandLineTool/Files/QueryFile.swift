@@ -1,0 +1,64 @@
+import ConnectorCatalog
+import FluentSyntax
+import JobPlan
+import JobsCore
+import ProgramRuntime
+import QueryExecution
+
+/// Functions that read and check files of SQL statements.
+enum QueryFile {
+    static func isSQL(_ path: String) -> Bool { JobSubmission.isSQL(name: path) }
+
+    /// Reads a file, or prints the error and returns nil.
+    static func read(_ path: String, console: Console) -> SourceFile? {
+        do {
+            return try ProgramFile.read(path)
+        } catch {
+            console.note("error: \(error.message)")
+            return nil
+        }
+    }
+
+    /// Returns whether the statements read all of the given parameters, and prints an error for each other one.
+    static func uses(_ names: some Sequence<String>, in source: SourceFile, console: Console) -> Bool {
+        let problems = self.problems(with: names, in: source)
+        for problem in problems { console.note("error: \(problem)") }
+        return problems.isEmpty
+    }
+
+    static func problems(with names: some Sequence<String>, in source: SourceFile) -> [String] {
+        self.parameters(of: source).problems(with: names, in: [source.name], isSQL: true)
+    }
+
+    static func parameters(of source: SourceFile) -> ProgramParameters {
+        ProgramParameters(names: QueryText(source).parameterNames, isComplete: true)
+    }
+
+    /// Creates a session for commands that examine statements without running them.
+    static func session(_ options: QueryOptions, console: Console) -> QuerySession {
+        QuerySession(
+            options: options,
+            connectors: ConnectorCatalog(defaults: ConnectorDefaults.values(options.parameters)),
+            observer: SilentObserver(console: console)
+        )
+    }
+}
+
+extension QueryOptions {
+    /// Takes the options that apply to SQL from those of a run.
+    init(_ run: RunOptions) {
+        self.init()
+        (self.parameters, self.settings, self.trace) = (run.parameters, run.settings, run.trace)
+        (self.memoryBytes, self.tableBytes) = (run.memoryBytes, run.tableBytes)
+    }
+}
+
+extension DiagnosticReport {
+    /// Creates a report of the error or the warning that a check of SQL statements has found, if any.
+    init(_ findings: QueryFindings, in source: SourceFile) {
+        self.init(
+            source: QueryText(source).displayed,
+            diagnostics: [findings.failure?.diagnostic, findings.warning].compactMap(\.self)
+        )
+    }
+}

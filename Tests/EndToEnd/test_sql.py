@@ -1,0 +1,338 @@
+"""SQL through the binary: the command, the prompt, SQL files, worker processes and clusters."""
+import contextlib
+import fcntl
+import json
+import os
+import pty
+import re
+import select
+import signal
+import stat
+import struct
+import subprocess
+import termios
+import time
+
+import nodes
+import serving
+from harness import WEIR, WithCluster, WithDirectory
+
+# This query runs until it is cancelled.
+ENDLESS = "SELECT sum(i % 7) AS total FROM range(1000000000000) AS t(i)"
+REVENUE = """SELECT u.country, sum(o.cents) AS cents FROM '{0}/orders/*.csv' o JOIN '{0}/users.jsonl' u ON u.id = o.user_id
+    GROUP BY ALL ORDER BY 1"""
+
+
+def write_shop(case):
+    """Writes orders and users, and returns the lines of the expected revenue as CSV."""
+    countries = ["DE", "FR", "JP"]
+    case.write("users.jsonl", "".join(json.dumps({"id": user, "country": countries[user % 3]}) + "\n" for user in range(30)))
+    totals = dict.fromkeys(countries, 0)
+    for part in range(3):
+        orders = [(number % 31, number * 7 % 100) for number in range(part * 1000, (part + 1) * 1000)]
+        case.write(f"orders/{part}.csv", "user_id,cents\n" + "".join(f"{user},{cents}\n" for user, cents in orders))
+        for user, cents in orders:
+            totals[countries[user % 3]] += cents if user < 30 else 0
+    return ["country,cents", *(f"{country},{cents}" for country, cents in totals.items())]
+
+
+class WithShop(WithDirectory):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.revenue = write_shop(cls)
+
+    def weir(self, *arguments, code=0, **options):
+        options.setdefault("input", "")
+        done = subprocess.run([WEIR, *arguments], cwd=self.directory, capture_output=True, text=True, timeout=60, **options)
+        self.assertEqual(done.returncode, code, done.stdout + done.stderr)
+        return done
+
+    def rows(self, text, *options):
+        return self.weir("sql", "--format", "csv", text, *options).stdout.splitlines()
+
+    def names_in(self, folder):
+        return sorted(str(path.relative_to(self.directory / folder)) for path in (self.directory / folder).rglob("*"))
+
+
+class Command(WithShop):
+    def test_a_table_is_aligned_and_escaped(self):
+        done = self.weir("sql", "SELECT * FROM (VALUES (1, '日本', true), (-250, E'a\\n\\x1b', NULL)) AS t(n, text, flag)")
+
+        self.assertEqual(done.stdout.splitlines(), [
+            "    n | text      | flag",
+            "------+-----------+------",
+            "    1 | 日本      | true",
+            " -250 | a\\n\\u{1b} | NULL",
+            "(2 rows)",
+        ])
+
+    def test_csv_and_json_tell_null_from_empty_text(self):
+        query = "SELECT 1.50 AS a, '' AS b, NULL AS c"
+
+        self.assertEqual(self.rows(query), ["a,b,c", '1.50,"",'])
+        self.assertEqual(self.rows(query + " WHERE false"), ["a,b,c"])
+        self.assertEqual(json.loads(self.weir("sql", "--format", "json", query).stdout), {"a": 1.5, "b": "", "c": None})
+
+    def test_statements_come_from_an_argument_a_file_or_standard_input(self):
+        text = "-- first; line\nSELECT $n AS n;\n\n-- the end\n"
+        for arguments, piped in [([text], ""), (["-f", self.write("n.sql", text)], ""), (["-"], text), ([], text)]:
+            self.assertEqual(self.weir("sql", "--format", "csv", "-D", "n=7", *arguments, input=piped).stdout, "n\n7\n")
+
+    def test_a_query_gives_the_same_result_when_it_spills_or_uses_workers(self):
+        for options in [[], ["--parallelism", "3", "--table-memory", "64B"], ["--workers", "2"]]:
+            self.assertEqual(self.rows(REVENUE.format("."), *options), self.revenue)
+
+    def test_workers_see_views_and_tables_in_memory(self):
+        text = """CREATE TABLE names (code TEXT, name TEXT); INSERT INTO names VALUES ('DE', 'Germany');
+            CREATE VIEW named AS SELECT name FROM 'users.jsonl' JOIN names ON code = country;
+            SELECT name, count(*) AS n, now() = now() AS same FROM named GROUP BY ALL"""
+
+        self.assertEqual(self.rows(text, "--workers", "2"), ["name,n,same", "Germany,10,true"])
+
+    def test_errors_have_a_position_and_an_exit_code(self):
+        cases = [
+            ("SELECT 1;\nSELECT FROM WHERE", [], 2, "<input>:2:"),
+            ("SELECT contry FROM 'users.jsonl'", [], 2, "<input>:1:8: error[unknown-column]"),
+            ("SELECT 1 / (id - 3) FROM 'users.jsonl'", [], 1, "<input>:1:8: error["),
+            ("SELECT 1 / (id - 3) FROM 'users.jsonl'", ["--workers", "1"], 1, "<input>:1:8: error["),
+            ("FROM 'missing.csv'", [], 1, "missing.csv"),
+            ("SELECT $day", ["-D", "dya=1"], 2, "did you mean 'day'?"),
+            ("SELECT 1; SELECT $day", [], 2, "-D day=VALUE"),
+            ("CREATE TABLE t (a INT PRIMARY KEY); INSERT INTO t VALUES (1), (1)", [], 1, "primary key a = 1"),
+            ("CREATE TABLE t (a INT NOT NULL); INSERT INTO t VALUES (NULL)", [], 1, "does not allow NULL"),
+        ]
+        for text, options, code, message in cases:
+            with self.subTest(text):
+                done = self.weir("sql", text, *options, code=code)
+                self.assertIn(message, done.stderr)
+                self.assertEqual(done.stdout, "")
+
+    def test_errors_mask_secrets(self):
+        done = self.weir("sql", "CREATE TABLE t (a INT) WITH (connector = 'kafka', 'sasl.password' = 'hunter2' oops)", code=2)
+
+        self.assertIn("'*******'", done.stderr)
+        self.assertNotIn("hunter2", done.stderr)
+
+    def test_a_closed_pipe_ends_the_command_quietly(self):
+        command = [WEIR, "sql", "--format", "csv", "FROM range(1000000000000)"]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+            process.stdout.readline()
+            process.stdout.close()
+
+            self.assertEqual((process.wait(30), process.stderr.read()), (141, b""))
+
+    def test_a_failed_or_cancelled_copy_leaves_no_files(self):
+        (self.directory / "left").mkdir()
+        for target in ["left/a.parquet", "left/parts"]:
+            self.weir("sql", f"COPY (SELECT 1 / (i - 9000) FROM range(10000) AS t(i)) TO '{target}'", code=1)
+        command = [WEIR, "sql", "COPY (FROM range(1000000000000) AS t(i) WHERE i % 100000 = 0) TO 'left/parts'"]
+        with subprocess.Popen(command, cwd=self.directory, stderr=subprocess.PIPE) as process:
+            nodes.wait_until(lambda: self.names_in("left"), "the copy starts")
+            process.send_signal(signal.SIGINT)
+
+            self.assertEqual(process.wait(30), 130)
+        self.assertEqual(self.names_in("left"), [])
+
+    def test_an_insertion_does_not_replace_a_file(self):
+        kept = self.write("kept.csv", "a\n1\n")
+        text = "CREATE TABLE t (a INT) WITH (path = 'kept.csv'); INSERT INTO t VALUES (2)"
+
+        self.weir("sql", text, code=1)
+        self.assertEqual(kept.read_text(), "a\n1\n")
+        self.weir("sql", text, "--overwrite")
+        self.assertEqual(kept.read_text(), "a\n2\n")
+
+    def test_schema_lists_the_columns_of_a_file(self):
+        self.weir("sql", "COPY (SELECT 1.5 AS price, DATE '2024-01-01' AS day) TO 'typed.parquet'")
+
+        described = self.weir("schema", "typed.parquet", "--format", "json").stdout.splitlines()
+
+        self.assertEqual([tuple(json.loads(line).values())[:2] for line in described], [("price", "DECIMAL(2,1)"), ("day", "DATE")])
+        self.assertIn("missing.parquet", self.weir("schema", "missing.parquet", code=1).stderr)
+
+
+class Files(WithShop):
+    def test_the_writes_of_a_file_are_one_job(self):
+        self.write("two.sql", """CREATE TABLE t (a INT) WITH (path = 'two/t.csv'); INSERT INTO t VALUES (1); INSERT INTO t VALUES (2);
+            COPY (SELECT 10 / (id - $zero::INT) AS n FROM 'users.jsonl') TO 'two/b.csv'""")
+        (self.directory / "two").mkdir()
+
+        self.weir("run", "two.sql", "-D", "zero=5", code=1)
+        self.assertEqual(self.names_in("two"), [])
+        summary = json.loads(self.weir("run", "two.sql", "-D", "zero=-1", "--json").stdout)
+
+        self.assertEqual([job["name"] for job in summary["jobs"]], ["two.sql:1"])
+        self.assertEqual(self.names_in("two"), ["b.csv", "t.csv"])
+        self.assertEqual(self.rows("FROM 'two/t.csv' ORDER BY a"), ["a", "1", "2"])
+
+    def test_a_statement_reads_what_an_earlier_one_has_written(self):
+        self.write("steps/a.csv", "n\n-1\n")
+        self.write("steps.sql", "COPY (SELECT 20 AS n) TO 'steps/a.csv';\nCOPY (SELECT n + 1 AS n FROM './steps/a*.csv') TO 'steps/b.csv';")
+
+        self.assertIn("steps.sql:2:1: warning[depends-on-output]", self.weir("check", "steps.sql").stderr)
+        self.weir("run", "steps.sql")
+
+        self.assertEqual((self.directory / "steps/b.csv").read_text(), "n\n21\n")
+
+    def test_check_and_explain_write_nothing(self):
+        self.write("plan.sql", f"COPY ({REVENUE.format('.')}) TO 'planned.csv'")
+        self.write("wrong.sql", "SELECT 1;\nSELECT nothing FROM 'users.jsonl'")
+
+        self.assertEqual(self.weir("check", "plan.sql").stderr, "plan.sql: ok\n")
+        self.assertEqual([(found["line"], found["column"]) for found in json.loads(self.weir("check", "wrong.sql", "--json", code=2).stdout)], [(2, 8)])
+        self.assertIn("users.jsonl", self.weir("explain", "plan.sql").stdout)
+        self.assertIn("stage1 -> ", self.weir("explain", "plan.sql", "--dot").stdout)
+        self.assertTrue(json.loads(self.weir("explain", "plan.sql", "--json").stdout)[0]["stages"][-1]["inputs"])
+        self.assertFalse((self.directory / "planned.csv").exists())
+
+
+class Terminal:
+    """`weir sql` on a pseudo-terminal that is 60 columns wide."""
+
+    def __init__(self, home):
+        self.descriptor, child = pty.openpty()
+        fcntl.ioctl(child, termios.TIOCSWINSZ, struct.pack("HHHH", 24, 60, 0, 0))
+        self.process = subprocess.Popen(
+            [WEIR, "sql"], stdin=child, stdout=child, stderr=child, env=os.environ | {"HOME": str(home), "TERM": "xterm", "LC_ALL": "C"},
+            start_new_session=True, preexec_fn=lambda: fcntl.ioctl(0, termios.TIOCSCTTY, 0))
+        os.close(child)
+        self.type("", until="weir> ")
+
+    def type(self, keys, until):
+        """Sends keys, and returns the output up to a match of the pattern."""
+        os.write(self.descriptor, keys.encode())
+        output, end = b"", time.monotonic() + 30
+        while not re.search(until, output.decode(errors="replace"), re.DOTALL):
+            if not select.select([self.descriptor], [], [], max(0, end - time.monotonic()))[0]:
+                raise AssertionError(f"no {until!r} in {output!r}")
+            output += os.read(self.descriptor, 65536)
+        return output.decode()
+
+    def enter(self, line):
+        return self.type(line + "\n", until=r"\n.*weir> ")
+
+    def close(self):
+        self.process.kill()
+        self.process.wait()
+        os.close(self.descriptor)
+
+
+class Prompt(WithDirectory):
+    def open(self):
+        terminal = Terminal(self.directory)
+        self.addCleanup(terminal.close)
+        return terminal
+
+    def test_the_prompt_survives_errors_and_ctrl_c(self):
+        terminal = self.open()
+        terminal.type("CREATE VIEW v AS SELECT 'a;\n", until="   -> ")
+        terminal.enter("ü' AS text, 1 / (i - 1) AS n FROM range(1) AS t(i);")
+
+        self.assertIn("error[", terminal.enter("SELECT nothing FROM v;"))
+        terminal.type(ENDLESS + ";\n", until=r"\] +\d+ %")
+        terminal.type("\x03", until="cancelled.*weir> ")
+        terminal.type("SELECT discarded\n", until="   -> ")
+        terminal.type("\x03", until="weir> ")
+        self.assertIn(" a;\\nü | -1", terminal.enter("FROM v;"))
+        self.assertIn(" 30\r", terminal.enter("SELECT 3\x1b[1;5D10 * \x05;"))
+        self.assertRegex(terminal.enter(".tables"), r"\n v\r")
+        terminal.enter(".timer on")
+        terminal.enter(".format json")
+        self.assertRegex(terminal.enter("SELECT 2 AS b;"), r'(?s)\{"b":2\}.*time: ')
+        os.write(terminal.descriptor, b"\x04")
+        self.assertEqual(terminal.process.wait(30), 0)
+
+    def test_a_large_result_is_abbreviated(self):
+        output = self.open().enter("SELECT i, repeat('x', 200) AS long FROM range(5000) AS t(i);")
+
+        table = re.search(r"(?s)    i \| long.*shown\)", output)[0].splitlines()
+        self.assertEqual(table[-1], "(5,000 rows, 40 shown)")
+        self.assertRegex(table[-2], r"^ 4999 \| x+…$")
+        self.assertLess(max(map(len, table)), 60)
+
+    def test_the_history_is_private_and_has_no_secrets(self):
+        first = self.open()
+        first.type("SELECT 6 *\n", until="   -> ")
+        first.enter("7 AS answer;")
+        first.enter("CREATE TABLE t (a INT) WITH (connector = 'kafka', password = 'hunter2');")
+        history = self.directory / ".weir_sql_history"
+
+        self.assertEqual(stat.S_IMODE(history.stat().st_mode), 0o600)
+        self.assertNotIn("hunter2", history.read_text())
+        self.open().type("\x1b[A\n", until=r" 42\r")
+
+
+class Cluster(WithCluster):
+    @classmethod
+    def start_nodes(cls):
+        """Starts three nodes with their own working directories, so that a relative path is a different file on each."""
+        started = []
+        for name in "123":
+            (cls.directory / name).mkdir()
+            with contextlib.chdir(cls.directory / name):
+                started.append(nodes.Node(WEIR, cls.directory / "cluster" / name, join=started[0] if started else None).start())
+        nodes.wait_until(lambda: all(node["votes"] for node in started[0].status()["nodes"]), "all nodes vote")
+        return started
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.revenue = write_shop(cls)
+
+    def post(self, **body):
+        status, reply = self.alive().request("POST", "/v1/jobs", json.dumps(body))
+        return status, json.loads(reply)
+
+    def test_a_query_is_submitted_over_http(self):
+        status, job = self.post(source=REVENUE.format(self.directory))
+        self.assertEqual(status, 202, job)
+        self.weir("job", job["id"], "--wait")
+
+        self.assertEqual(self.job(job["id"])["result"]["lines"], [*self.revenue, "(3 rows)"])
+        self.assertEqual(self.weir("results", job["id"]).stdout.splitlines(), self.revenue)
+        self.assertRegex(self.weir("job", job["id"]).stdout, r"STAGE +READS +ROWS IN")
+
+    def test_invalid_statements_are_refused(self):
+        status, problem = self.post(source=f"SELECT nothing FROM '{self.directory}/users.jsonl'", name="wrong.sql")
+
+        self.assertEqual(status, 422)
+        self.assertIn("wrong.sql:1:8: error[unknown-column]", json.dumps(problem))
+
+    def test_an_input_must_be_the_same_on_all_nodes(self):
+        text = "SELECT n FROM 'own.csv'"
+        self.write("1/own.csv", "n\n1\n")
+        self.assertEqual(self.post(source=text)[0], 409)
+        self.write("2/own.csv", "n\n1\n")
+        self.write("3/own.csv", "n\n2\n")
+
+        done = self.weir("submit", self.write("own.sql", text), "--wait", check=False)
+
+        self.assertIn("differ from those on node", done.stdout)
+
+    def test_a_query_cannot_read_the_files_of_a_node(self):
+        done = self.weir("submit", self.write("private.sql", f"FROM read_json('{self.nodes[0].directory}/identity.json')"), "--wait", check=False)
+
+        self.assertNotEqual(done.returncode, 0, done.stdout)
+        self.assertIn("identity.json", done.stdout + done.stderr)
+
+    def test_a_running_query_shows_its_stages_and_is_cancelled(self):
+        job = self.submit("endless.sql", f"COPY ({ENDLESS}) TO '{self.directory}/endless.csv'", "--workers", "1", "--parallelism", "1")
+        serving.eventually(lambda: "ROWS OUT" in self.weir("why", job).stdout, "the stages are shown")
+
+        self.cancel(job)
+
+        self.assertEqual(self.job(job)["state"], "cancelled")
+        self.assertEqual(list(self.directory.glob("*endless.csv*")), [])
+
+    def test_when_its_manager_is_killed_another_node_runs_the_job(self):
+        text = f"COPY ({REVENUE.format(self.directory)}) TO $output"
+        job = self.submit("revenue.sql", text, "-D", f"output={self.directory}/revenue.csv")
+        manager = nodes.manager_of(self.nodes, job)
+        nodes.wait_until(lambda: nodes.workers_of([manager]), "a worker starts")
+
+        manager.kill()
+        self.weir("job", job, "--wait")
+
+        self.assertEqual((self.directory / "revenue.csv").read_text().splitlines(), self.revenue)
+        self.assertNotEqual(self.job(job).get("manager"), manager.number)
