@@ -19,7 +19,8 @@ import Testing
         let folder = "jobs/\(name)"
 
         #expect(SourceFile.exists("\(folder)/README.md"))
-        let program = try #require(try SourceFile.text(of: "\(folder)/job.fl"))
+        let file = SourceFile.exists("\(folder)/job.sql") ? "job.sql" : "job.fl"
+        let program = try #require(try SourceFile.text(of: "\(folder)/\(file)"))
         // A service has no result to compare, so a separate script checks it.
         guard !program.contains("(define-service") else { return }
         // Actors receive messages instead of reading files.
