@@ -143,25 +143,25 @@ final class StatementRun {
 
     private func execute(_ statement: BoundStatement) throws(QueryError) {
         switch statement {
-        case .query(let query): try self.print(query)
+        case .query(let query): try self.show(query)
         case .createTable, .insert, .copy: _ = try self.store(statement)
         case .createView(let view): self.define(.view(view))
         case .drop(let names): for name in names { self.remove(name) }
         case .describe(let fields): try self.describe(fields)
-        case .showTables: try self.print(["name"], rows: self.session.catalog.entries.map { [$0.name] })
+        case .showTables: try self.show(["name"], rows: self.session.catalog.entries.map { [$0.name] })
         case .nothing: break
         case .explain(let inner, let isAnalysed):
             guard self.output != nil else { return }
             let plan = isAnalysed ? try self.store(inner, needsJob: true) : try self.plan(self.draft).graph.text()
             guard self.output?.format != .table else { return try self.output?.write(Array((plan ?? "").utf8)) ?? () }
-            try self.print(["plan"], rows: (plan ?? "").split(separator: "\n").map { [String($0)] })
+            try self.show(["plan"], rows: (plan ?? "").split(separator: "\n").map { [String($0)] })
         }
     }
 
-    private func print(_ query: BoundQuery) throws(QueryError) {
+    private func show(_ query: BoundQuery) throws(QueryError) {
         guard let output, self.session.options.cluster == nil else { return try self.publish() }
         let printer = try ResultPrinter(query.fields, to: output, formats: self.formats)
-        _ = try self.run(self.draft, receive: printer.print)
+        _ = try self.run(self.draft, receive: printer.show)
         try printer.finish()
     }
 
@@ -230,18 +230,18 @@ final class StatementRun {
 
     func describe(_ fields: [Field]) throws(QueryError) {
         let rows = fields.map { [$0.name, $0.type.description, $0.isNullable ? "YES" : "NO"] }
-        try self.print(["column_name", "column_type", "null"], rows: rows)
+        try self.show(["column_name", "column_type", "null"], rows: rows)
     }
 
     /// Prints rows of text in full.
-    private func print(_ names: [String], rows: [[String]]) throws(QueryError) {
+    private func show(_ names: [String], rows: [[String]]) throws(QueryError) {
         guard var output = self.output else { return }
         (output.rowLimit, output.widthLimit) = (nil, nil)
         let printer = try ResultPrinter(names.map { Field($0, .text) }, to: output, formats: self.formats)
         for start in stride(from: 0, to: rows.count, by: ColumnBatch.rowLimit) {
             let part = rows[start...].prefix(ColumnBatch.rowLimit)
             let columns = names.indices.map { index in Column(.bytes, part.map { .text($0[index]) }) }
-            try printer.print(ColumnBatch(columns, count: part.count))
+            try printer.show(ColumnBatch(columns, count: part.count))
         }
         try printer.finish()
     }

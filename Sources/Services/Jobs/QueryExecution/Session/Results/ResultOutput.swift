@@ -57,7 +57,7 @@ final class ResultPrinter: Sendable {
         return AlignedTable(fields, rowLimit: output.rowLimit, widthLimit: output.widthLimit)
     }
 
-    func print(_ batch: ColumnBatch) throws(QueryError) {
+    func show(_ batch: ColumnBatch) throws(QueryError) {
         try self.encoder.withLock { encoder throws(QueryError) in try encoder.encode(batch, to: self.write) }
     }
 
