@@ -101,7 +101,7 @@ enum ForeignFormat: CaseIterable {
         case .zip: "unpack it with `unzip \(name)`, or pipe it with `unzip -p \(name)` into a job that reads (stdin)"
         case .sevenZip: "unpack it with `7z x \(name)`"
         case .rar: "unpack it with `unrar x \(name)`"
-        case .parquet: "read it with :format 'parquet"
+        case .parquet: "read it with `:format 'parquet`"
         case .orc: "convert it to JSON with `orc-contents \(name)`"
         case .avro: "convert it to JSON with `avro-tools tojson \(name)`"
         case .arrow: "convert it to CSV with pyarrow or DuckDB"
