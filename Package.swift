@@ -320,6 +320,7 @@ let runtime: [Target] = [
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "ClusterCore",
             "ClusterService", "Credentials", "RaftKV", "Platform", "JobExecution", "JobManagement", "ProgramRuntime",
             "Telemetry", "ActorService", "DataCore", "DataService", "ServingService", "EventualService",
+            "QueryExecution",
         ],
         isCold: true
     ),
@@ -367,7 +368,7 @@ let programs: [Target] = [
         "Program/ConnectorCatalog",
         [
             "ConnectorKit", "FilesConnector", "StdoutConnector", "GeneratorConnector", "KafkaConnector",
-            "HTTPConnector",
+            "HTTPConnector", "TableFormats",
         ],
         isCold: true
     ),
@@ -378,7 +379,8 @@ let programs: [Target] = [
             "ConnectorCatalog", "Credentials", "Environment", "Linearizability", "PathCalls", "Platform",
             "SecureChannels", "Storage", "WorkerService", "JobExecution", "ProgramRuntime", "JobManagement",
             "ClusterService", "ControlAPI", "Telemetry", "ActorsCore", "ActorSimulation", "DataCore", "WireFormat",
-            "NodeRuntime", "APIClient", "ServingCore", "HTTPCore", "HTTPCalls", arguments, yaml,
+            "NodeRuntime", "APIClient", "ServingCore", "HTTPCore", "HTTPCalls", "QueryExecution", "SQLShell", arguments,
+            yaml,
         ],
         isCold: true
     ),
@@ -514,6 +516,13 @@ let testTargets: [Target] = [
         ],
         resources: ["generated-queries.txt", "known-failures.txt"]
     ),
+    tests(
+        "QuerySessionTests",
+        [
+            "Columns", "ConnectorKit", "FluentSyntax", "JobExecution", "JobsCore", "QueryExecution", "QueryPlan",
+            "SQLBinder", "SQLSyntax", "TableFormats", "WorkerService",
+        ]
+    ),
     tests("TidyTests", []),
     tests("CompressionTests", ["Compression", "CoreTypes"]),
     tests("TelemetryTests", ["Telemetry", "CoreTypes", "Environment", "WireFormat", tracing]),
@@ -620,6 +629,8 @@ let fuzzTargets: [Target] =
         fuzz("SQL", ["Columns", "QueryPlan", "SQLBinder", "SQLSyntax"]),
         fuzz("ColumnBatch", ["Columns"]),
         fuzz("Parquet", ["Columns"]),
+        fuzz("TextTables", ["Columns", "ConnectorKit", "CoreTypes", "SQLBinder", "TableFormats"]),
+        fuzz("SQLJob", ["QueryExecution"]),
         fuzz("URL", ["HTTPCore"]),
         fuzz("RaftLog", ["RaftStorage", "RaftCore", "Simulation", "CoreTypes"]),
         fuzz("Data", ["DataCore", "ClusterCore", "CoreTypes"]),

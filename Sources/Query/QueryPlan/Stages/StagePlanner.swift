@@ -187,15 +187,7 @@ final class StagePlanner {
         case .scan: return self.scan(plan, filters: [], needed: needed, hints: hints, rows: self.rows(of: plan))
         case .values(let rows): return self.values(rows, as: plan.columns)
         case .filter(let condition): return self.filter(plan, condition.conjuncts, needed: needed, hints: hints)
-        case .project(let values), .extend(let values):
-            let defined = zip(plan.columns.suffix(values.count), values).filter { needed.contains($0.0.id) }
-            var fragment = self.fragment(plan.input, needed: below[0], hints: Self.renaming(hints, by: defined))
-            if case .extend = plan.operation, defined.isEmpty { return fragment }
-            let own = Set(defined.map(\.0.id))
-            let passed = fragment.layout.filter { needed.contains($0.id) && !own.contains($0.id) }
-            let isExtension = if case .extend = plan.operation { true } else { false }
-            self.project(&fragment, (isExtension ? passed.map { ($0, $0.expression) } : []) + defined)
-            return fragment
+        case .project, .extend: return self.computed(plan, needed: needed, below: below[0], hints: hints)
         case .expand(let rows):
             var fragment = self.fragment(plan.input, needed: below[0])
             let kept = plan.columns.indices.filter { needed.contains(plan.columns[$0].id) }
@@ -241,6 +233,21 @@ final class StagePlanner {
             fragment.stages[0].labels = ["read \(reference.name)"]
             return fragment
         }
+    }
+
+    private func computed(_ plan: LogicalPlan, needed: Set<Int>, below: Set<Int>, hints: [KeyHint]) -> Fragment {
+        let values = plan.expressions
+        let defined = zip(plan.columns.suffix(values.count), values).filter { needed.contains($0.0.id) }
+        var fragment = self.fragment(plan.input, needed: below, hints: Self.renaming(hints, by: defined))
+        if case .project = plan.operation {
+            self.project(&fragment, defined)
+        } else if !defined.isEmpty {
+            self.project(
+                &fragment,
+                fragment.layout.filter { needed.contains($0.id) }.map { ($0, $0.expression) } + defined
+            )
+        }
+        return fragment
     }
 
     /// Translates hints on defined columns to the columns that they copy.
