@@ -190,7 +190,7 @@ let query: [Target] = [
         "Query/TableFormats",
         [
             "CKernels", "Columns", "Compression", "ConnectorKit", "CoreTypes", "Engine", "Expressions",
-            "FilesConnector", "JobPlan", "Parquet", "SQLBinder", "WireFormat",
+            "JobPlan", "Parquet", "SQLBinder", "WireFormat",
         ]
     ),
 ]
