@@ -57,6 +57,19 @@ struct WritingTests {
         #expect(throws: ConnectorError.self) { try existing.sink.checkSpares(["\(scratch.path)/./t.csv"]) }
     }
 
+    @Test func `an abort after a commit removes a new file, but not one that replaced another`() throws {
+        let scratch = try Scratch(["old.csv": "old"])
+
+        for name in ["old.csv", "new.csv"] {
+            let destination = try scratch.catalog.destination(scratch.reference(name), fields: self.fields)
+            try destination.sink.prepare()
+            try destination.sink.commit([destination.part(self.batch)])
+            destination.sink.abort()
+        }
+
+        #expect(try scratch.names() == ["old.csv"])
+    }
+
     @Test func `a directory has parts named after their format, and is replaced only on request`() throws {
         let scratch = try Scratch()
         var reference = scratch.reference("out")

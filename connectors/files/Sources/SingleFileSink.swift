@@ -12,6 +12,7 @@ final class SingleFileSink: Sink {
         var lock: RunLock?
         var createdDirectories: [String] = []
         var isCommitted = false
+        var hasReplacedFile = false
     }
 
     /// The maximum number of characters of the file's name in that of the staging directory.
@@ -101,7 +102,10 @@ final class SingleFileSink: Sink {
         try self.state.withLock { state throws(ConnectorError) in
             if !state.isCommitted {
                 let written = self.directory.file(part.token)
-                if let mode = PathCalls.permissions(self.target) { _ = PathCalls.change(written, to: mode) }
+                if let mode = PathCalls.permissions(self.target) {
+                    _ = PathCalls.change(written, to: mode)
+                    state.hasReplacedFile = true
+                }
                 guard PathCalls.rename(written, to: self.target) == 0 else {
                     throw SystemFailure.last.error("write '\(self.summary)'")
                 }
@@ -117,7 +121,8 @@ final class SingleFileSink: Sink {
         self.state.withLock { state in
             state.lock = nil
             try? self.directory.removeStage(self.stageName)
-            if state.isCommitted { _ = PathCalls.unlink(self.target) }
+            // A replaced file cannot be restored, and its complete successor is better than no file.
+            if state.isCommitted, !state.hasReplacedFile { _ = PathCalls.unlink(self.target) }
             self.directory.removeCreated(state.createdDirectories)
             (state.isCommitted, state.createdDirectories) = (false, [])
         }

@@ -24,7 +24,7 @@ package final class ParquetEncoder: TableEncoder {
             compression: Codec = .zstd,
             compressionLevel: Int? = nil,
             rowGroupRowCount: Int = 131_072,
-            rowGroupBytes: Int = 64 << 20
+            rowGroupBytes: Int = 16 << 20
         ) {
             self.compression = compression
             self.compressionLevel = compressionLevel
