@@ -189,6 +189,7 @@ package struct JobForm: Sendable {
         case mapReduce = "define-mapreduce"
         case streamingJob = "define-streaming-job"
         case streamProcessor = "define-stream-processor"
+        case dataflow = "define-dataflow"
     }
 
     package struct Option: Sendable {
@@ -209,11 +210,21 @@ package struct JobForm: Sendable {
     /// The clauses of a `define-stream-processor`; nil for other forms.
     package let processor: ProcessorForm?
 
-    package init(kind: Kind, name: String, options: [Option], processor: ProcessorForm? = nil) {
+    /// The clauses of a `define-dataflow`; nil for other forms.
+    package let dataflow: DataflowForm?
+
+    package init(
+        kind: Kind,
+        name: String,
+        options: [Option],
+        processor: ProcessorForm? = nil,
+        dataflow: DataflowForm? = nil
+    ) {
         self.kind = kind
         self.name = name
         self.options = options
         self.processor = processor
+        self.dataflow = dataflow
     }
 }
 
@@ -227,7 +238,7 @@ package struct Program: Sendable {
     /// Jobs can only be defined at the top level.
     package var definesStream: Bool {
         self.forms.contains { form in
-            if case .defineJob(let job) = form.kind { job.kind.isStream } else { false }
+            if case .defineJob(let job) = form.kind { job.isStream } else { false }
         }
     }
 

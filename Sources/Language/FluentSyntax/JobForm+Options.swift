@@ -7,6 +7,7 @@ extension JobForm.Kind {
         case .streamingJob:
             ["input", "output", "window"] + Self.streamOptionNames + ["sides", "map", "combiner", "reduce"]
         case .streamProcessor: ["source", "sink"] + Self.streamOptionNames
+        case .dataflow: ["on-error", "memory", "alerts", "late"]
         }
     }
 
@@ -20,10 +21,12 @@ extension JobForm.Kind {
         case .mapReduce: ["input", "output", "map"]
         case .streamingJob: ["input", "window", "map"]
         case .streamProcessor: ["source"]
+        case .dataflow: []
         }
     }
 
-    package var isStream: Bool { self != .mapReduce }
+    /// Whether every form of this kind defines a stream. See also ``JobForm/isStream``.
+    package var isStream: Bool { self == .streamingJob || self == .streamProcessor }
 
     /// The name of the option that specifies the source.
     package var sourceOption: String { self == .streamProcessor ? "source" : "input" }

@@ -131,7 +131,7 @@ package struct ProcessorForm: Sendable {
     package static func isClause(_ option: String) -> Bool { option == Self.windowOption || option.contains(" ") }
 
     /// Returns whether the option holds a job function that is called for its return value.
-    static func isFunction(_ option: String) -> Bool {
+    package static func isFunction(_ option: String) -> Bool {
         ["step ", "key ", "input "].contains { option.hasPrefix($0) }
             || option.hasPrefix("stage ") && (option.contains(" key ") || option.hasSuffix(" \(Join.functionOption)"))
     }

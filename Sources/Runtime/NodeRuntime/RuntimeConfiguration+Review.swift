@@ -128,7 +128,7 @@ extension Program {
     /// Returns whether the submitted part of the program has streams.
     func definesStream(for submission: JobSubmission) -> Bool {
         self.forms.contains { form in
-            guard case .defineJob(let job) = form.kind, job.kind.isStream else { return false }
+            guard case .defineJob(let job) = form.kind, job.isStream else { return false }
             return submission.job.isEmpty || job.name == submission.job
         }
     }

@@ -5,6 +5,7 @@ enum DefiningForm: String, CaseIterable {
     case mapReduce = "define-mapreduce"
     case streamingJob = "define-streaming-job"
     case streamProcessor = "define-stream-processor"
+    case dataflow = "define-dataflow"
     case raftNode = "define-raft-node"
     case distributedActor = "define-distributed-actor"
     case invariant = "define-invariant"
@@ -16,7 +17,7 @@ enum DefiningForm: String, CaseIterable {
     /// Whether the form's name is reserved, so that programs cannot bind it.
     ///
     /// Forms added since the last release are not reserved, because existing programs may already bind their names.
-    var isReserved: Bool { ![.service, .healthCheck, .circuitBreaker].contains(self) }
+    var isReserved: Bool { ![.dataflow, .service, .healthCheck, .circuitBreaker].contains(self) }
 
     /// One row of the table of defining forms.
     struct Definition {
@@ -41,6 +42,13 @@ enum DefiningForm: String, CaseIterable {
         case .streamingJob: self.job(.streamingJob, ":input … :output … :window … :map … :reduce …")
         case .streamProcessor:
             self.job(.streamProcessor, ":source … :sink … (filter …)… (map …)… (window … (group-by … (aggregate …)))")
+        case .dataflow:
+            Definition(
+                operands: "(source NAME SOURCE)… (flow NAME INPUT STEP…)… (sink NAME SINK)…",
+                role: .job,
+                declare: nil,
+                lower: { $0.lowerDataflow($1, range: $2) }
+            )
         case .raftNode:
             Definition(
                 operands: ":election-timeout 150 :heartbeat-interval 50",

@@ -236,7 +236,7 @@ struct FunctionUseCheck {
     private mutating func visitJob(_ job: JobForm, _ owner: CodeOwner) {
         self.boundGlobals[job.name] = "a job"
         for option in job.options {
-            self.visit(option.value, Self.owner(of: option.name, in: job.kind) ?? owner)
+            self.visit(option.value, Self.owner(of: DataflowForm.localName(of: option.name), in: job.kind) ?? owner)
         }
     }
 

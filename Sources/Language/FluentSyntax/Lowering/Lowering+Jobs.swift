@@ -77,7 +77,7 @@ extension Lowering {
         return (others.isEmpty ? "" : others + " and ") + (names.last ?? "")
     }
 
-    private mutating func lowerJobOption(_ option: WrittenOption) -> Expression {
+    mutating func lowerJobOption(_ option: WrittenOption) -> Expression {
         switch option.name {
         case "map", "reduce", "time": self.lowerJobFunction(option.value)
         default: self.lowerOption(option.name, option.value)

@@ -196,7 +196,7 @@ extension Lowering {
 }
 
 extension Lowering.FunctionShape {
-    fileprivate static let joined = Self(counts: 2...2, usage: "(lambda (left right) …)")
+    static let joined = Self(counts: 2...2, usage: "(lambda (left right) …)")
 }
 
 extension Expression {

@@ -171,9 +171,19 @@ extension Lowering {
         guard group[2].headSymbol == "aggregate" else {
             return self.refuseClause("expected an aggregate after the key", at: group[2].range)
         }
+        return self.lowerGrouping(group, after: clauses, reserved: ProcessorForm.windowFields, &options)
+    }
+
+    /// Lowers the elements of `(group-by KEY (aggregate …))`, whose results cannot use the `reserved` field names.
+    mutating func lowerGrouping(
+        _ group: [SyntaxNode],
+        after clauses: (steps: [ProcessorForm.Step], stages: [ProcessorForm.Stage]),
+        reserved: [String],
+        _ options: inout [JobForm.Option]
+    ) -> ProcessorForm? {
         let keys = self.lowerKeys(group[1], of: "group-by", named: ProcessorForm.keyOption, &options)
-        self.reportRepeatedFields(keys)
-        let taken = keys.names.map(\.name)
+        self.reportRepeatedFields(keys.names, reserved: reserved)
+        let taken = keys.names.map(\.name) + reserved
         guard let aggregates = self.lowerAggregates(group[2], taken: taken, &options) else { return nil }
         return ProcessorForm(
             steps: clauses.steps,
@@ -212,9 +222,9 @@ extension Lowering {
         return (zip(ProcessorForm.keyNames(values), nodes).map { ($0, $1) }, isList)
     }
 
-    private mutating func reportRepeatedFields(_ keys: (names: [(name: String?, node: SyntaxNode)], isList: Bool)) {
-        var seen = Set(ProcessorForm.windowFields)
-        for (name, node) in keys.names {
+    private mutating func reportRepeatedFields(_ keys: [(name: String?, node: SyntaxNode)], reserved: [String]) {
+        var seen = Set(reserved)
+        for (name, node) in keys {
             if let name, !seen.insert(name).inserted { self.reportField(name, at: node.range) }
         }
     }
@@ -256,7 +266,7 @@ extension Lowering {
             let help = "move the remaining aggregates to another processor"
             self.reportLimit("aggregates", ProcessorForm.aggregateLimit, help: help, at: node.range)
         }
-        let seen = Set(taken.compactMap { $0 } + ProcessorForm.windowFields)
+        let seen = Set(taken.compactMap { $0 })
         var aggregates: [ProcessorForm.Aggregate] = []
         for pair in written {
             if seen.contains(pair.name) { self.reportField(pair.name, at: pair.range) }

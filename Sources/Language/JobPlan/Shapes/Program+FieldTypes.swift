@@ -15,7 +15,7 @@ extension Program {
             if case .define(let name, let value) = form.kind { definitions[name] = value }
         }
         return self.forms.flatMap { form -> [Diagnostic] in
-            guard case .defineJob(let job) = form.kind else { return [] }
+            guard case .defineJob(let job) = form.kind, job.dataflow == nil else { return [] }
             var check = FieldCheck(job, KnownValues(definitions: definitions, parameters: parameters), sampler)
             check.visitJob()
             return check.diagnostics

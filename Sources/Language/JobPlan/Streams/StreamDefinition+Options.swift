@@ -54,7 +54,7 @@ extension JobOptionReader {
         self.connector(option, noun: "a sink", example: "(kafka-topic \"results\")", isRequired: false)
     }
 
-    private mutating func streamSettings(
+    mutating func streamSettings(
         input: ConnectorCall?,
         output: ConnectorCall?,
         hasSlide: Bool
@@ -113,7 +113,7 @@ extension JobOptionReader {
     /// Whether the form is a processor without a window, whose records go directly to the sink.
     private var isWindowless: Bool { self.form.processor.map { !$0.hasWindow } ?? false }
 
-    private mutating func window() -> (specification: WindowSpecification, hasSlide: Bool)? {
+    mutating func window() -> (specification: WindowSpecification, hasSlide: Bool)? {
         let option = ProcessorForm.windowOption
         guard self.values[option] != nil else {
             if self.isWindowless { return nil }

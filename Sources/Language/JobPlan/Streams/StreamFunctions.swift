@@ -56,12 +56,17 @@ extension JobOptionReader {
 
     /// Builds the functions from the clauses of a `define-stream-processor`.
     mutating func functions(of form: ProcessorForm) -> StreamFunctions? {
+        self.processing(of: form, reserved: ProcessorForm.windowFields)?.functions
+    }
+
+    /// Evaluates the clauses of a processor, whose keys cannot use the `reserved` field names.
+    mutating func processing(of form: ProcessorForm, reserved: [String]) -> StreamProcessing? {
         let problemCount = self.problems.count
         let steps = form.steps.indices.compactMap { self.step(form.steps[$0], at: $0) }
         let stages = form.stages.enumerated().compactMap { self.stage($1, at: $0) }
         let keyOptions = (0..<form.keyCount).map { ProcessorForm.keyOption($0) }
         let keys = keyOptions.compactMap { self.recordFunction($0, label: "group-by") }
-        let names = self.fieldNames(of: form, keyOptions)
+        let names = self.fieldNames(of: form, keyOptions, reserved: reserved)
         var aggregates: [StreamProcessing.Aggregate] = []
         for (index, aggregate) in form.aggregates.enumerated() {
             let option = ProcessorForm.inputOption(index)
@@ -83,12 +88,12 @@ extension JobOptionReader {
             group: RecordGroup(keys: zip(names, keys).map { ($0, $1) }, isList: form.hasKeyList),
             aggregates: aggregates,
             range: self.range
-        ).functions
+        )
     }
 
-    private mutating func fieldNames(of form: ProcessorForm, _ keyOptions: [String]) -> [String] {
+    private mutating func fieldNames(of form: ProcessorForm, _ keyOptions: [String], reserved: [String]) -> [String] {
         let names = self.keyNames(keyOptions)
-        var seen = Set(ProcessorForm.windowFields + form.aggregates.map(\.name))
+        var seen = Set(reserved + form.aggregates.map(\.name))
         for (name, option) in zip(names, keyOptions) where !seen.insert(name).inserted {
             self.report(
                 "duplicate-name",

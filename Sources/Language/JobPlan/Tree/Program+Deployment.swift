@@ -23,7 +23,7 @@ extension Program {
     /// The names of the streams that the program defines.
     package var streamNames: [String] {
         self.forms.compactMap { form in
-            if case .defineJob(let job) = form.kind, job.kind.isStream { job.name } else { nil }
+            if case .defineJob(let job) = form.kind, job.isStream { job.name } else { nil }
         }
     }
 

@@ -87,7 +87,7 @@ package struct SubmittedJob: Sendable {
             guard case .defineJob(let job) = form.kind, job.name == self.name else { continue }
             do {
                 let values = try OptionValues(LambdaIndex(program)).decode(self.optionValues)
-                return job.kind.isStream
+                return job.isStream
                     ? .stream(try StreamDefinition(form: job, values: values, range: form.range))
                     : .job(try JobDefinition(form: job, values: values, range: form.range))
             } catch {
