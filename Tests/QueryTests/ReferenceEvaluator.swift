@@ -55,6 +55,7 @@ final class ReferenceEvaluator {
         case .filter(let condition): return try input().filter { try self.holds(condition, $0) }
         case .project(let values): return try input().map { output(try self.values(values, $0)) }
         case .extend: preconditionFailure("only the optimiser creates this operator")
+        case .transform: preconditionFailure("only a dataflow creates this operator")
         case .expand(let copies):
             return try input().flatMap { row in try copies.map { output(try self.values($0, row)) } }
         case .join(let kind, let condition): return try self.join(plan, kind, condition, outer)

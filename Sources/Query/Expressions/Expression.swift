@@ -31,6 +31,8 @@ package struct Expression: Hashable, Sendable {
         case cast(isLenient: Bool)
         /// A call of the scalar function with this canonical name.
         case call(String)
+        /// A call of a function that the user has defined.
+        case external(ExternalFunction)
     }
 
     package enum Comparison: String, Hashable, Sendable {

@@ -72,6 +72,9 @@ final class Frame {
             case .arithmetic(let kernel): return try kernel.run(arguments[0], arguments[1])
             case .cast(let kernel): return try kernel.run(arguments[0])
             case .call(let call): return try call.run(arguments, count: self.count)
+            case .external(let kernel):
+                let columns = zip(arguments, node.arguments).map { $0.stored(as: $1.type) }
+                return try kernel(ColumnBatch(columns, count: self.count))
             case .literal, .column, .junction, .conditional, .coalesce: preconditionFailure("the node has no kernel")
             }
         } catch {

@@ -18,6 +18,7 @@ final class Node {
         case arithmetic(ArithmeticKernel)
         case cast(CastKernel)
         case call(FunctionCall)
+        case external(ExternalFunction.Kernel)
     }
 
     let id: Int
@@ -50,6 +51,7 @@ final class Node {
             switch operation {
             case .column, .literal: 0
             case .call: 40
+            case .external: 400
             case .cast, .conditional, .coalesce: 12
             case .inList: 6
             default: arguments.first?.type.storage.width == 16 ? 3 : 1
@@ -157,6 +159,7 @@ struct NodeCompiler {
                 ArithmeticKernel(operation: operation, types: (types[0], types[1]), type: expression.type)
             )
         case .cast(let isLenient): return .cast(CastKernel(from: types[0], to: expression.type, isLenient: isLenient))
+        case .external(let function): return .external(function.makeKernel())
         case .call(let name):
             guard let function = expression.function else {
                 throw QueryError("unknown-function", "there is no function \(name) for \(types)", at: expression.range)

@@ -12,7 +12,8 @@ extension Expression {
 
     @inline(never) private func simplified() -> Expression {
         switch self.kind {
-        case .column, .literal: return self
+        // A user's function may run for long, so it is never called during planning.
+        case .column, .literal, .external: return self
         case .and, .or: return self.simplifiedJunction()
         case .conditional: return self.simplifiedConditional()
         case .coalesce:

@@ -13,16 +13,20 @@ extension Expression {
         case .not, .compare, .arithmetic, .cast: true
         case .inList: !self.arguments.dropFirst().contains { $0.literalValue == .null }
         case .call: self.function?.isStrict ?? false
-        case .column, .literal, .and, .or, .isSame, .isNull, .conditional, .coalesce: false
+        case .column, .literal, .and, .or, .isSame, .isNull, .conditional, .coalesce, .external: false
         }
     }
 
-    var isVolatileItself: Bool { self.arguments.isEmpty && self.function?.isVolatile == true }
+    var isVolatileItself: Bool {
+        if case .external(let function) = self.kind { return function.isVolatile }
+        return self.arguments.isEmpty && self.function?.isVolatile == true
+    }
 
     var canFailItself: Bool {
         switch self.kind {
         case .cast(let isLenient): !isLenient && self.arguments[0].type.canFailCast(to: self.type)
         case .arithmetic(let operation): self.canFail(operation)
+        case .external: true
         case .call: self.function?.canFail(self.arguments) ?? true
         default: false
         }

@@ -29,6 +29,7 @@ extension Expression {
             return "CASE \(branches.joined(separator: " ")) ELSE \(parts[parts.count - 1]) END"
         case .coalesce: return "coalesce(\(parts.joined(separator: ", ")))"
         case .cast(let isLenient): return "\(isLenient ? "TRY_CAST" : "CAST")(\(parts[0]) AS \(self.type))"
+        case .external(let function): return "\(function.name)(\(parts.joined(separator: ", ")))"
         case .call(let name):
             guard self.isOperator else { return "\(name)(\(parts.joined(separator: ", ")))" }
             guard parts.count == 1 else { return parts.joined(separator: " \(name.uppercased()) ") }
@@ -38,7 +39,7 @@ extension Expression {
 
     private var isOperator: Bool {
         switch self.kind {
-        case .column, .literal, .conditional, .coalesce, .cast: false
+        case .column, .literal, .conditional, .coalesce, .cast, .external: false
         case .call("like"): self.arguments.count == 2
         case .call(let name): name == "negate" || name.first?.isLetter == false
         default: true

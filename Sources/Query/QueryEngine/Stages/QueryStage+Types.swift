@@ -26,6 +26,7 @@ extension QueryStage {
             case .filter(_, let output): output.map { types[$0] }
             case .project(let expressions): expressions.map(\.type)
             case .expand(let lists): lists[0].map(\.type)
+            case .transform(let code, _): code.outputTypes
             case .probe(let build, let join): join.outputTypes(build: build.types)
             case .partialAggregate(let aggregate): aggregate.partialTypes
             case .top, .limit: types

@@ -1,5 +1,6 @@
 internal import Columns
 internal import Expressions
+internal import QueryPlan
 
 /// An operator that passes on some columns of the rows that meet its conditions.
 final class FilterOperator: BatchConsumer {
@@ -42,6 +43,33 @@ final class ProjectOperator: BatchConsumer {
         for evaluator in self.evaluators {
             try self.next.consume(ColumnBatch(try evaluator.evaluate(batch), count: batch.count))
         }
+    }
+
+    func flush() throws(QueryError) { try self.next.flush() }
+}
+
+/// An operator that passes on the rows that an external operator computes.
+final class TransformOperator: BatchConsumer {
+    let kernel: any RowTransformKernel
+    private let arguments: Evaluator
+    private let next: any BatchConsumer
+
+    init(
+        _ code: any RowTransform,
+        _ arguments: [Expression],
+        _ context: OperatorContext,
+        next: any BatchConsumer
+    ) throws(QueryError) {
+        self.kernel = try code.makeKernel(isCancelled: context.isCancelled)
+        self.arguments = try Evaluator(arguments)
+        self.next = next
+    }
+
+    var isSatisfied: Bool { self.next.isSatisfied }
+
+    func consume(_ batch: ColumnBatch) throws(QueryError) {
+        let input = ColumnBatch(try self.arguments.evaluate(batch), count: batch.count)
+        try self.kernel.transform(input) { output throws(QueryError) in try self.next.consume(all: output) }
     }
 
     func flush() throws(QueryError) { try self.next.flush() }

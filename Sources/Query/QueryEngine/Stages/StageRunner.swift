@@ -43,6 +43,7 @@ package final class StageRunner {
     /// The links after the source and after each operator.
     private let links: [OperatorLink]
     private let limits: [LimitOperator]
+    private var transforms: [TransformOperator] = []
     private var scan: TableScan?
     private var join: PartitionedJoin?
     private var cursor: HeldRows.Cursor?
@@ -67,6 +68,7 @@ package final class StageRunner {
         for (index, step) in stage.operators.enumerated().reversed() {
             let consumer = try Self.makeOperator(step, &builds, index: index, of: stage, context, next: links[0])
             if let limit = consumer as? LimitOperator { limits.append(limit) }
+            if let transform = consumer as? TransformOperator { self.transforms.append(transform) }
             links.insert(OperatorLink(to: consumer, keepsErrorRow: index < located), at: 0)
         }
         self.stage = stage
@@ -96,6 +98,7 @@ package final class StageRunner {
         case .filter(let conditions, let output): try FilterOperator(conditions, output: output, next: next)
         case .project(let expressions): try ProjectOperator([expressions], next: next)
         case .expand(let lists): try ProjectOperator(lists, next: next)
+        case .transform(let code, let arguments): try TransformOperator(code, arguments, context, next: next)
         case .probe(_, let join): try builds.removeLast().makeOperator(join, context, next: next)
         case .partialAggregate(let aggregate): try PartialAggregate(aggregate, context, next)
         case .top(let keys, let count): try TopRows(keys, count, stage.types(before: index), context, next)
@@ -106,10 +109,11 @@ package final class StageRunner {
     /// The number of rows that the source and each operator have produced.
     package var rowCounts: [Int] { self.links.map(\.rowCount) }
 
-    /// The totals of what a scan has read so far.
+    /// The totals of what a scan has read so far, and of the rows that were skipped because of errors.
     package var input: (bytes: Int64, rows: Int64, rejected: Int64) {
-        guard let scan = self.scan else { return (0, 0, 0) }
-        return (scan.reader.consumedBytes, Int64(scan.rowCount), scan.reader.rejectedCount)
+        let rejected = self.transforms.reduce(0) { $0 + $1.kernel.rejectedCount }
+        guard let scan = self.scan else { return (0, 0, rejected) }
+        return (scan.reader.consumedBytes, Int64(scan.rowCount), scan.reader.rejectedCount + rejected)
     }
 
     /// Starts the split with the given position in its table, unless none of its rows is needed.

@@ -37,7 +37,7 @@ extension LogicalPlan {
         case .extend(let values): return known[0].union(defined(self.addedColumns, by: values))
         case .join(.inner, _): return known[0].union(known[1])
         case .join(.right, _): return known[1]
-        case .join(.full, _), .values, .expand, .unionAll, .shared: return []
+        case .join(.full, _), .values, .expand, .transform, .unionAll, .shared: return []
         case .join, .sort, .limit, .window: return known[0]
         }
     }

@@ -12,7 +12,7 @@ extension LogicalPlan {
         switch self.operation {
         case .scan, .limit, .unionAll, .shared, .values: []
         case .filter(let condition): [condition]
-        case .project(let values), .extend(let values): values
+        case .project(let values), .extend(let values), .transform(_, let values): values
         case .expand(let rows): rows.flatMap(\.self)
         case .join(.mark(_, let test), let condition): [condition, test]
         case .join(_, let condition): [condition]
@@ -38,6 +38,7 @@ extension LogicalPlan {
         case .filter(let condition): copy.operation = .filter(transform(condition))
         case .project(let values): copy.operation = .project(values.map(transform))
         case .extend(let values): copy.operation = .extend(values.map(transform))
+        case .transform(let code, let values): copy.operation = .transform(code, values.map(transform))
         case .expand(let rows): copy.operation = .expand(rows.map { $0.map(transform) })
         case .join(.mark(let column, let test), let condition):
             copy.operation = .join(.mark(column, test: transform(test)), condition: transform(condition))
@@ -55,7 +56,7 @@ extension LogicalPlan {
         var copy = self
         copy.inputs = inputs
         switch self.operation {
-        case .scan, .values, .shared, .project, .expand, .aggregate, .unionAll: break
+        case .scan, .values, .shared, .project, .expand, .transform, .aggregate, .unionAll: break
         case .filter, .sort, .limit: copy.columns = inputs[0].columns
         case .extend, .window: copy.columns = inputs[0].columns + self.addedColumns
         case .join(let kind, let condition): return inputs[0].joined(kind, inputs[1], on: condition)

@@ -52,6 +52,8 @@ package struct LogicalPlan: Sendable {
         case extend([Expression])
         /// One output row for each input row and each list of expressions, as grouping sets need.
         case expand([[Expression]])
+        /// The rows that an external operator computes from the given arguments. It is never part of a subquery.
+        case transform(any RowTransform, [Expression])
         case join(JoinKind, condition: Expression)
         /// The keys followed by the aggregates.
         ///

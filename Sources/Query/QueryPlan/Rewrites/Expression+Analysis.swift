@@ -80,7 +80,7 @@ extension Expression {
         case .and, .or, .not, .compare, .inList, .arithmetic: self.arguments.allSatisfy { $0.isNeverNull(given: ids) }
         case .cast(let isLenient):
             !isLenient && self.arguments[0].type != .json && self.arguments[0].isNeverNull(given: ids)
-        case .conditional, .call: false
+        case .conditional, .call, .external: false
         }
     }
 

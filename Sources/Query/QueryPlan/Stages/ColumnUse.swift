@@ -15,6 +15,7 @@ extension LogicalPlan {
         case .filter, .sort, .limit, .join, .window: return self.inputs.map { _ in needed.union(self.readColumnIDs) }
         case .project(let values): return [read(self.columns, values.map { [$0] })]
         case .extend(let values): return [needed.union(read(self.addedColumns, values.map { [$0] }))]
+        case .transform: return [self.readColumnIDs]
         case .expand(let rows):
             return [read(self.columns, self.columns.indices.map { index in rows.map { $0[index] } })]
         case .aggregate(let keys, let calls):

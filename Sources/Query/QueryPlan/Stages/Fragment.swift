@@ -116,6 +116,9 @@ extension QueryStage {
             case .expand(let rows): expressions += rows.flatMap(\.self)
             case .probe(_, let join): expressions += join.residual.map { [$0] } ?? []
             case .partialAggregate(let aggregate): expressions += aggregate.keys
+            case .transform(let code, let values):
+                guard code.isRepeatable else { return false }
+                expressions += values
             case .top, .limit: return false
             }
         }

@@ -61,6 +61,7 @@ package struct QueryStage: Sendable {
         case filter([Expression], output: [Int])
         case project([Expression])
         case expand([[Expression]])
+        case transform(any RowTransform, [Expression])
         /// A join with all rows of an edge that has one partition.
         ///
         /// The join's kind is one that needs no record of the matched build rows.

@@ -188,17 +188,11 @@ final class StagePlanner {
         case .values(let rows): return self.values(rows, as: plan.columns)
         case .filter(let condition): return self.filter(plan, condition.conjuncts, needed: needed, hints: hints)
         case .project, .extend: return self.computed(plan, needed: needed, below: below[0], hints: hints)
-        case .expand(let rows):
+        case .expand(let rows): return self.expand(plan, rows, self.fragment(plan.input, needed: below[0]), needed)
+        case .transform(let code, let values):
             var fragment = self.fragment(plan.input, needed: below[0])
-            let kept = plan.columns.indices.filter { needed.contains(plan.columns[$0].id) }
-            let bind = self.binding(to: fragment.layout)
-            let step = QueryStage.Operator.expand(rows.map { row in kept.map { bind(row[$0]) } })
-            fragment.append(
-                step,
-                "repeat each row \(rows.count) times",
-                layout: kept.map { plan.columns[$0] },
-                rows: self.rows(of: plan)
-            )
+            let step = QueryStage.Operator.transform(code, values.map(self.binding(to: fragment.layout)))
+            fragment.append(step, code.label, layout: plan.columns, rows: self.rows(of: plan))
             return fragment
         case .join(let kind, let condition): return self.join(plan, kind, condition, needed: needed, hints: hints)
         case .aggregate(let keys, let calls):
@@ -247,6 +241,20 @@ final class StagePlanner {
                 fragment.layout.filter { needed.contains($0.id) }.map { ($0, $0.expression) } + defined
             )
         }
+        return fragment
+    }
+
+    private func expand(_ plan: LogicalPlan, _ rows: [[Expression]], _ input: Fragment, _ needed: Set<Int>) -> Fragment
+    {
+        var fragment = input
+        let kept = plan.columns.indices.filter { needed.contains(plan.columns[$0].id) }
+        let bind = self.binding(to: fragment.layout)
+        fragment.append(
+            .expand(rows.map { row in kept.map { bind(row[$0]) } }),
+            "repeat each row \(rows.count) times",
+            layout: kept.map { plan.columns[$0] },
+            rows: self.rows(of: plan)
+        )
         return fragment
     }
 
