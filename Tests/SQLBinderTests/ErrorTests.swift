@@ -23,7 +23,7 @@ import Testing
         ("FROM «unnest»(x)", "UNNEST"), ("SELECT now() AT TIME ZONE «'CET'»", "a time zone other than 'UTC'"),
         ("FROM t «TABLESAMPLE» SYSTEM (1)", "TABLESAMPLE"), ("SELECT «TOP» 3 a FROM t", "TOP"),
         ("SELECT sum(a) OVER (ROWS 1 PRECEDING «EXCLUDE» TIES) FROM t", "EXCLUDE in a frame"),
-        ("CREATE «FUNCTION» f", "CREATE FUNCTION"), ("FROM TABLE(«TUMBLE»(TABLE t))", "SQL over streams"),
+        ("CREATE «MACRO» f", "CREATE MACRO"), ("FROM TABLE(«TUMBLE»(TABLE t))", "SQL over streams"),
         ("CREATE TABLE x (a DATE, «WATERMARK» FOR a AS a)", "SQL over streams"),
         ("CREATE TABLE x (a INT «UNIQUE»)", "UNIQUE"), ("CREATE TABLE x (a INT «DEFAULT» 1)", "DEFAULT"),
         ("FROM «range(0, 1, 0.5)»", "a series of fractions"),

@@ -74,7 +74,9 @@ package struct DataflowForm: Sendable {
 
     package var sources: [Endpoint] = []
 
-    /// The flows in program order. Each reads only sources and earlier flows.
+    /// The flows in program order.
+    ///
+    /// Each reads only sources and earlier flows.
     package var flows: [Flow] = []
     package var sinks: [Endpoint] = []
 

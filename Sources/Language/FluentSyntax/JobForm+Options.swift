@@ -25,7 +25,9 @@ extension JobForm.Kind {
         }
     }
 
-    /// Whether every form of this kind defines a stream. See also ``JobForm/isStream``.
+    /// Whether every form of this kind defines a stream.
+    ///
+    /// See also ``JobForm/isStream``.
     package var isStream: Bool { self == .streamingJob || self == .streamProcessor }
 
     /// The name of the option that specifies the source.

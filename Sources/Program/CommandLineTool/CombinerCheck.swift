@@ -14,16 +14,8 @@ struct CombinerCheck: Sendable {
     /// The result contains a report for each job, and an error for each counter-example or job that could not be
     /// evaluated.
     func findings(of program: Program, console: Console) -> Findings {
-        var options = RunOptions()
-        for parameter in self.parameters { options.parameters[parameter.name] = parameter.value }
-        let local = LocalProgram(
-            program,
-            connectors: ConnectorCatalog.standard,
-            options: options,
-            observer: SilentObserver(console: console)
-        )
         var findings = Findings()
-        switch local.plans() {
+        switch self.plans(of: program, console: console) {
         case .failure(.refused(let diagnostics)): findings.diagnostics = diagnostics
         case .failure(.failed(let message)): findings.failure = message
         case .success(let plans):
@@ -38,6 +30,31 @@ struct CombinerCheck: Sendable {
             }
         }
         return findings
+    }
+
+    /// Plans the dataflows of a valid program, and returns the errors in them, such as those of their queries.
+    ///
+    /// A program whose definitions need a parameter or a running cluster cannot be planned, and gets no error.
+    func dataflowProblems(of program: Program, console: Console) -> [Diagnostic] {
+        let ranges = program.forms.compactMap { form -> SourceRange? in
+            if case .defineJob(let job) = form.kind, job.kind == .dataflow { form.range } else { nil }
+        }
+        guard !ranges.isEmpty, case .failure(.refused(let problems)) = self.plans(of: program, console: console) else {
+            return []
+        }
+        // The settings of a connector, like parameters, may still be supplied when the program runs.
+        let deferred = [EvaluationError.Code.unsetParameter(name: "").name, "unknown-parameter", "input", "output"]
+        return problems.filter { problem in
+            !deferred.contains(problem.code) && ranges.contains { ($0.start..<$0.end).contains(problem.range.start) }
+        }
+    }
+
+    private func plans(of program: Program, console: Console) -> Result<[ProgramPlan], ProgramProblem> {
+        var options = RunOptions()
+        for parameter in self.parameters { options.parameters[parameter.name] = parameter.value }
+        let observer = SilentObserver(console: console)
+        return LocalProgram(program, connectors: ConnectorCatalog.standard, options: options, observer: observer)
+            .plans()
     }
 
     /// The results of testing the combiners of a program.

@@ -1,3 +1,4 @@
+package import Columns
 package import QueryPlan
 
 /// Everything outside a statement that its meaning depends on.
@@ -13,6 +14,9 @@ package struct BindingContext {
 
     /// The value of `now()` in microseconds since 1970-01-01 00:00 UTC.
     package var nowMicroseconds: Int64
+
+    /// The plans that a statement can read like tables, by name in lower case.
+    package var plans: [String: (plan: SharedPlan, fields: [Field])] = [:]
 
     package init(
         catalog: Catalog,

@@ -8,6 +8,9 @@ package enum BoundStatement: Sendable {
     case createTable(TableDefinition, contents: BoundQuery?)
     /// Adds or replaces a view.
     case createView(ViewDefinition)
+    /// Adds or replaces a function, whose body the caller compiles.
+    case createFunction(FunctionDefinition, bodyRange: Range<Int>)
+    case dropFunction(String)
     /// Removes the tables or views with these names, which exist.
     case drop([String])
     /// `INSERT` or `COPY … FROM`, whose query has the columns of the table in their order and with their types.
@@ -26,7 +29,7 @@ package enum BoundStatement: Sendable {
         case .query(let query), .insert(_, let query), .copy(let query, _): query
         case .createTable(_, let contents): contents
         case .explain(let statement, _): statement.query
-        case .createView, .drop, .describe, .showTables, .nothing: nil
+        case .createView, .createFunction, .dropFunction, .drop, .describe, .showTables, .nothing: nil
         }
     }
 }

@@ -20,6 +20,9 @@ package struct Catalog: Sendable {
 
     private var entriesByKey: [String: Entry] = [:]
 
+    /// The functions that the user has defined, by name in lower case.
+    package var functions: [String: UserFunction] = [:]
+
     package init() {}
 
     /// All entries, ordered by name.

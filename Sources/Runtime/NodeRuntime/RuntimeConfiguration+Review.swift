@@ -107,7 +107,7 @@ extension RuntimeConfiguration {
             )
             definitions = local.evaluatedDefinitions()
         }
-        let outputs = definitions.compactMap(\.outputDirectory)
+        let outputs = definitions.flatMap(\.outputDirectories)
         let inputs = definitions.flatMap(\.inputs).flatMap { call in
             FilePatterns(call.settings(overwriting: false))?.without(directories: outputs)?.parts ?? []
         }

@@ -3,6 +3,7 @@ package import ConnectorKit
 package import FluentSyntax
 package import JobExecution
 internal import JobPlan
+internal import QueryExecution
 internal import JobsCore
 internal import Synchronization
 internal import WorkerService
@@ -133,10 +134,11 @@ package final class LocalProgram: RunnableProgram {
         case .success(let plans):
             var jobs: [JobSimulation] = []
             var others: [String] = []
-            let outputs = self.definitions.withLock { $0 }.compactMap(\.outputDirectory)
+            let outputs = self.definitions.withLock { $0 }.flatMap(\.outputDirectories)
             for plan in plans {
                 switch plan {
                 case .stream(let stream): others.append("\(stream.definition.name) is a stream, so it is not simulated")
+                case .dataflow(let job): others.append("\(job.name) is a dataflow, so it is not simulated")
                 case .job(let job):
                     let input = FilePatterns(job.definition.input.settings(overwriting: false))
                     guard input == nil || input?.without(directories: outputs) == input else {
@@ -167,7 +169,13 @@ package final class LocalProgram: RunnableProgram {
     }
 
     private func checkedPlans() -> Result<[ProgramPlan], ProgramProblem> {
-        let plans = self.definitions.withLock { $0 }.map { self.context.plan($0) }
+        let plans: [ProgramPlan]
+        do throws(DataflowRefusal) {
+            let definitions = self.definitions.withLock { $0 }
+            plans = try definitions.map { definition throws(DataflowRefusal) in try self.context.plan(definition) }
+        } catch {
+            return .failure(.refused([error.diagnostic]))
+        }
         let unset = plans.flatMap(\.unsetParameters).map { parameter in
             let code = EvaluationError.Code.unsetParameter(name: parameter.name)
             return Diagnostic(.error, code.name, code.message, at: parameter.range)

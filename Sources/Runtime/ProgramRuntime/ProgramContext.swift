@@ -10,6 +10,7 @@ internal import JobPlan
 internal import JobsCore
 internal import JobExecution
 internal import Platform
+internal import QueryExecution
 internal import Storage
 internal import Synchronization
 internal import Telemetry
@@ -91,10 +92,12 @@ final class ProgramContext: Sendable {
         return summaries.first { $0.state != .finished }
     }
 
-    func plan(_ definition: ProgramDefinition) -> ProgramPlan {
+    func plan(_ definition: ProgramDefinition) throws(DataflowRefusal) -> ProgramPlan {
         switch definition {
         case .job(let job): .job(self.plan(job))
         case .stream(let stream): .stream(self.plan(stream))
+        case .dataflow(let dataflow):
+            .dataflow(try self.plan(dataflow, limits: self.recordLimits(of: dataflow)).get().explained)
         }
     }
 
@@ -215,7 +218,7 @@ final class ProgramContext: Sendable {
     }
 
     /// How long a job waits for space to be freed on a node's full disk before it fails.
-    private static let spaceMilliseconds: Int64 = 60_000
+    static let spaceMilliseconds: Int64 = 60_000
 
     /// Creates the driver that runs a compiled job, either in this process or in several worker processes.
     private func makeJob(
@@ -295,7 +298,7 @@ final class ProgramContext: Sendable {
         self.options.cluster?.files?(
             definition.input.settings(overwriting: false),
             endpoints.source,
-            earlier.compactMap(\.definition).compactMap { ProgramDefinition.job($0).outputDirectory },
+            earlier.flatMap(\.batchDirectories),
             compiled.graph.stages[0].parallelism
         )
     }
@@ -321,6 +324,12 @@ final class ProgramContext: Sendable {
         }
         description.parameters = try self.workerParameters(at: range)
         description.timeZones = self.timeZones.data
+        self.describeResources(in: &description, memoryBytes: memoryBytes, limits: limits)
+        return description
+    }
+
+    /// Sets the threads, the limits and the directory that each process of a job uses.
+    func describeResources(in description: inout JobDescription, memoryBytes: Int64, limits: MachineLimits) {
         description.parallelism = self.threadCount
         description.memoryBytes = memoryBytes
         description.tableBytes = self.options.tableBytes
@@ -330,7 +339,6 @@ final class ProgramContext: Sendable {
         let processCount = self.options.settings.workerCount ?? 1
         description.threadCount = (self.threadCount + processCount - 1) / processCount
         description.spillDirectory = self.spillDirectory
-        return description
     }
 
     func endpoints(of definition: JobDefinition) throws(EvaluationError) -> WorkerEndpoints {

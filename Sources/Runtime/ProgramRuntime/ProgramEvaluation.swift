@@ -184,10 +184,7 @@ struct ProgramEvaluation: ~Copyable {
             }
         }
         do {
-            let definition: ProgramDefinition =
-                form.kind.isStream
-                ? .stream(try StreamDefinition(form: form, values: values, range: range))
-                : .job(try JobDefinition(form: form, values: values, range: range))
+            let definition = try ProgramDefinition(form: form, values: values, range: range)
             self.definitions.append(definition)
             let handle = self.machine.host.handles.add(.definition(definition))
             self.machine.setGlobal(form.name, to: handle)

@@ -14,7 +14,9 @@ package struct DataflowDefinition: Sendable {
     }
 
     package struct Sink: Sendable {
-        /// The name of the source or flow that is written. Several sinks can write the same flow.
+        /// The name of the source or flow that is written.
+        ///
+        /// Several sinks can write the same flow.
         package let input: String
         package let call: ConnectorCall
         package let format: RecordFormat
@@ -116,14 +118,18 @@ package struct DataflowDefinition: Sendable {
     package let name: String
     package let sources: [Source]
 
-    /// The flows in program order. Each reads only sources and earlier flows, and each is read by a flow or a sink.
+    /// The flows in program order.
+    ///
+    /// Each reads only sources and earlier flows, and each is read by a flow or a sink.
     package let flows: [Flow]
     package let sinks: [Sink]
 
     /// The options of the whole job: `onError`, `memoryBytes`, `alerts` and `late`.
     package let settings: StreamDefinition.Settings
 
-    /// Whether the dataflow needs event time or has a source that does not end. Otherwise it is a batch job.
+    /// Whether the dataflow needs event time or has a source that does not end.
+    ///
+    /// Otherwise it is a batch job.
     package let isStream: Bool
     package let range: SourceRange
 

@@ -32,10 +32,25 @@ private struct ParameterSearch {
         case .builtin(.param, let arguments): self.note(arguments.first?.constant?.optionText)
         // If `param` is passed as a value, it may be called with any name.
         case .constant(.builtin(.param)): self.isComplete = false
-        case .defineJob(let form): for option in form.options { self.visit(option.value) }
+        case .defineJob(let form):
+            for option in form.options {
+                self.visit(option.value)
+                if DataflowForm.localName(of: option.name) == DataflowForm.queryOption {
+                    self.visit(query: option.value)
+                }
+            }
         default: break
         }
         expression.forEachChild { self.visit($0) }
+    }
+
+    /// Notes each `$name` in the query of a dataflow.
+    private mutating func visit(query: Expression) {
+        guard let text = query.constant?.optionText else { return self.note(nil) }
+        for rest in text.split(separator: "$", omittingEmptySubsequences: false).dropFirst() {
+            let name = rest.prefix { $0.isLetter || $0.isNumber || $0 == "_" }
+            if !name.isEmpty { self.note(String(name)) }
+        }
     }
 
     private mutating func note(_ name: String?) {

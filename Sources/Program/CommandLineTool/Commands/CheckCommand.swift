@@ -92,7 +92,9 @@ struct CheckCommand: ToolCommand {
                 // The parameters of a program with errors are unknown.
                 read = checked.program.flatMap { read?.merged(with: $0.parameters) }
                 if let program = checked.program, !report.hasErrors {
-                    let more = Self.refusals(of: program) + [program.submissionProblem(.warning)].compactMap(\.self)
+                    var more = Self.refusals(of: program)
+                    if more.isEmpty, !self.combiner { more = check.dataflowProblems(of: program, console: console) }
+                    more += [program.submissionProblem(.warning)].compactMap(\.self)
                     report = DiagnosticReport(source: source, diagnostics: report.diagnostics + more)
                 }
                 var notes: [String] = []

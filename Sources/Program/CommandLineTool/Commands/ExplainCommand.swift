@@ -94,6 +94,7 @@ extension ProgramPlan {
         switch self {
         case .job(let job): PlanExplanation(job, source: source).text
         case .stream(let plan): StreamExplanation(plan, source: source).text
+        case .dataflow(let job): job.text
         }
     }
 
@@ -101,6 +102,7 @@ extension ProgramPlan {
         switch self {
         case .job(let job): PlanExplanation(job, source: source).json
         case .stream(let plan): StreamExplanation(plan, source: source).json
+        case .dataflow(let job): job.json
         }
     }
 
@@ -108,6 +110,7 @@ extension ProgramPlan {
         switch self {
         case .job(let job): PlanExplanation(job, source: source).dot
         case .stream(let plan): StreamExplanation(plan, source: source).dot
+        case .dataflow(let job): job.dot
         }
     }
 }

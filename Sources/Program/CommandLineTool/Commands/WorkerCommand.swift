@@ -97,7 +97,10 @@ struct WorkerCommand: ToolCommand {
                 var description = description
                 if let outputs { description.outputDirectory = outputs }
                 let connectors = ConnectorCatalog(defaults: ConnectorDefaults.values(description.parameters))
-                guard description.plan.isEmpty else { return try WorkerQuery.prepare(description, connectors) }
+                // A dataflow has a plan too, but only the job of a program has option values.
+                if !description.plan.isEmpty, description.optionValues.isEmpty {
+                    return try WorkerQuery.prepare(description, connectors)
+                }
                 return try WorkerProgram(
                     connectors: connectors,
                     checking: ConnectorCheck(ConnectorCatalog.standard.declarations),

@@ -51,11 +51,15 @@ extension Binder {
             try self.countTable(at: name.range)
             return self.relation(try self.reference(to: table), named: name.text)
         }
+        if let (plan, fields) = self.context.plans[name.text.lowercased()] {
+            try self.countTable(at: name.range)
+            return self.relation(self.reference(to: SharedQuery(plan: plan, fields: fields)), named: name.text)
+        }
         guard let entry = self.context.catalog[name.text] else {
             if name.isQuoted, name.text.contains(where: { $0 == "." || $0 == "/" }) {
                 return try self.file(name.text, at: name.range)
             }
-            throw self.unknownTable(name, others: visible.map(\.syntax.name.text))
+            throw self.unknownTable(name, others: visible.map(\.syntax.name.text) + self.context.plans.keys.sorted())
         }
         try self.countTable(at: name.range)
         switch entry {

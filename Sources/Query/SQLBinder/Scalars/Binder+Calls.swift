@@ -50,6 +50,9 @@ extension Binder {
             let instant = try Expression.makeImplicitCast(arguments[0], to: .timestamptz)
             return isLocal ? instant : try self.converted(instant, to: .timestamp, at: range)
         }
+        if let function = self.context.catalog.functions[name.key] {
+            return try self.call(function, arguments, at: range)
+        }
         if !name.key.split(separator: "_").contains("json"), name.key != "typeof" {
             arguments = try self.readingFields(arguments, syntax.operands, as: .text)
         }
@@ -59,7 +62,9 @@ extension Binder {
         } catch {
             guard error.code == "unknown-function" else { throw error }
             var error = error
-            let names = Array(ScalarFunctions.names) + AggregateFunctions.names + ["grouping", "now"]
+            let names =
+                self.context.catalog.functions.keys.sorted() + Array(ScalarFunctions.names) + AggregateFunctions.names
+                + ["grouping", "now"]
             if let nearest = Spelling.nearest(to: name.text, among: names) { error.help = "did you mean '\(nearest)'?" }
             error.range = name.range
             throw error
@@ -67,7 +72,7 @@ extension Binder {
     }
 
     /// Returns the value of a function that reads the clock, or nil for any other function.
-    private func clock(_ name: String) -> Expression? {
+    func clock(_ name: String) -> Expression? {
         let now = self.context.nowMicroseconds
         let length = Interval.dayMicroseconds
         let time = (now % length + length) % length

@@ -29,6 +29,8 @@ extension Binder {
             let view = ViewDefinition(name: creation.name.text, columns: columns, query: query, source: self.source)
             _ = try self.query(of: view, at: creation.name.range)
             return .createView(view)
+        case .createFunction(let creation, let function): return try self.createFunction(creation, function)
+        case .dropFunction(let name, let isOptional): return try self.dropFunction(name, isOptional: isOptional)
         case .createIndex(let table):
             _ = try self.target(table)
             return .nothing

@@ -69,13 +69,14 @@ extension SQLParser {
     private func create() throws(QueryError) -> Statement.Kind {
         let replaces = self.accept("or", "replace")
         _ = self.accept("temp") || self.accept("temporary")
+        if self.accept("function") { return try self.createFunction(replaces: replaces) }
         if self.accept("index") { return try self.createIndex() }
         if self.isAt("unique", "index") { throw self.unsupported("CREATE UNIQUE INDEX", "declare a PRIMARY KEY") }
         try self.refuse("materialized", "CREATE MATERIALIZED VIEW", "use CREATE TABLE … AS or CREATE VIEW")
         try self.refuse("external", "CREATE EXTERNAL TABLE", "use CREATE TABLE … WITH (path = '…')")
-        if self.isAt(anyOf: Keywords.set("function macro procedure trigger schema database sequence type")) {
+        if self.isAt(anyOf: Keywords.set("macro procedure trigger schema database sequence type")) {
             let feature = "CREATE \(self.current.text.uppercased())"
-            throw self.unsupported(feature, "only tables and views can be created; a view can name an expression")
+            throw self.unsupported(feature, "only tables, views and functions can be created")
         }
         let isView = self.accept("view")
         guard isView || self.accept("table") else { throw self.unexpected("TABLE or VIEW") }
@@ -162,6 +163,7 @@ extension SQLParser {
     }
 
     private func drop() throws(QueryError) -> Statement.Kind {
+        if self.accept("function") { return try self.dropFunction() }
         let isView = self.accept("view")
         guard isView || self.accept("table") else { throw self.unexpected("TABLE or VIEW") }
         let isOptional = self.accept("if", "exists")

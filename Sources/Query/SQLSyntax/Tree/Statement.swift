@@ -6,6 +6,8 @@ package struct Statement: Sendable {
         case query(QuerySyntax)
         case createTable(CreationSyntax, TableSyntax)
         case createView(CreationSyntax, columns: [Name], QuerySyntax)
+        case createFunction(CreationSyntax, FunctionSyntax)
+        case dropFunction(Name, isOptional: Bool)
         case createIndex(table: Name)
         case drop([Name], isView: Bool, isOptional: Bool)
         case insert(Name, columns: [Name], QuerySyntax)
@@ -32,6 +34,16 @@ package struct CreationSyntax: Sendable {
 
     /// Whether `IF NOT EXISTS` was given.
     package let isOptional: Bool
+}
+
+/// The signature and the body of `CREATE FUNCTION`.
+package struct FunctionSyntax: Sendable {
+    package let parameters: [(name: Name, type: SQLType)]
+    package let type: SQLType
+    package let body: String
+
+    /// The range of the string that contains the body, including its quotes.
+    package let bodyRange: Range<Int>
 }
 
 /// The body of `CREATE TABLE`.

@@ -101,8 +101,9 @@ struct JobBuiltins {
     private mutating func openResults(of value: Value, at range: SourceRange) throws(EvaluationError) -> Value {
         let job = try self.job(value, .jobGetResults, at: range)
         try self.wait(for: job, at: range)
-        guard let definition = job.definition else {
-            throw EvaluationError(.host(message: "a stream has no final results; read its output instead"), at: range)
+        guard case .job(let definition) = job.definition else {
+            let reason = job.isBatch ? "a dataflow has no single result" : "a stream has no final results"
+            throw EvaluationError(.host(message: "\(reason); read its output instead"), at: range)
         }
         self.results.append(try ResultReader(definition, connectors: self.context.connectors, at: range))
         return Value(.stream, bits: UInt64(self.results.count - 1))

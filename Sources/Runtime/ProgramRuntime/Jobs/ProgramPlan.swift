@@ -2,6 +2,7 @@ internal import ConnectorKit
 package import FluentSyntax
 package import JobPlan
 internal import Platform
+package import QueryExecution
 package import WireFormat
 package import WorkerService
 
@@ -9,11 +10,31 @@ package import WorkerService
 package enum ProgramDefinition: Sendable {
     case job(JobDefinition)
     case stream(StreamDefinition)
+    /// A `define-dataflow` that is a batch job.
+    case dataflow(DataflowDefinition)
+
+    /// Validates the evaluated options of a form.
+    init(form: JobForm, values: [String: Constant], range: SourceRange) throws(JobDefinitionError) {
+        switch form.kind {
+        case .mapReduce: self = .job(try JobDefinition(form: form, values: values, range: range))
+        case .streamingJob, .streamProcessor:
+            self = .stream(try StreamDefinition(form: form, values: values, range: range))
+        case .dataflow:
+            let dataflow = try DataflowDefinition(form: form, values: values, range: range)
+            guard !dataflow.isStream else {
+                let message = "\(form.name) is a stream, and only batch dataflows are supported"
+                let problem = Diagnostic(.error, "unsupported", message, help: "use define-stream-processor", at: range)
+                throw JobDefinitionError(problems: [problem])
+            }
+            self = .dataflow(dataflow)
+        }
+    }
 
     var name: String {
         switch self {
         case .job(let job): job.name
         case .stream(let stream): stream.name
+        case .dataflow(let dataflow): dataflow.name
         }
     }
 
@@ -21,6 +42,7 @@ package enum ProgramDefinition: Sendable {
         switch self {
         case .job(let job): job.range
         case .stream(let stream): stream.range
+        case .dataflow(let dataflow): dataflow.range
         }
     }
 
@@ -29,14 +51,16 @@ package enum ProgramDefinition: Sendable {
         switch self {
         case .job(let job): [job.input]
         case .stream(let stream): stream.sources.map(\.call)
+        case .dataflow(let dataflow): dataflow.sources.map(\.call)
         }
     }
 
-    /// The output directory, or nil if the job does not write files.
-    package var outputDirectory: String? {
+    /// The directories to which the job writes its results.
+    package var outputDirectories: [String] {
         switch self {
-        case .job(let job): job.output.outputDirectory
-        case .stream(let stream): stream.output?.outputDirectory
+        case .job(let job): [job.output].compactMap(\.outputDirectory)
+        case .stream(let stream): [stream.output].compactMap { $0?.outputDirectory }
+        case .dataflow(let dataflow): dataflow.sinkCalls.compactMap(\.outputDirectory)
         }
     }
 
@@ -47,6 +71,7 @@ package enum ProgramDefinition: Sendable {
         switch self {
         case .job(let job): job.optionValues
         case .stream(let stream): stream.optionValues
+        case .dataflow(let dataflow): dataflow.optionValues
         }
     }
 }
@@ -87,9 +112,7 @@ package struct SubmittedJob: Sendable {
             guard case .defineJob(let job) = form.kind, job.name == self.name else { continue }
             do {
                 let values = try OptionValues(LambdaIndex(program)).decode(self.optionValues)
-                return job.isStream
-                    ? .stream(try StreamDefinition(form: job, values: values, range: form.range))
-                    : .job(try JobDefinition(form: job, values: values, range: form.range))
+                return try ProgramDefinition(form: job, values: values, range: form.range)
             } catch {
                 throw WorkerRefusal(reason: "the options of \(job.name) cannot be read: \(error)")
             }
@@ -102,12 +125,14 @@ package struct SubmittedJob: Sendable {
 package enum ProgramPlan: Sendable {
     case job(PlannedJob)
     case stream(StreamPlan)
+    case dataflow(ExplainedJob)
 
     /// The parameters that the job reads but that have no value.
     var unsetParameters: [(name: String, range: SourceRange)] {
         switch self {
         case .job(let job): job.unsetParameters
         case .stream(let stream): stream.unsetParameters
+        case .dataflow: []
         }
     }
 }

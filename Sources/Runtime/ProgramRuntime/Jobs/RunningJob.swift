@@ -27,27 +27,19 @@ extension StreamJob: JobDriver {}
 final class RunningJob: Sendable {
     let name: String
 
-    /// The job's definition, which is needed to read its results, or nil for a stream, which has no final results.
-    let definition: JobDefinition?
+    let definition: ProgramDefinition
     private let job: any JobDriver
     private let observer: any RunObserver
     private let held = Mutex<PinnedThreads?>(nil)
     private let result = Mutex<JobSummary?>(nil)
 
     /// Starts the job.
-    ///
-    /// `definition` is set for a batch job.
-    init(
-        _ name: String,
-        definition: JobDefinition?,
-        job: any JobDriver,
-        observer: any RunObserver
-    ) throws(EnvironmentError) {
-        self.name = name
+    init(_ definition: ProgramDefinition, job: any JobDriver, observer: any RunObserver) throws(EnvironmentError) {
+        self.name = definition.name
         self.definition = definition
         self.job = job
         self.observer = observer
-        observer.jobStarted(name) { job.snapshot() }
+        observer.jobStarted(definition.name) { job.snapshot() }
         try self.held.withLock { held throws(EnvironmentError) in
             held = try PinnedThreads(count: 1, name: "weir-job", isPinned: false) { _ in self.runToEnd() }
         }
@@ -58,6 +50,11 @@ final class RunningJob: Sendable {
         self.result.withLock { $0 = summary }
         self.observer.jobEnded(summary)
     }
+
+    var isBatch: Bool { if case .stream = self.definition { false } else { true } }
+
+    /// The output directories of the job if it is a batch job.
+    var batchDirectories: [String] { self.isBatch ? self.definition.outputDirectories : [] }
 
     var id: String { self.job.id.rawValue }
 

@@ -8,6 +8,7 @@ package import FluentSyntax
 internal import JobPlan
 internal import JobExecution
 internal import Platform
+internal import QueryExecution
 internal import Storage
 package import WorkerService
 
@@ -49,7 +50,10 @@ package struct WorkerProgram: Sendable {
             return switch definition {
             case .job(let job): .job(try self.prepare(job, description, source))
             case .stream(let stream): .stream(try self.prepare(stream, description, source))
+            case .dataflow(let dataflow): .job(try self.prepare(dataflow, description, source))
             }
+        } catch let error as WorkerRefusal {
+            throw error
         } catch let error as CompilationError {
             throw WorkerRefusal(reason: error.diagnostic.message)
         } catch let error as ConnectorError {
@@ -104,6 +108,21 @@ package struct WorkerProgram: Sendable {
         if output.isElsewhere { prepared.relayedSinks.insert(0) }
         if deadLetters?.isElsewhere == true { prepared.relayedSinks.insert(BatchWork.deadLetterSink) }
         return prepared
+    }
+
+    private func prepare(
+        _ definition: DataflowDefinition,
+        _ description: JobDescription,
+        _ source: SourceFile
+    ) throws -> PreparedJob {
+        let environment = DataflowEnvironment(
+            program: source,
+            connectors: DataflowEndpoints(connectors: self.connectors),
+            limits: MachineLimits(description),
+            description: description,
+            isDistributed: true
+        )
+        return try PlannedDataflow.prepare(definition, in: environment, description: description)
     }
 
     private func prepare(

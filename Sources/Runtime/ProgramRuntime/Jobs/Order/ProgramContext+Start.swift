@@ -16,10 +16,9 @@ extension ProgramContext {
         }
         let prerequisites = JobPrerequisites(entries: decision.prerequisites.map { (earlier[$0.job], $0.condition) })
         let driver = try self.makeDriver(definition, after: prerequisites, among: earlier, at: range)
-        let results: JobDefinition? = if case .job(let job) = definition { job } else { nil }
         let running: RunningJob
         do {
-            running = try RunningJob(definition.name, definition: results, job: driver, observer: self.observer)
+            running = try RunningJob(definition, job: driver, observer: self.observer)
         } catch {
             throw EvaluationError(.host(message: "\(error)"), at: range)
         }
@@ -41,7 +40,7 @@ extension ProgramContext {
         }
         if case .stream(let stream) = definition, let streams = self.options.cluster?.streams {
             // The worker process orders the streams among themselves.
-            let batches = JobPrerequisites(entries: prerequisites.entries.filter { $0.job.definition != nil })
+            let batches = JobPrerequisites(entries: prerequisites.entries.filter(\.job.isBatch))
             try self.wait(for: batches, before: definition.name, at: range)
             return try self.delegate(stream, to: streams, at: range)
         }
@@ -49,11 +48,12 @@ extension ProgramContext {
         let make: @Sendable () throws(EvaluationError) -> any JobDriver = { () throws(EvaluationError) in
             switch definition {
             case .job(let job): try self.makeDriver(job, id: id, after: earlier, at: range)
+            case .dataflow(let dataflow): try self.makeDriver(dataflow, id: id, at: range)
             case .stream(let stream): try self.makeDriver(stream, id: id, number: earlier.count, at: range)
             }
         }
         guard !prerequisites.entries.isEmpty else { return try make() }
-        if let unset = self.plan(definition).unsetParameters.first {
+        if let unset = (try? self.plan(definition))?.unsetParameters.first {
             throw EvaluationError(.unsetParameter(name: unset.name), at: unset.range)
         }
         return DeferredJob(id: id, name: definition.name, after: prerequisites, source: self.source, make: make)

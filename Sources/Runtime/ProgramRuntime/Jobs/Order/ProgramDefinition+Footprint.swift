@@ -31,6 +31,7 @@ extension ProgramDefinition {
         let (sinks, policy): ([ConnectorCall?], ErrorPolicy) =
             switch self {
             case .job(let job): ([job.output], job.onError)
+            case .dataflow(let dataflow): (dataflow.sinkCalls, dataflow.settings.onError)
             case .stream(let stream):
                 (
                     [stream.output, stream.settings.late, stream.settings.alerts] + stream.settings.sides.map(\.sink),
@@ -45,7 +46,8 @@ extension ProgramDefinition {
     private var lookups: [ConnectorCall] {
         let steps = Set((0..<ProcessorForm.stepLimit).map { ProcessorForm.tableOption($0) })
         return self.optionValues.sorted { $0.key < $1.key }.flatMap { name, value in
-            if steps.contains(name), case .connector(let table) = value { [table] } else { value.capturedConnectors }
+            let isStep = steps.contains(DataflowForm.localName(of: name))
+            return if isStep, case .connector(let table) = value { [table] } else { value.capturedConnectors }
         }
     }
 }

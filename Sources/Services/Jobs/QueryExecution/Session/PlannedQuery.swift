@@ -8,6 +8,7 @@ internal import QueryPlan
 internal import SQLBinder
 internal import Storage
 internal import TableFormats
+internal import WorkerService
 
 /// The stages and destinations of one job, which the manager and its workers derive in the same way.
 struct PlannedQuery {
@@ -25,6 +26,12 @@ struct PlannedQuery {
     let graph: QueryGraph
     var destinations: [QueryDestination] = []
     let resources: Resources
+
+    init(graph: QueryGraph, destinations: [QueryDestination], resources: Resources) {
+        self.graph = graph
+        self.destinations = destinations
+        self.resources = resources
+    }
 
     /// Plans a job.
     ///
@@ -54,8 +61,12 @@ struct PlannedQuery {
 
     /// Creates the job, whose errors refer to the statement at `offset` unless they have a range.
     func makeJob(text: QueryText, at offset: Int) -> QueryJob {
+        self.makeJob(name: text.jobName(at: offset)) { JobFailure($0, message: text.failure($0, at: offset).text) }
+    }
+
+    func makeJob(name: String, render: @escaping @Sendable (QueryError) -> JobFailure) -> QueryJob {
         QueryJob(
-            name: text.jobName(at: offset),
+            name: name,
             graph: self.graph,
             destinations: self.destinations,
             memory: MemoryBudget(
@@ -64,7 +75,20 @@ struct PlannedQuery {
                 tableBytes: self.resources.tableBytes.map { Int($0) }
             ),
             spill: self.resources.spill,
-            isDistributed: self.resources.isDistributed
-        ) { JobFailure($0, message: text.failure($0, at: offset).text) }
+            isDistributed: self.resources.isDistributed,
+            render: render
+        )
+    }
+}
+
+extension PlannedQuery.Resources {
+    init(_ description: JobDescription, isDistributed: Bool) {
+        self.init(
+            planning: PlannerOptions(parallelism: description.parallelism, memoryBytes: Int(description.memoryBytes)),
+            threadCount: description.threadCount,
+            tableBytes: description.tableBytes,
+            spillDirectory: description.spillDirectory,
+            isDistributed: isDistributed
+        )
     }
 }

@@ -175,7 +175,7 @@ extension StatementRun {
         ) { [observer = self.session.observer] in observer.log(.warning, "job \(job.name): \($0)") }
     }
 
-    private static func configure(
+    static func configure(
         _ settings: inout DistributedJob.Settings,
         for cluster: ClusterRunOptions,
         tickets: [String]

@@ -146,6 +146,10 @@ final class StatementRun {
         case .query(let query): try self.show(query)
         case .createTable, .insert, .copy: _ = try self.store(statement)
         case .createView(let view): self.define(.view(view))
+        case .createFunction(let function, let range):
+            self.isValidating = true
+            self.session.catalog.functions[function.name] = try UserFunction(compiling: function, at: range)
+        case .dropFunction(let name): self.session.catalog.functions[name] = nil
         case .drop(let names): for name in names { self.remove(name) }
         case .describe(let fields): try self.describe(fields)
         case .showTables: try self.show(["name"], rows: self.session.catalog.entries.map { [$0.name] })

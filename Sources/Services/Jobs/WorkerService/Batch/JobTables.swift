@@ -1,5 +1,5 @@
-internal import ConnectorKit
-internal import Engine
+package import ConnectorKit
+package import Engine
 internal import JobPlan
 internal import Synchronization
 
@@ -22,7 +22,7 @@ package final class JobTables: Sendable {
     /// Returns the tables, loading them on first use.
     ///
     /// If another thread is already loading them, the call waits for it.
-    func read() throws(ConnectorError) -> [LookupTable] {
+    package func read() throws(ConnectorError) -> [LookupTable] {
         try self.outcome.withLock { outcome in
             let known = outcome ?? self.readNow()
             outcome = known

@@ -1,10 +1,11 @@
 internal import QueryPlan
 package import WireFormat
 
-/// The plan of one job of a SQL file, as `weir explain` shows it.
+/// The plan of one job of a SQL file or of a batch dataflow, as `weir explain` shows it.
 package struct ExplainedJob: Sendable {
-    let name: String
+    package let name: String
     let graph: QueryGraph
+    var kind = "sql"
 
     package var text: String { "job \(self.name)\n" + self.graph.text() }
 
@@ -23,7 +24,7 @@ package struct ExplainedJob: Sendable {
             ])
         }
         return .object([
-            .init("name", .string(self.name)), .init("kind", .string("sql")), .init("stages", .array(stages)),
+            .init("name", .string(self.name)), .init("kind", .string(self.kind)), .init("stages", .array(stages)),
         ])
     }
 

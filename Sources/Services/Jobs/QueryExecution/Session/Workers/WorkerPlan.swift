@@ -17,6 +17,7 @@ struct WorkerPlan {
         let tables: [Catalog.Entry]
 
         let views: [View]
+        let functions: [FunctionDefinition]
     }
 
     /// The statement that defines a view.
@@ -97,6 +98,11 @@ struct WorkerPlan {
             writer.write(isEarlier ? Array(view.source[view.range]) : nil) { bytes, writer in writer.write(bytes) }
             writer.write(Int64(view.range.lowerBound))
         }
+        writer.write(member.catalog.functions.sorted { $0.key < $1.key }.map(\.value.definition)) { function, writer in
+            writer.write(function.parameters) { field, writer in field.write(to: &writer) }
+            Field(function.name, function.type).write(to: &writer)
+            writer.write(function.body)
+        }
     }
 
     init(_ bytes: [UInt8]) throws(MessageError) {
@@ -110,7 +116,8 @@ struct WorkerPlan {
                 views: try reader.readArray { reader throws(MessageError) in
                     let text = try reader.readOptional { reader throws(MessageError) in try reader.readBytes() }
                     return View(text: text, offset: try reader.readCount())
-                }
+                },
+                functions: try reader.readArray(Self.function)
             )
         }
         let descriptions = try reader.readArray { reader throws(MessageError) in
@@ -121,6 +128,16 @@ struct WorkerPlan {
         self.digest = try reader.readText()
         try reader.end()
         guard !self.members.isEmpty else { throw .invalid("the statements", offset: 0) }
+    }
+
+    private static func function(_ reader: inout MessageReader) throws(MessageError) -> FunctionDefinition {
+        let (parameters, result) = (try reader.readArray(Field.init(from:)), try Field(from: &reader))
+        return FunctionDefinition(
+            name: result.name,
+            parameters: parameters,
+            type: result.type,
+            body: try reader.readText()
+        )
     }
 
     private static func table(_ reader: inout MessageReader) throws(MessageError) -> Catalog.Entry {

@@ -43,23 +43,27 @@ package enum WorkerQuery {
                 throw QueryError("different-plan", "this worker derives another plan for the query", help: Self.advice)
             }
             let relayed = try Self.joinSinks(of: &planned, tickets: description.sinkTickets)
-            var prepared = PreparedJob(
-                graph: planned.makeJob(text: text, at: offset),
-                outputs: OutputStore(
-                    disk: LocalDisk(),
-                    directory: description.outputDirectory,
-                    key: description.outputKey,
-                    entropy: SystemEntropy(),
-                    waitingForSpace: description.spaceMilliseconds
-                ),
-                threadCount: description.threadCount,
-                recordBytesLimit: Self.rowBytesLimit
-            )
-            prepared.relayedSinks = relayed
-            return prepared
+            return Self.prepared(planned.makeJob(text: text, at: offset), description, relayedSinks: relayed)
         } catch {
             throw WorkerRefusal(reason: text.failure(error, at: offset).text)
         }
+    }
+
+    static func prepared(_ job: QueryJob, _ description: JobDescription, relayedSinks: Set<Int>) -> PreparedJob {
+        var prepared = PreparedJob(
+            graph: job,
+            outputs: OutputStore(
+                disk: LocalDisk(),
+                directory: description.outputDirectory,
+                key: description.outputKey,
+                entropy: SystemEntropy(),
+                waitingForSpace: description.spaceMilliseconds
+            ),
+            threadCount: description.threadCount,
+            recordBytesLimit: Self.rowBytesLimit
+        )
+        prepared.relayedSinks = relayedSinks
+        return prepared
     }
 
     private static func plan(
@@ -81,6 +85,9 @@ package enum WorkerQuery {
         for member in plan.members {
             var catalog = Catalog()
             for table in member.tables { catalog.set(table) }
+            for function in member.functions {
+                catalog.functions[function.name] = try UserFunction(compiling: function, at: nil)
+            }
             for origin in member.views {
                 let earlier = try origin.text.map(SQLParser.statements)?.first
                 guard let view = (earlier ?? statements[origin.offset]).flatMap({ ViewDefinition($0) }) else {
@@ -100,19 +107,12 @@ package enum WorkerQuery {
         }
         guard draft.members.count == plan.members.count else { throw missing }
         if draft.targets.isEmpty, let reference = plan.firstTarget { draft.redirect(to: reference) }
-        let resources = PlannedQuery.Resources(
-            planning: PlannerOptions(parallelism: description.parallelism, memoryBytes: Int(description.memoryBytes)),
-            threadCount: description.threadCount,
-            tableBytes: description.tableBytes,
-            spillDirectory: description.spillDirectory,
-            isDistributed: true
-        )
+        let resources = PlannedQuery.Resources(description, isDistributed: true)
         return try PlannedQuery(draft, formats: formats, resources: resources)
     }
 
     /// Links the sinks to those of the manager, and returns the indexes of the ones that only the manager can write.
-    private static func joinSinks(of planned: inout PlannedQuery, tickets: [Int: String]) throws(QueryError) -> Set<Int>
-    {
+    static func joinSinks(of planned: inout PlannedQuery, tickets: [Int: String]) throws(QueryError) -> Set<Int> {
         var relayed: Set<Int> = []
         for (index, destination) in planned.destinations.enumerated() {
             guard case .sink(let sink, let content, let makeEncoder) = destination else { continue }

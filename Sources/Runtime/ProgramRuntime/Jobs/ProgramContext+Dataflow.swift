@@ -1,0 +1,108 @@
+internal import ConnectorKit
+internal import CoreTypes
+internal import Engine
+internal import FluentSyntax
+internal import JobExecution
+internal import JobPlan
+internal import JobsCore
+internal import QueryExecution
+internal import WorkerService
+
+/// The connectors with which a batch dataflow reads and writes.
+struct DataflowEndpoints: DataflowConnectors {
+    let connectors: StoreConnectors
+    var warnings: DataWarnings?
+
+    /// A function that returns whether the existing output of a sink is replaced.
+    var overwrites: (ConnectorCall) -> Bool = { _ in false }
+
+    func makeSource(_ call: ConnectorCall) throws(ConnectorError) -> any Source {
+        try self.connectors.makeSource(call.settings(overwriting: false))
+    }
+
+    func makeSink(_ call: ConnectorCall) throws(ConnectorError) -> any Sink {
+        try self.connectors.makeSink(call.settings(overwriting: self.overwrites(call)))
+    }
+
+    func makeTables(_ calls: [ConnectorCall]) throws(EvaluationError) -> [TableSource] {
+        try StreamAssembly(connectors: self.connectors).tables(calls, warnings: self.warnings)
+    }
+}
+
+extension ProgramContext {
+    /// Plans a batch dataflow for the processes and the memory that the options give it.
+    func plan(_ dataflow: DataflowDefinition, limits: MachineLimits) -> Result<PlannedDataflow, DataflowRefusal> {
+        var description = JobDescription()
+        self.describeResources(in: &description, memoryBytes: self.processBytes(of: dataflow), limits: limits)
+        description.parameters = self.options.parameters
+        let endpoints = DataflowEndpoints(connectors: self.connectors, warnings: limits.warnings) { call in
+            self.options.settings.overwritesOutput
+                || call.outputDirectory.map { JobOutput(directory: $0).isOf(self.options.ownOutputs) } == true
+        }
+        var environment = DataflowEnvironment(
+            program: self.source,
+            connectors: endpoints,
+            limits: limits,
+            description: description,
+            isDistributed: self.options.settings.workerCount != nil
+        )
+        environment.note = self.warning(of: dataflow)
+        return PlannedDataflow.plan(dataflow, in: environment)
+    }
+
+    func recordLimits(of dataflow: DataflowDefinition) -> MachineLimits {
+        self.recordLimits(memoryBytes: self.memoryBytes(dataflow.settings.memoryBytes))
+    }
+
+    private func processBytes(of dataflow: DataflowDefinition) -> Int64 {
+        self.memoryBytes(dataflow.settings.memoryBytes) / Int64(self.options.settings.workerCount ?? 1)
+    }
+
+    private func warning(of dataflow: DataflowDefinition) -> @Sendable (String) -> Void {
+        { [observer, name = dataflow.name] in observer.log(.warning, "job \(name): \($0)") }
+    }
+
+    /// Creates the driver that runs a batch dataflow, either in this process or in several worker processes.
+    func makeDriver(
+        _ dataflow: DataflowDefinition,
+        id: JobID,
+        at range: SourceRange
+    ) throws(EvaluationError) -> any JobDriver {
+        let limits = self.recordLimits(of: dataflow)
+        limits.warnings?.deliver(to: self.warning(of: dataflow))
+        let planned: PlannedDataflow
+        do { planned = try self.plan(dataflow, limits: limits).get() } catch {
+            let problem = error.diagnostic
+            let message = problem.help.isEmpty ? problem.message : "\(problem.message); \(problem.help)"
+            throw EvaluationError(.host(message: message), at: problem.range)
+        }
+        let job = planned.makeJob()
+        guard let processCount = self.options.settings.workerCount else {
+            return LocalJob(id: id, graph: job, threadCount: self.threadCount, trace: self.options.trace)
+        }
+        let bytes = self.processBytes(of: dataflow)
+        var description = try self.description(of: .dataflow(dataflow), memoryBytes: bytes, limits: limits, at: range)
+        description.plan = planned.workerPlan
+        var settings = DistributedJob.Settings()
+        if let cluster = self.options.cluster {
+            settings = PlannedDataflow.settings(of: job, on: cluster)
+            description.spaceMilliseconds = Self.spaceMilliseconds
+        } else {
+            settings.outputDirectory = self.spillDirectory
+        }
+        settings.workerCount = processCount
+        // The plan depends on the sizes of the files, so the stored outputs of an earlier run must not be reused.
+        description.outputKey = self.uuid()
+        return DistributedJob(
+            id: id,
+            graph: job,
+            spill: self.makeSpillStore(),
+            description: description,
+            settings: settings,
+            launcher: self.options.cluster?.launcher.reportingAllExits
+                ?? ChildWorkerLauncher(scratchDirectory: self.spillDirectory),
+            trace: self.options.trace,
+            note: self.warning(of: dataflow)
+        )
+    }
+}

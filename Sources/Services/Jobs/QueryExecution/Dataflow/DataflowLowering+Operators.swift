@@ -1,0 +1,194 @@
+internal import Columns
+internal import Expressions
+internal import FluentSyntax
+internal import JobPlan
+internal import QueryPlan
+
+extension DataflowLowering {
+    private typealias Term = Expressions.Expression
+
+    // MARK: Joins
+
+    func join(_ join: DataflowDefinition.Join) throws(QueryError) -> Records {
+        let name = join.kind.rawValue
+        guard !join.hasInterval else {
+            throw QueryError(
+                "unsupported",
+                "\(name) in a batch dataflow takes no :from or :to, because its records have no event time",
+                help: "compare the times in the function of the join, and return nil to drop a pair",
+                in: join.range
+            )
+        }
+        let isFilter = join.kind == .semi || join.kind == .anti
+        let (first, second) = (self.records(join.left), self.records(join.right))
+        let keys = [join.leftKeys, join.rightKeys].map { $0.map { RecordOutput($0, .optionalKey, for: name) } }
+        let left = try self.plan(first, keys[0] + [self.whole(first)])
+        let right = try self.plan(second, keys[1] + (isFilter ? [] : [self.whole(second)]))
+        let equalities = keys[0].indices.map { index in
+            Term(.compare(.equal), [left.columns[index].expression, right.columns[index].expression], type: .boolean)
+        }
+        let kind: JoinKind =
+            switch join.kind {
+            case .inner: .inner
+            case .left: .left
+            case .right: .right
+            case .full: .full
+            case .semi: .semi
+            case .anti: .anti
+            }
+        let joined = left.joined(kind, right, on: .all(equalities))
+        let position = keys[0].count
+        guard !isFilter else { return Records(joined.selecting([left.columns[position]]), at: join.range) }
+        let pairs = joined.selecting([left.columns[position], right.columns[position]])
+        return Records(.rows(pairs, .pair(join.combiner(parameters: self.environment.parameters))), at: join.range)
+    }
+
+    // MARK: Ordering
+
+    /// Returns a plan with the group keys first and the records last, and the keys that order its rows completely.
+    private func ordered(
+        _ records: Records,
+        by keys: [DataflowDefinition.SortKey],
+        per groups: [RecordValue] = []
+    ) throws(QueryError) -> (plan: Plan, order: [SortKey]) {
+        let values = keys.map(\.value) + [.whole(at: records.range)]
+        let outputs =
+            groups.map { RecordOutput($0, .key, for: ":per") } + values.map { RecordOutput($0, .order, for: "sort") }
+        let plan = try self.plan(records, outputs + [self.whole(records)])
+        let order = zip(plan.columns.dropFirst(groups.count), keys.map(\.isDescending) + [false, false])
+        return (plan, order.map { SortKey($0.expression, isDescending: $1) })
+    }
+
+    func sort(
+        _ records: Records,
+        by keys: [DataflowDefinition.SortKey],
+        count: Int?,
+        at range: SourceRange
+    ) throws(QueryError) -> Records {
+        let (plan, order) = try self.ordered(records, by: keys)
+        let sorted = plan.sorted(by: order)
+        return Records(
+            (count == nil ? sorted : sorted.limited(count: count)).selecting(plan.columns.suffix(1)),
+            at: range
+        )
+    }
+
+    func top(_ top: DataflowDefinition.Top, of records: Records, at range: SourceRange) throws(QueryError) -> Records {
+        guard let groups = top.per?.values, !groups.isEmpty else {
+            return try self.sort(records, by: top.order, count: top.count, at: range)
+        }
+        let (plan, order) = try self.ordered(records, by: top.order, per: groups)
+        let rank = self.identifiers.makeColumn("rank", .bigint)
+        let window = Expressions.WindowSpecification(
+            partition: plan.columns.prefix(groups.count).map(\.expression),
+            order: order,
+            calls: [WindowCall(Expressions.AggregateCall("row_number", [], type: .bigint))]
+        )
+        let limit = Term.literal(.int64(Int64(top.count)), .bigint)
+        let ranked = Plan(.window(window), [plan], columns: plan.columns + [rank])
+            .filtered(Term(.compare(.lessOrEqual), [rank.expression, limit], type: .boolean))
+        return Records(ranked.selecting(plan.columns.suffix(1)), at: range)
+    }
+
+    // MARK: Grouping
+
+    func distinct(
+        _ records: Records,
+        by key: DataflowDefinition.Key?,
+        at range: SourceRange
+    ) throws(QueryError) -> Records {
+        let whole = RecordValue.whole(at: records.range)
+        // Without any key, an aggregate has a row even if it has no input.
+        guard key?.values.isEmpty != true else { return try self.sort(records, by: [], count: 1, at: range) }
+        let keys = (key?.values ?? [whole]).map { RecordOutput($0, .key, for: "distinct") }
+        let plan = try self.plan(records, keys + [RecordOutput(whole, key == nil ? .value : .ranked, for: "distinct")])
+        let smallest = try Self.call("min", [plan.columns[keys.count].expression])
+        let groups = self.aggregate(plan, keyCount: keys.count, [("record", smallest)])
+        return Records(
+            .rows(groups.selecting(groups.columns.suffix(1)), .single(key == nil ? .value : .ranked)),
+            at: range
+        )
+    }
+
+    func group(
+        _ records: Records,
+        by segment: DataflowDefinition.Segment,
+        at range: SourceRange
+    ) throws(QueryError) -> Records {
+        let keys = segment.keys.map { RecordOutput($0, .key, for: "group-by") }
+        let methods = try segment.aggregates.map { aggregate throws(QueryError) in try GroupMethod(aggregate) }
+        let plan = try self.plan(records, keys + methods.compactMap(\.output))
+        var calls: [(String, Expressions.AggregateCall)] = []
+        var position = keys.count
+        for method in methods {
+            let inputs = plan.columns[position...].prefix(method.output?.fields.count ?? 0).map(\.expression)
+            position += inputs.count
+            for function in method.functions {
+                let separator = function == "string_agg" ? [Term.literal(.bytes([]), .bytea)] : []
+                for arguments in inputs.isEmpty ? [[]] : inputs.map({ [$0] + separator }) {
+                    var call = try Self.call(function, arguments)
+                    call.isDistinct = method.isDistinct
+                    calls.append((method.name, call))
+                }
+            }
+        }
+        let fields = keys.map { ($0.value.name, ValueDecoding.value) } + methods.map { ($0.name, $0.decoding) }
+        return Records(.rows(self.aggregate(plan, keyCount: keys.count, calls), .fields(fields)), at: range)
+    }
+
+    private static func call(_ name: String, _ arguments: [Term]) throws(QueryError) -> Expressions.AggregateCall {
+        guard let call = try Expressions.AggregateCall.make(name, arguments) else {
+            preconditionFailure("\(name) is an aggregate function")
+        }
+        return call
+    }
+
+    /// Groups a plan by its first columns.
+    private func aggregate(_ plan: Plan, keyCount: Int, _ calls: [(String, Expressions.AggregateCall)]) -> Plan {
+        let keys = Array(plan.columns.prefix(keyCount))
+        let columns = self.copies(keys) + calls.map { self.identifiers.makeColumn($0, $1.type) }
+        return Plan(.aggregate(keys: keys.map(\.expression), calls: calls.map(\.1)), [plan], columns: columns)
+    }
+}
+
+/// The SQL aggregates that compute one aggregate of a `group-by`.
+private struct GroupMethod {
+    let name: String
+    let output: RecordOutput?
+
+    /// The functions, each of which is applied to every column of the output.
+    let functions: [String]
+    let isDistinct: Bool
+    let decoding: ValueDecoding
+
+    init(_ aggregate: DataflowDefinition.Segment.Aggregate) throws(QueryError) {
+        let (function, count) = (aggregate.function, ValueDecoding.sql(.bigint))
+        let method: (operation: String, encoding: RecordOutput.Encoding, functions: [String], decoding: ValueDecoding)
+        switch function {
+        case .count: method = ("count", .presence(isCondition: aggregate.input?.isField == false), ["count"], count)
+        case .countDistinct: method = ("count-distinct", .optionalKey, ["count"], count)
+        case .countDistinctApproximate:
+            method = ("count-distinct-approx", .optionalKey, ["approx_count_distinct"], count)
+        case .sum: method = ("sum", .number, ["sum"], .sum)
+        case .mean: method = ("mean", .number, ["sum", "count"], .mean)
+        case .min: method = ("min", .extreme(isMinimum: true), ["min"], .ranked)
+        case .max: method = ("max", .extreme(isMinimum: false), ["max"], .ranked)
+        case .collect: method = ("collect", .element, ["string_agg"], .elements(function))
+        case .top: method = ("top", .element, ["string_agg"], .elements(function))
+        case .quantile: method = ("quantile", .element, ["string_agg"], .elements(function))
+        case .first, .last:
+            throw QueryError(
+                "unsupported",
+                "the aggregate \(function == .first ? "first" : "last") needs a window, because the records of a batch "
+                    + "dataflow have no event time",
+                help: "use min or max, or the step (top 1 :by :time :per KEY)",
+                in: aggregate.range
+            )
+        }
+        self.name = aggregate.name
+        self.output = aggregate.input.map { RecordOutput($0, method.encoding, for: method.operation) }
+        self.functions = method.functions
+        self.isDistinct = function == .countDistinct
+        self.decoding = method.decoding
+    }
+}

@@ -1,0 +1,104 @@
+internal import Columns
+internal import FluentSyntax
+internal import JobPlan
+internal import QueryPlan
+internal import SQLBinder
+internal import SQLSyntax
+
+/// The positions of the queries in a program.
+///
+/// Each query is parsed at its own offset after the end of the program, so that one range can refer to either.
+struct EmbeddedQueries: Sendable {
+    private var entries: [(offset: Int, text: [UInt8], literal: SourceRange)] = []
+
+    /// Records a query, and returns its text after enough spaces to put it at its offset.
+    mutating func add(_ query: DataflowDefinition.Query, in program: SourceFile) -> [UInt8] {
+        let offset = (self.entries.last.map { $0.offset + $0.text.count } ?? program.bytes.count) + 1
+        self.entries.append((offset, Array(query.text.utf8), query.range))
+        return [UInt8](repeating: UInt8(ascii: " "), count: offset) + query.text.utf8
+    }
+
+    /// Returns the part of the program that a range refers to, which is the whole expression for a computed query.
+    func place(of range: Range<Int>, in program: SourceFile) -> SourceRange {
+        guard let entry = self.entries.last(where: { $0.offset <= range.lowerBound }) else {
+            return SourceRange(start: range.lowerBound, end: range.upperBound)
+        }
+        let (quote, backslash, literal) = (UInt8(ascii: "\""), UInt8(ascii: "\\"), entry.literal)
+        guard literal.end <= program.bytes.count, program.bytes[literal.start] == quote else { return literal }
+        var positions: [Int] = []
+        var position = literal.start + 1
+        while position < literal.end {
+            positions.append(position)
+            position += program.bytes[position] == backslash ? 2 : 1
+        }
+        // An escape of several bytes makes the positions unreliable.
+        guard positions.count == entry.text.count + 1 else { return literal }
+        let bounds = [range.lowerBound, range.upperBound].map { positions[min($0 - entry.offset, entry.text.count)] }
+        return SourceRange(start: bounds[0], end: bounds[1])
+    }
+}
+
+/// A resolver that refuses files, which a dataflow reads only through its sources.
+private struct NoFiles: TableResolver {
+    func table(_ reference: TableReference) throws(QueryError) -> any Table {
+        let help = "read it with (source NAME …), and make it a table with (flow NAME SOURCE (columns …))"
+        throw QueryError("unsupported", "a query in a dataflow cannot read a file directly", help: help)
+    }
+}
+
+extension DataflowLowering {
+    func table(
+        of records: Records,
+        _ columns: [DataflowDefinition.Column],
+        at range: SourceRange
+    ) throws(QueryError) -> Records {
+        var outputs: [RecordOutput] = []
+        var fields: [(name: String, decoding: ValueDecoding)] = []
+        for column in columns {
+            let type: SQLType
+            do { type = try SQLParser.type(named: column.type) } catch {
+                throw QueryError(error.code, error.message, help: error.help, in: column.range)
+            }
+            outputs.append(RecordOutput(.field(column.name, at: column.range), .sql(type), for: "columns"))
+            fields.append((column.name, .sql(type)))
+        }
+        return Records(.rows(try self.plan(records, outputs), .fields(fields)), at: range)
+    }
+
+    func query(_ query: DataflowDefinition.Query) throws(QueryError) -> Records {
+        let statements = try SQLParser.statements(self.queries.add(query, in: self.environment.program))
+        guard statements.count == 1, case .query = statements[0].kind else {
+            let help = "write (sql \"SELECT …\"), and use WITH to name its parts"
+            throw QueryError("syntax", "sql takes exactly one query", help: help, in: query.range)
+        }
+        var context = BindingContext(
+            catalog: Catalog(),
+            resolver: NoFiles(),
+            identifiers: self.identifiers,
+            parameters: self.environment.parameters,
+            nowMicroseconds: self.facts.nowMicroseconds
+        )
+        for (name, table) in self.tables.sorted(by: { $0.key < $1.key }) {
+            guard context.plans.updateValue(table, forKey: name.lowercased()) != nil else { continue }
+            let message = "two tables are named \(name.lowercased()), because SQL ignores the case of names"
+            throw QueryError("duplicate-name", message, help: "rename one of the flows", in: query.range)
+        }
+        let bound: BoundQuery?
+        do { bound = try context.bind(statements[0]).query } catch {
+            var error = error
+            if error.code == "unknown-table", !error.help.hasPrefix("did you mean") {
+                error.help =
+                    "a query reads the earlier flows that end in (columns …); "
+                    + "put a name with a hyphen in double quotes"
+            }
+            throw error
+        }
+        guard let bound else { preconditionFailure("a query has a plan") }
+        var seen: Set<String> = []
+        if let repeated = bound.fields.first(where: { !seen.insert($0.name).inserted }) {
+            let message = "the query has two columns named \(repeated.name), but a record can have only one such field"
+            throw QueryError("duplicate-name", message, help: "rename one of them with AS", in: query.range)
+        }
+        return Records(.rows(bound.plan, .fields(bound.fields.map { ($0.name, .sql($0.type)) })), at: query.range)
+    }
+}

@@ -1,0 +1,288 @@
+internal import Columns
+internal import ConnectorKit
+internal import Engine
+internal import Expressions
+internal import FluentSyntax
+internal import JobPlan
+internal import QueryPlan
+internal import WorkerService
+
+/// The translation of a batch dataflow to the logical plans of its sinks.
+final class DataflowLowering {
+    typealias Plan = QueryPlan.LogicalPlan
+
+    /// Records that are described by their origin and the steps that have not been compiled yet.
+    ///
+    /// The steps are compiled together with the keys of the next operator, so that a record is decoded once for both.
+    struct Records {
+        enum Origin {
+            case source(DataflowDefinition.Source)
+            case rows(Plan, RecordInput)
+        }
+
+        let origin: Origin
+        var chain = RecordChain()
+
+        /// The clause to which errors without a position of their own refer.
+        var range: SourceRange
+
+        init(_ origin: Origin, at range: SourceRange) {
+            self.origin = origin
+            self.range = range
+        }
+
+        /// Creates the records of a plan whose only column holds them.
+        init(_ plan: Plan, at range: SourceRange) { self.init(.rows(plan, .single(.value)), at: range) }
+    }
+
+    /// The rows of one sink.
+    struct Root {
+        let plan: Plan
+        let call: ConnectorCall
+
+        /// The format of the records, or nil if the rows are finished lines of JSON.
+        let format: RecordFormat?
+    }
+
+    let definition: DataflowDefinition
+    let environment: DataflowEnvironment
+    let facts: DataflowFacts
+    let identifiers = PlanIdentifiers()
+    private(set) var roots: [Root] = []
+
+    /// The flows that end in `columns`, by name.
+    var tables: [String: (plan: SharedPlan, fields: [Field])] = [:]
+    var queries = EmbeddedQueries()
+
+    /// Whether the functions that run as part of a scan always give the same results.
+    private(set) var areScansRepeatable = true
+    private var named: [String: () -> Records] = [:]
+    private var deadLetters: [Plan] = []
+
+    /// The number of steps after which a chain is compiled, which limits the depth of its function.
+    private static let chainLimit = 64
+
+    init(_ definition: DataflowDefinition, _ environment: DataflowEnvironment, facts: DataflowFacts) {
+        self.definition = definition
+        self.environment = environment
+        self.facts = facts
+    }
+
+    func lower() throws(QueryError) {
+        defer { self.named = [:] }
+        for source in self.definition.sources {
+            try self.define(source.name, as: Records(.source(source), at: source.range))
+        }
+        for flow in self.definition.flows {
+            var records = try self.records(of: flow)
+            for step in flow.steps { records = try self.apply(step, to: records) }
+            if case .columns = flow.steps.last?.operation, case .rows(let plan, let input) = records.origin {
+                let shared = self.identifiers.makeShared(flow.name, plan, isMaterialised: true)
+                self.tables[flow.name] = (shared, plan.columns.map { Field(self.identifiers.names[$0.id], $0.type) })
+                self.named[flow.name] = { Records(.rows(self.reference(to: shared), input), at: flow.range) }
+            } else {
+                try self.define(flow.name, as: records)
+            }
+        }
+        for sink in self.definition.sinks {
+            self.roots.append(
+                Root(plan: try self.encoded(self.records(sink.input)), call: sink.call, format: sink.format)
+            )
+        }
+        guard case .deadLetter(let call) = self.definition.settings.onError else { return }
+        self.roots.append(Root(plan: self.union(self.deadLetters), call: call, format: nil))
+    }
+
+    // MARK: Names
+
+    private func define(_ name: String, as records: Records) throws(QueryError) {
+        let readers = self.definition.flows.flatMap(\.head.inputs) + self.definition.sinks.map(\.input)
+        self.named[name] = readers.count { $0 == name } > 1 ? try self.sharing(records, as: name) : { records }
+    }
+
+    /// Returns a function that refers to records which are computed once.
+    private func sharing(_ records: Records, as name: String) throws(QueryError) -> () -> Records {
+        let shared = self.identifiers.makeShared(name, try self.encoded(records), isMaterialised: true)
+        return { Records(self.reference(to: shared), at: records.range) }
+    }
+
+    private func reference(to shared: SharedPlan) -> Plan {
+        Plan(.shared(shared), columns: self.copies(shared.plan.columns))
+    }
+
+    func copies(_ columns: [PlanColumn]) -> [PlanColumn] {
+        columns.map { self.identifiers.makeColumn(self.identifiers.names[$0.id], $0.type) }
+    }
+
+    func records(_ name: String) -> Records {
+        guard let make = self.named[name] else { preconditionFailure("the checker has resolved every name") }
+        return make()
+    }
+
+    private func records(of flow: DataflowDefinition.Flow) throws(QueryError) -> Records {
+        switch flow.head {
+        case .name(let name): return self.records(name)
+        case .union(let names):
+            let plans = try names.map { name throws(QueryError) in try self.encoded(self.records(name)) }
+            return Records(self.union(plans), at: flow.range)
+        case .join(let join): return try self.join(join)
+        case .sql(let query): return try self.query(query)
+        }
+    }
+
+    private func union(_ plans: [Plan]) -> Plan {
+        plans.count == 1 ? plans[0] : Plan(.unionAll, plans, columns: self.copies(plans[0].columns))
+    }
+
+    // MARK: Steps
+
+    private func apply(_ step: DataflowDefinition.Step, to input: Records) throws(QueryError) -> Records {
+        switch step.operation {
+        case .records(let segment): return try self.apply(segment, to: input, at: step.range)
+        case .group(let segment): return try self.group(input, by: segment, at: step.range)
+        case .sort(let keys): return try self.sort(input, by: keys, count: nil, at: step.range)
+        case .top(let top): return try self.top(top, of: input, at: step.range)
+        case .limit(let count): return Records(try self.encoded(input).limited(count: count), at: step.range)
+        case .distinct(let key): return try self.distinct(input, by: key, at: step.range)
+        case .columns(let columns): return try self.table(of: input, columns, at: step.range)
+        }
+    }
+
+    private func apply(
+        _ segment: DataflowDefinition.Segment,
+        to input: Records,
+        at range: SourceRange
+    ) throws(QueryError) -> Records {
+        var records = input
+        for link in segment.links {
+            guard let side = link.side else {
+                if records.chain.count >= Self.chainLimit { records = Records(try self.encoded(records), at: range) }
+                records.chain.append(link.chain)
+                records.range = range
+                continue
+            }
+            let make = try self.sharing(records, as: side.name)
+            var copies = make()
+            copies.chain = link.chain
+            self.roots.append(Root(plan: try self.encoded(copies), call: side.sink, format: side.format))
+            records = make()
+        }
+        return records
+    }
+
+    // MARK: Compiling
+
+    /// Returns a plan whose only column holds the records.
+    func encoded(_ records: Records) throws(QueryError) -> Plan {
+        if case .rows(let plan, .single(.value)) = records.origin, records.chain.count == 0 { return plan }
+        return try self.plan(records, [self.whole(records)])
+    }
+
+    func whole(_ records: Records) -> RecordOutput { RecordOutput(.whole(at: records.range), .value, for: "a flow") }
+
+    /// Returns a plan that runs the pending steps, and has the columns of the given outputs.
+    func plan(_ records: Records, _ outputs: [RecordOutput]) throws(QueryError) -> Plan {
+        let function = records.chain.function(
+            emitting: outputs.map(\.value),
+            parameters: self.environment.parameters,
+            at: records.range
+        )
+        let plan: Plan
+        switch records.origin {
+        case .source(let source): plan = try self.scan(source, function, outputs)
+        case .rows(let input, let form): plan = try self.transform(input, form, function, outputs, of: records)
+        }
+        guard case .deadLetter = self.definition.settings.onError else { return plan }
+        let shared = self.identifiers.makeShared("checked records", plan, isMaterialised: true)
+        let (good, bad) = (self.reference(to: shared), self.reference(to: shared))
+        let last = plan.columns.count - 1
+        self.deadLetters.append(
+            bad.filtered(bad.columns[last].expression.isNullTest.negated).selecting([bad.columns[last]])
+        )
+        return good.filtered(good.columns[last].expression.isNullTest).selecting(good.columns.dropLast())
+    }
+
+    private func scan(
+        _ source: DataflowDefinition.Source,
+        _ closure: Closure,
+        _ outputs: [RecordOutput]
+    ) throws(QueryError) -> Plan {
+        let (decode, map) = source.decoding(for: closure)
+        var compiler = ProgramCompiler()
+        let function: SourceFunction
+        do { function = try SourceFunction(map, decode: decode, with: &compiler) } catch {
+            throw QueryError(error.diagnostic)
+        }
+        let code = try self.code(compiler.finish(), outputs, at: source.range)
+        self.areScansRepeatable = self.areScansRepeatable && code.program.isRepeatable
+        let table = RecordTable(
+            source.name,
+            source: try self.environment.source(source.call),
+            function: function,
+            code: code,
+            estimatedRows: self.facts.estimatedRows[source.name] ?? 1,
+            note: self.environment.note
+        )
+        return Plan(.scan(table, fields: Array(table.fields.indices)), columns: self.columns(of: code))
+    }
+
+    private func transform(
+        _ plan: Plan,
+        _ input: RecordInput,
+        _ closure: Closure,
+        _ outputs: [RecordOutput],
+        of records: Records
+    ) throws(QueryError) -> Plan {
+        var compiler = ProgramCompiler()
+        var combiner: FunctionIndex?
+        let steps: FunctionIndex
+        do {
+            steps = try compiler.add(emitting: closure)
+            if case .pair(let function) = input { combiner = try compiler.add(function) }
+        } catch {
+            throw QueryError(error.diagnostic)
+        }
+        let code = try self.code(compiler.finish(), outputs, at: records.range)
+        let words = (combiner == nil ? [] : ["combine"]) + records.chain.labels
+        let label = (words + ["compute " + outputs.map(\.value.name).joined(separator: ", ")]).joined(
+            separator: ", then "
+        )
+        let transform = RecordTransform(label, code, input: input, steps: steps, combiner: combiner)
+        return Plan(.transform(transform, plan.columns.map(\.expression)), [plan], columns: self.columns(of: code))
+    }
+
+    private func columns(of code: RecordCode) -> [PlanColumn] {
+        code.fields.map { self.identifiers.makeColumn($0.name, $0.type) }
+    }
+
+    private func code(
+        _ program: CompiledProgram,
+        _ outputs: [RecordOutput],
+        at range: SourceRange
+    ) throws(QueryError) -> RecordCode {
+        let policy: RecordCode.Policy =
+            switch self.definition.settings.onError {
+            case .fail: .fail
+            case .skip: .skip
+            case .deadLetter: .deadLetter
+            }
+        return RecordCode(
+            program: program,
+            outputs: outputs,
+            policy: policy,
+            limits: self.environment.limits,
+            tables: try self.environment.tables(program.tables),
+            source: self.environment.program,
+            range: range
+        )
+    }
+}
+
+extension QueryError {
+    init(_ problem: Diagnostic) { self.init(problem.code, problem.message, help: problem.help, in: problem.range) }
+
+    /// Creates an error at a range of a program.
+    init(_ code: String, _ message: String, help: String = "", in range: SourceRange) {
+        self.init(code, message, help: help, at: range.start..<range.end)
+    }
+}

@@ -1,0 +1,202 @@
+internal import Columns
+internal import Engine
+internal import FluentSyntax
+internal import JobPlan
+
+/// A value of a record, and the form in which it is stored in columns for the next operator.
+struct RecordOutput: Sendable {
+    enum Encoding: Hashable {
+        /// The bytes of `ValueCodec`.
+        case value
+        /// Bytes that are equal if the values are.
+        case key
+        /// A key, or NULL for nil.
+        case optionalKey
+        /// Bytes that compare as `sort` does.
+        case order
+        /// NULL if the value is nil, or also false if `isCondition` is set.
+        case presence(isCondition: Bool)
+        /// An integer and a float, of which at most one is not NULL.
+        case number
+        /// The order, the value and the value's length, so that the smallest or largest cell holds that value.
+        case ranked
+        /// A number or string as in `ranked`, or NULL for nil. NaN is both the minimum and the maximum.
+        case extreme(isMinimum: Bool)
+        /// The length and the value, so that cells can be concatenated, or NULL for nil.
+        case element
+        case sql(SQLType)
+    }
+
+    let value: RecordValue
+    let encoding: Encoding
+
+    /// The name of the step or aggregate, for errors.
+    let operation: String
+
+    static let wideInteger = SQLType.decimal(precision: SQLType.precisionLimit, scale: 0)
+
+    init(_ value: RecordValue, _ encoding: Encoding, for operation: String) {
+        self.value = value
+        self.encoding = encoding
+        self.operation = operation
+    }
+
+    var fields: [Field] {
+        switch self.encoding {
+        case .presence: [Field(self.value.name, .boolean)]
+        case .number: [Field(self.value.name, Self.wideInteger), Field(self.value.name + " as float", .double)]
+        case .sql(let type): [Field(self.value.name, type)]
+        default: [Field(self.value.name, .bytea)]
+        }
+    }
+
+    func append(_ value: Value, to rows: RowBuilder) throws(EvaluationError) {
+        let isRight: Bool
+        do { isRight = try self.encode(value, to: rows) } catch {
+            throw EvaluationError(error, operation: self.operation, at: self.value.range)
+        }
+        guard !isRight else { return }
+        var code = EvaluationError.Code.typeMismatch(
+            operation: self.operation,
+            expected: self.encoding == .number ? TypeName.number : "a number or a string",
+            found: value.typeName
+        )
+        if case .sql(let type) = self.encoding {
+            let reason = "the column :\(self.value.name) has the type \(type), but its value is \(value.excerpt)"
+            code = .invalidArgument(operation: self.operation, reason: reason)
+        } else if value.has(.longInteger) {
+            code = .integerOverflow(operation: self.operation)
+        }
+        throw EvaluationError(code, at: self.value.range)
+    }
+
+    /// Appends the cells of a value, or returns false if it has the wrong type.
+    private func encode(_ value: Value, to rows: RowBuilder) throws(ValueWalkError) -> Bool {
+        switch self.encoding {
+        case .optionalKey where value.has(.nil), .extreme where value.has(.nil), .element where value.has(.nil):
+            rows.appendNull()
+        case .presence(let isCondition):
+            if isCondition ? value.isTruthy : !value.has(.nil) { rows.append(word: 1) } else { rows.appendNull() }
+        case .number: return Self.append(number: value, to: rows)
+        case .sql(let type): return try rows.append(value, as: type, parsesText: true)
+        case .extreme where !value.isNumber && !value.has(.string): return false
+        default: try rows.appendBytes { buffer throws(ValueWalkError) in try self.write(value, to: &buffer) }
+        }
+        return true
+    }
+
+    private func write(_ value: Value, to buffer: inout ByteBuffer) throws(ValueWalkError) {
+        switch self.encoding {
+        case .key, .optionalKey: try ValueCodec.encodeKey(value, into: &buffer)
+        case .order: try ValueCodec.encodeOrder(value, into: &buffer)
+        case .ranked, .extreme:
+            let isFirst = self.encoding == .extreme(isMinimum: true) && value.has(.float) && value.float.isNaN
+            try ValueCodec.encodeOrder(isFirst ? .nil : value, into: &buffer)
+            let start = buffer.count
+            try ValueCodec.encode(value, into: &buffer)
+            buffer.append(littleEndian: UInt32(truncatingIfNeeded: buffer.count - start))
+        case .element:
+            buffer.append(littleEndian: UInt32(0))
+            try ValueCodec.encode(value, into: &buffer)
+            buffer.replace(at: 0, littleEndian: UInt32(truncatingIfNeeded: buffer.count - 4))
+        default: try ValueCodec.encode(value, into: &buffer)
+        }
+    }
+
+    private static func append(number value: Value, to rows: RowBuilder) -> Bool {
+        switch value.tag {
+        case .nil, .float: rows.appendNull()
+        case .integer: rows.append(wide: Int128(value.integer))
+        case .longInteger:
+            guard value.count <= SQLType.precisionLimit, let wide = Int128(value.text.string) else { return false }
+            rows.append(wide: wide)
+        default: return false
+        }
+        if value.has(.float) { rows.append(word: value.bits) } else { rows.appendNull() }
+        return true
+    }
+}
+
+/// The way in which a value is read from the columns that an operator has produced.
+enum ValueDecoding: Sendable {
+    /// The bytes of `ValueCodec`, or NULL for nil.
+    case value
+    /// A cell that was encoded as `ranked` or `extreme`.
+    case ranked
+    case sql(SQLType)
+    /// The sum of the integers and that of the floats.
+    case sum
+    /// The two sums and the two numbers of terms.
+    case mean
+    /// Concatenated elements, from which the function selects.
+    case elements(WindowAggregate.Function)
+
+    var columnCount: Int {
+        switch self {
+        case .sum: 2
+        case .mean: 4
+        default: 1
+        }
+    }
+
+    /// Returns the value in a row of the columns from position `first` on.
+    func value(
+        in columns: [Column],
+        from first: Int,
+        row: Int,
+        _ arena: inout Arena
+    ) throws(EvaluationError.Code) -> Value {
+        let column = columns[first]
+        switch self {
+        case .sql(let type): return try column.value(at: row, type, in: &arena)
+        case .sum where columns[first + 1].isNull(row): return try arena.integer(column.int128s[row])
+        case .sum: return Value(Double(column.int128s[row]) + columns[first + 1].doubles[row])
+        case .mean:
+            let count = columns[first + 2].int64s[row] + columns[first + 3].int64s[row]
+            let total = Double(column.int128s[row]) + columns[first + 1].doubles[row]
+            return count == 0 ? .nil : Value(total / Double(count))
+        case .elements(let function):
+            return try Self.select(function, from: Engine.Bytes(column.texts.bytes(at: row)), &arena)
+        case .value, .ranked:
+            guard !column.isNull(row) else { return .nil }
+            let bytes = Engine.Bytes(column.texts.bytes(at: row))
+            guard case .ranked = self else { return try Self.decode(bytes, &arena) }
+            let end = bytes.count - 4
+            return try Self.decode(bytes.slice(end - Self.length(in: bytes, at: end), end), &arena)
+        }
+    }
+
+    private static func length(in bytes: Engine.Bytes, at offset: Int) -> Int {
+        (0..<4).reduce(0) { $0 | Int(bytes[offset + $1]) << (8 * $1) }
+    }
+
+    private static func decode(_ bytes: Engine.Bytes, _ arena: inout Arena) throws(EvaluationError.Code) -> Value {
+        do { return try ValueCodec.decode(bytes, in: &arena, text: .borrowed) } catch {
+            throw error == .outOfMemory ? arena.exhaustion : .host(message: "cannot decode a record: \(error)")
+        }
+    }
+
+    private static func select(
+        _ function: WindowAggregate.Function,
+        from bytes: Engine.Bytes,
+        _ arena: inout Arena
+    ) throws(EvaluationError.Code) -> Value {
+        var values: [Value] = []
+        var offset = 0
+        while offset < bytes.count {
+            let end = offset + 4 + self.length(in: bytes, at: offset)
+            values.append(try self.decode(bytes.slice(offset + 4, end), &arena))
+            offset = end
+        }
+        var walk = ValueWalk()
+        // Decoded values are within the limit on depth, so the comparison cannot fail.
+        values.sort { ((try? Value.compare($0, $1, walk: &walk)) ?? 0) < 0 }
+        switch function {
+        case .top(let count): return try arena.collection(.list, of: values.suffix(count).reversed())
+        case .quantile(let fraction):
+            let rank = Int((fraction * Double(values.count)).rounded(.up))
+            return values.isEmpty ? .nil : values[min(max(rank, 1), values.count) - 1]
+        default: return try arena.collection(.list, of: values)
+        }
+    }
+}

@@ -1,0 +1,248 @@
+internal import Columns
+internal import ConnectorKit
+internal import CoreTypes
+internal import Engine
+internal import FluentSyntax
+internal import JobExecution
+internal import JobPlan
+internal import JobsCore
+internal import QueryPlan
+internal import WorkerService
+
+/// A source of a dataflow together with the steps that directly follow it, as a table of their results.
+final class RecordTable: Table {
+    let summary: String
+    let fields: [Field]
+    let statistics: TableStatistics
+    fileprivate let name: String
+    fileprivate let code: RecordCode
+    fileprivate let function: SourceFunction
+
+    /// The source from which the splits are listed, and from which failed records are read again.
+    fileprivate let source: any Source
+
+    /// The source that reads splits.
+    fileprivate let records: any Source
+    private let note: @Sendable (String) -> Void
+
+    static let splitBytes: Int64 = 16 << 20
+    static let lines = Framing.lines(lengthLimit: CompiledJob.lineBytesLimit)
+
+    /// The assumed size of a record in a file and in a column.
+    static let recordBytes: Int64 = 100
+
+    init(
+        _ name: String,
+        source: any Source,
+        function: SourceFunction,
+        code: RecordCode,
+        estimatedRows: Int64,
+        note: @escaping @Sendable (String) -> Void
+    ) {
+        self.name = name
+        self.summary = source.summary
+        self.fields = code.fields
+        self.code = code
+        self.function = function
+        self.source = InferringSource.wrapping(source, decodedBy: function.decode)
+        self.records = function.splittable(self.source)
+        self.note = note
+        let columns = code.outputs.flatMap { output in
+            let bytes = output.encoding == .value ? Double(Self.recordBytes) : nil
+            return output.fields.map { _ in ColumnStatistics(averageBytes: bytes) }
+        }
+        self.statistics = TableStatistics(
+            rowCount: Double(estimatedRows),
+            columns: columns + (code.policy == .deadLetter ? [ColumnStatistics()] : [])
+        )
+    }
+
+    fileprivate var framing: Framing {
+        switch self.function.decode.format {
+        case .text, .json: Self.lines
+        case .csv: .stream
+        case .bytes, .stored: .whole(lengthLimit: self.code.limits.memoryBytes)
+        }
+    }
+
+    func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit] {
+        let isCSV = self.function.tableParts != nil
+        do {
+            let framing = isCSV ? Self.lines : self.framing
+            var splits = try self.source.enumerateSplits(
+                framing: framing,
+                targetBytes: Self.splitBytes,
+                noting: self.note
+            )
+            if isCSV { splits = TableParts.withWholeTables(splits) }
+            try (self.source as? InferringSource)?.infer(splits, isCancelled: { false }, noting: self.note)
+            return splits.map {
+                TableSplit(resource: $0.resource, start: $0.start, end: $0.end, weightBytes: $0.weightBytes)
+            }
+        } catch {
+            throw self.failure(.connector(error))
+        }
+    }
+
+    func makeReader(for request: ScanRequest) throws(QueryError) -> any TableReader {
+        try RecordTableReader(self, columns: request.columns)
+    }
+
+    fileprivate func failure(_ error: EngineError) -> QueryError {
+        QueryError(error, FailureText(source: self.code.source, sight: RecordExcerpt([self.source])))
+    }
+}
+
+extension QueryError {
+    /// The code of an error whose message already shows its position in the program.
+    static let renderedCode = "job-failed"
+
+    init(_ error: EngineError, _ text: FailureText) {
+        let failure = text.failure(of: error)
+        self.init(Self.renderedCode, failure.message, cause: failure.cause == .userError ? .query : .permanent)
+        if case .cancelled = error { self = .cancelled }
+    }
+}
+
+/// A reader that decodes the records of splits and runs the steps over them.
+private final class RecordTableReader: TableReader {
+    private let table: RecordTable
+    private let positions: [Int]
+    private let rows: RowBuilder
+    private let failure = OutputFailure()
+    private let records: SourceRecords
+    private let block = SourceBlock(capacity: 256 << 10)
+    private var input: (reader: any SourceReader, split: Split)?
+
+    /// Whether the decoder may have more records before it needs the next block.
+    private var hasRecords = false
+
+    /// The rows that have been produced, of which those in `current` are being read.
+    private var batch = ColumnBatch([], count: 0)
+    private var current = 0..<0
+    private(set) var consumedBytes: Int64 = 0
+    private(set) var rejectedCount: Int64 = 0
+
+    init(_ table: RecordTable, columns: [Int]) throws(QueryError) {
+        self.table = table
+        self.positions = columns
+        self.rows = RowBuilder(table.fields.map(\.type))
+        let machine = try table.code.makeMachine(self.rows, failure: self.failure)
+        self.records = SourceRecords(table.function, machine: machine, warnings: table.code.limits.warnings)
+        self.block.acceptsOversizedLines = true
+    }
+
+    deinit { self.input?.reader.close() }
+
+    func open(_ part: TableSplit) throws(QueryError) {
+        self.input.take()?.reader.close()
+        (self.batch, self.current, self.hasRecords) = (ColumnBatch([], count: 0), 0..<0, false)
+        let id = SplitID(rawValue: 0)
+        let split = Split(
+            id: id,
+            resource: part.resource,
+            start: part.start,
+            end: part.end,
+            weightBytes: part.weightBytes
+        )
+        do {
+            self.input = (try self.table.records.makeReader(for: split, framing: self.table.framing), split)
+        } catch {
+            throw self.table.failure(.connector(error))
+        }
+        self.records.beginSplit(at: self.table.records.place(of: split), sourceName: self.table.name)
+    }
+
+    func advance() throws(QueryError) -> Int {
+        var start = self.current.upperBound
+        if start == self.batch.count {
+            do { try self.fill() } catch { throw self.table.failure(error) }
+            (self.batch, start) = (self.rows.take(), 0)
+        }
+        self.current = start..<min(start + ColumnBatch.rowLimit, self.batch.count)
+        return self.current.count
+    }
+
+    private func fill() throws(EngineError) {
+        while !self.rows.isFull {
+            if self.hasRecords {
+                self.hasRecords = try self.nextRecord()
+                continue
+            }
+            guard let (reader, split) = self.input else { return }
+            self.block.consumedBytes = 0
+            let reply: SourcePoll
+            do { reply = try reader.poll(into: self.block) } catch { throw .connector(error) }
+            self.consumedBytes += self.block.consumedBytes
+            self.hasRecords = true
+            if reply == .end {
+                self.input.take()?.reader.close()
+                self.records.endSplit()
+            } else {
+                self.records.begin(self.block, of: split)
+            }
+        }
+    }
+
+    private func nextRecord() throws(EngineError) -> Bool {
+        let (mark, code) = (self.rows.count, self.table.code)
+        self.failure.startBytes = self.rows.byteCount
+        let reason: String
+        do {
+            return try self.records.next()
+        } catch {
+            switch error {
+            case .evaluation(let reported, let place):
+                let cause = self.failure.error.take() ?? reported
+                guard code.tolerates(cause.code) else { throw .evaluation(cause, place) }
+                reason = cause.code.message
+            case .undecodable(let text, _) where code.policy != .fail: reason = text
+            default: throw error
+            }
+        }
+        self.rows.truncate(to: mark)
+        self.rejectedCount += 1
+        guard code.policy == .deadLetter else { return true }
+        var line = ByteBuffer()
+        self.records.appendDeadLetter(reason: reason, to: &line)
+        self.rows.appendRow(last: line.bytes)
+        line.removeAll()
+        return true
+    }
+
+    func column(_ position: Int, rows: Selection?) -> Column {
+        let column = self.batch.columns[self.positions[position]][self.current]
+        return rows.map { column.gathered($0) } ?? column
+    }
+
+    func location(ofRow row: Int) -> String? { nil }
+}
+
+/// An encoder that writes a column of records, or of finished lines if it has no writer.
+final class RecordEncoder: TableEncoder {
+    private let writer: RecordLineWriter?
+    private let source: SourceFile
+
+    init(_ writer: RecordLineWriter?, source: SourceFile) {
+        self.writer = writer
+        self.source = source
+    }
+
+    func encode(_ batch: ColumnBatch, to output: (Columns.Bytes) throws(QueryError) -> Void) throws(QueryError) {
+        defer { withExtendedLifetime(batch) {} }
+        let texts = batch.columns[0].texts
+        guard let writer = self.writer else {
+            for row in 0..<batch.count { try output(texts.bytes(at: row)) }
+            return
+        }
+        for row in 0..<batch.count {
+            do { try writer.append(encoded: Engine.Bytes(texts.bytes(at: row))) } catch {
+                throw QueryError(error, FailureText(source: self.source))
+            }
+        }
+        try output(Columns.Bytes(writer.bytes))
+        writer.removeAll()
+    }
+
+    func finish(to output: (Columns.Bytes) throws(QueryError) -> Void) {}
+}

@@ -1,0 +1,118 @@
+internal import Columns
+internal import Engine
+internal import Expressions
+internal import FluentSyntax
+internal import SQLBinder
+
+extension UserFunction {
+    /// Checks and compiles the lambda of a function, and reports its errors at `range`.
+    init(compiling definition: FunctionDefinition, at range: Range<Int>?) throws(QueryError) {
+        let source = SourceFile(name: definition.name, bytes: Array(definition.body.utf8))
+        func refusal(_ problem: Diagnostic) -> QueryError {
+            let message = "\(problem.message) (\(source.place(of: problem.range)))"
+            return QueryError(problem.code, message, help: problem.help, at: range)
+        }
+        let checked = Frontend.check(source)
+        if let problem = checked.diagnostics.first(where: { $0.severity == .error }) { throw refusal(problem) }
+        let names = definition.parameters.map(\.name)
+        guard let forms = checked.program?.forms, forms.count == 1, case .lambda(let lambda) = forms[0].kind,
+            lambda.parameters.count == names.count
+        else {
+            let message = "the body of \(definition.name) must be one lambda with as many parameters as the function"
+            throw QueryError(
+                "invalid-function",
+                message,
+                help: "write (lambda (\(names.joined(separator: " "))) …)",
+                at: range
+            )
+        }
+        var compiler = ProgramCompiler()
+        let index: FunctionIndex
+        do { index = try compiler.add(Closure(lambda: lambda, captured: [], globals: [:])) } catch {
+            throw refusal(error.diagnostic)
+        }
+        let program = compiler.finish()
+        let code = ExternalFunction(definition.name, isVolatile: !program.isRepeatable) {
+            LambdaKernel(definition, program, index, source: source).run
+        }
+        self.init(definition, code: code)
+    }
+}
+
+extension SourceFile {
+    /// Describes a position in the body of a function.
+    fileprivate func place(of range: SourceRange) -> String {
+        let location = self.location(of: range.start)
+        return "line \(location.line), column \(location.column) of the function \(self.name)"
+    }
+}
+
+/// One thread's machine for the lambda of a SQL function.
+private final class LambdaKernel {
+    private let definition: FunctionDefinition
+    private let index: FunctionIndex
+    private let source: SourceFile
+    private let machine: RecordMachine
+    private let rows: RowBuilder
+    private var arguments: [Value] = []
+
+    private static let start = SourceRange(start: 0, end: 0)
+
+    init(_ definition: FunctionDefinition, _ program: CompiledProgram, _ index: FunctionIndex, source: SourceFile) {
+        self.definition = definition
+        self.index = index
+        self.source = source
+        self.rows = RowBuilder([definition.type])
+        self.machine = RecordMachine(program, limits: MachineLimits(), tables: []) { _ throws(EvaluationError) in
+            throw EvaluationError(.host(message: "emit cannot be used in a SQL function"), at: Self.start)
+        }
+    }
+
+    func run(_ batch: ColumnBatch) throws(QueryError) -> Column {
+        defer { withExtendedLifetime(batch) {} }
+        self.rows.truncate(to: 0)
+        let type = self.definition.type
+        for row in 0..<batch.count {
+            let result: Value
+            do { result = try self.call(batch, row: row) } catch {
+                let message = "\(error.code.message(evaluating: "one row")) (\(self.source.place(of: error.range)))"
+                throw self.failure(error.code.name, message, batch, row: row)
+            }
+            guard (try? self.rows.append(result, as: type, parsesText: false)) == true else {
+                let found = result.isFunction ? result.typeName : "\(result.typeName): \(result.excerpt)"
+                let message = "the function \(self.definition.name) must return \(type), but it returned \(found)"
+                throw self.failure("type-mismatch", message, batch, row: row)
+            }
+            self.rows.endRow()
+        }
+        return self.rows.take().columns[0]
+    }
+
+    private func call(_ batch: ColumnBatch, row: Int) throws(EvaluationError) -> Value {
+        self.arguments.removeAll(keepingCapacity: true)
+        _ = try self.machine.beginRecord { arena throws(EvaluationError) in
+            for (column, parameter) in zip(batch.columns, self.definition.parameters) {
+                do throws(EvaluationError.Code) {
+                    self.arguments.append(try column.value(at: row, parameter.type, in: &arena))
+                } catch {
+                    throw EvaluationError(error, at: Self.start)
+                }
+            }
+            return (.nil, .nil)
+        }
+        return try self.machine.call(self.index, self.arguments)
+    }
+
+    private func failure(_ code: String, _ message: String, _ batch: ColumnBatch, row: Int) -> QueryError {
+        let shown = zip(batch.columns, self.definition.parameters).map {
+            TextConversion.text(of: $0[row], $1.type).prefix(40)
+        }
+        var error = QueryError(
+            code,
+            message,
+            help: "the call was \(self.definition.name)(\(shown.joined(separator: ", ")))"
+        )
+        error.row = row
+        return error
+    }
+}
