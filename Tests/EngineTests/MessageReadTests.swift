@@ -53,7 +53,9 @@ import Testing
     }
 
     @Test func `a function that reads no message metadata needs no record context`() throws {
-        #expect(try StreamShape(window: .global).compiled(parallelism: 1).plan.usesRecordContext == false)
+        #expect(
+            try StreamShape(window: .global).compiled(parallelism: 1).plan.graph.sources[0].usesRecordContext == false
+        )
     }
 
     /// Returns the message's key, header, topic, partition, offset and source.

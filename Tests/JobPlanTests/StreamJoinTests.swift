@@ -26,7 +26,7 @@ import Testing
                 (emit (get record :id) [true record])))
                 """
         )
-        #expect(plan.usesRecordContext)
+        #expect(plan.graph.sources[0].usesRecordContext)
         #expect(plan.stages.map(\.isKeyed) == [true])
     }
 

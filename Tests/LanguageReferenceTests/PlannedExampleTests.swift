@@ -31,7 +31,7 @@ struct PlannedExampleTests {
                 let isAggregated = if case .aggregates = plan.reduce { true } else { false }
                 #expect(isAggregated, "in the block at \(block.place): \(plan.rewrites)")
                 // Enriching or forwarding a record needs the whole record.
-                let isProjected = plan.decode.fields != nil || plan.usesRecordContext
+                let isProjected = plan.decode.fields != nil || plan.graph.sources[0].usesRecordContext
                 #expect(isProjected, "in the block at \(block.place)")
             }
         }

@@ -24,12 +24,12 @@ private final class LoopbackStream: Sendable {
 
     init() throws {
         let senders = StreamChannels(
-            stageCount: 1,
+            inputs: [[0]],
             share: StreamShare(counts: [1, 1], place: 0),
             wakeups: [self.producer]
         )
         let receivers = StreamChannels(
-            stageCount: 1,
+            inputs: [[0]],
             share: StreamShare(counts: [1, 1], place: 1),
             wakeups: [self.consumer]
         )

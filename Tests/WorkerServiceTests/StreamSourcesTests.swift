@@ -14,7 +14,7 @@ import Testing
             .init(name: "", source: InMemorySource(["a\n", "b\n"])),
         ])
 
-        let found = try sources.findSplits(framing: Self.lines, known: [:])
+        let found = try sources.findSplits(framing: { _ in Self.lines }, known: [:])
 
         #expect(found.map(\.name) == ["clicks/0", "clicks/1", "text-0@0", "text-1@0"])
         #expect(found.map(\.part) == [0, 0, 1, 1])
@@ -26,7 +26,7 @@ import Testing
             .init(name: "eu", source: TopicSource(["clicks/0"])), .init(name: "us", source: TopicSource(["clicks/0"])),
         ])
 
-        let found = try sources.findSplits(framing: Self.lines, known: [:])
+        let found = try sources.findSplits(framing: { _ in Self.lines }, known: [:])
 
         #expect(found.map(\.name) == ["eu:clicks/0", "us:clicks/0"])
         #expect(found.map(\.localName) == ["clicks/0", "clicks/0"])
@@ -38,7 +38,7 @@ import Testing
         ])
 
         let error = #expect(throws: ConnectorError.self) {
-            _ = try sources.findSplits(framing: Self.lines, known: [:])
+            _ = try sources.findSplits(framing: { _ in Self.lines }, known: [:])
         }
 
         #expect(error?.message.contains("clicks/0") == true)
@@ -54,7 +54,7 @@ import Testing
             .init(name: "new", source: TopicSource(["orders/0"])),
         ])
 
-        let found = try sources.findSplits(framing: Self.lines, known: ["clicks/0": 5])
+        let found = try sources.findSplits(framing: { _ in Self.lines }, known: ["clicks/0": 5])
 
         #expect(found.map(\.name) == ["clicks/0", "clicks/1", "new:orders/0"])
         #expect(found.map(\.position) == [TopicSource.first, TopicSource.first, TopicSource.start])
@@ -68,7 +68,7 @@ import Testing
         let found = try sources.findLaterSplits()
 
         #expect(found.map(\.name) == ["clicks/0"])
-        #expect(throws: ConnectorError.self) { _ = try sources.findSplits(framing: Self.lines, known: [:]) }
+        #expect(throws: ConnectorError.self) { _ = try sources.findSplits(framing: { _ in Self.lines }, known: [:]) }
     }
 }
 

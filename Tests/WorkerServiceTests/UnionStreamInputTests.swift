@@ -112,7 +112,7 @@ private final class UnionWorld {
         let sources = StreamSources([
             .init(name: "file", source: source), .init(name: "live", source: ScriptedSource()),
         ])
-        let found = try sources.findSplits(framing: .lines(lengthLimit: 1_000), known: [:])
+        let found = try sources.findSplits(framing: { _ in .lines(lengthLimit: 1_000) }, known: [:])
         let assigned = found.enumerated().map { index, split in
             AssignedSplit(
                 split,

@@ -6,25 +6,59 @@ internal import JobPlan
 package typealias KeyedStage = ProcessStage<TieredStateStore>
 
 /// A compiled stage of a stream plan.
-struct CompiledStage: Sendable {
-    let operation: ProcessOperation
-    /// The function that is applied to the stage's output records.
+enum CompiledStage: Sendable {
+    case keyed(ProcessOperation)
+    case window(CompiledWindow)
+
+    var window: CompiledWindow? {
+        guard case .window(let window) = self else { return nil }
+        return window
+    }
+}
+
+/// The function that is applied to the records on an edge from a stage.
+struct CompiledEdge: Sendable {
     let map: FunctionIndex
     let probe: ProbeFunctions
+}
+
+/// The configuration of a window stage, and the function that is called for each window.
+struct CompiledWindow: Sendable {
+    let windows: StreamWindows
+    let call: WindowCall
+    let template: RecordTemplate?
 
     init(
-        _ stage: StreamStage,
-        probe: ProbeFunctions,
+        _ window: StreamGraph.Window,
+        _ timeZones: TimeZones,
+        at range: SourceRange,
+        kernelsEnabled: Bool,
+        _ compiler: inout ProgramCompiler
+    ) throws(CompilationError) {
+        self.windows = try StreamWindows(window, timeZones, at: range)
+        switch window.reduce {
+        case .general(let closure):
+            self.call = .general(try compiler.add(closure.discardingResult))
+            self.template = nil
+        case .aggregates(_, let result):
+            self.call = .aggregates(try compiler.add(result.discardingResult))
+            self.template = kernelsEnabled ? RecordTemplate(result) : nil
+        }
+    }
+}
+
+extension ProcessOperation {
+    init(
+        _ operation: StreamStage.Operation,
         allowedLateness: Int64,
         _ compiler: inout ProgramCompiler
     ) throws(CompilationError) {
-        self.probe = probe
-        switch stage.operation {
-        case .pass: self.operation = .pass
+        switch operation {
+        case .pass: self = .pass
         case .deduplicate(let within):
-            self.operation = .deduplicate(within: within, kept: within + allowedLateness)
+            self = .deduplicate(within: within, kept: within + allowedLateness)
         case .join(let join):
-            self.operation = .join(
+            self = .join(
                 JoinOperation(
                     from: join.from,
                     to: join.to,
@@ -38,9 +72,8 @@ struct CompiledStage: Sendable {
             let onTimer = try functions.onTimer.map { closure throws(CompilationError) in
                 try compiler.add(closure.takingTimerName.discardingResult)
             }
-            self.operation = .process(onEvent: onEvent, onTimer: onTimer, timeToLive: functions.timeToLive)
+            self = .process(onEvent: onEvent, onTimer: onTimer, timeToLive: functions.timeToLive)
         }
-        self.map = try compiler.add(stage.map.discardingResult)
     }
 }
 
@@ -76,27 +109,34 @@ extension ProcessOperation {
 }
 
 extension CompiledStream {
-    /// The number of stages after the source stage: the keyed stages, plus the window stage if there is one.
-    package var stageCount: Int { self.stages.count + (self.windows == nil ? 0 : 1) }
+    /// The number of stages after the sources.
+    package var stageCount: Int { self.stages.count }
+
+    /// The windows of the last stage, or nil if it is not a window.
+    package var windows: StreamWindows? { self.stages.last?.window?.windows }
 
     /// Whether any stage has keyed state or per-key windows.
     package var keepsKeys: Bool {
-        let hasOwnWindows =
-            switch self.windows?.kind {
-            case nil, .sliced: false
-            case .session, .count, .global: true
+        self.stages.contains { stage in
+            switch stage {
+            case .keyed(let operation): operation.keepsState
+            case .window(let window): if case .sliced = window.windows.kind { false } else { true }
             }
-        return hasOwnWindows || self.stages.contains { $0.operation.keepsState }
+        }
     }
 
     /// Returns whether a stage's input is partitioned by key.
     ///
     /// Otherwise each upstream subtask feeds the subtask with the same index.
-    package func isKeyed(_ stage: Int) -> Bool { stage >= self.plan.stages.count || self.plan.stages[stage].isKeyed }
+    package func isKeyed(_ stage: Int) -> Bool { self.graph.stages[stage].keyed?.isKeyed ?? true }
 
     /// Returns the operator ID that identifies the given stage in checkpoints, or nil if the stage is stateless.
-    package func operatorID(of stage: Int) -> String? {
-        stage < self.plan.stages.count ? self.plan.stages[stage].operatorID : Self.windowOperatorID
+    package func operatorID(of stage: Int) -> String? { self.graph.stages[stage].operatorID }
+
+    /// Returns the side output that an edge leads to, or nil if it leads to the main output or to a stage.
+    package func side(of edge: Int) -> Int? {
+        guard case .sink(let side) = self.graph.edges[edge].consumer else { return nil }
+        return side
     }
 
     /// Returns the ID under which unaligned checkpoints store the in-flight input of a stage.
@@ -104,24 +144,23 @@ extension CompiledStream {
         "\(Self.channelsPrefix)\(stage + 1)/\(self.operatorID(of: stage) ?? "records")"
     }
 
+    /// Returns the ID under which checkpoints store the watermark of an edge into a stage.
+    package func portID(of edge: Int) -> String {
+        let edge = self.graph.edges[edge]
+        guard case .stage(let stage) = edge.consumer else { preconditionFailure("a sink has no watermark") }
+        guard self.isDataflow else { return self.channelsID(before: stage) }
+        return "\(self.graph.stages[stage].name)<\(self.graph.name(of: edge.producer))"
+    }
+
     /// The prefix of the IDs that ``channelsID(before:)`` returns.
     package static let channelsPrefix = "channels/"
 
     /// Returns whether the functions of a keyed stage may call `alert`.
     package func alerts(in stage: Int) -> Bool {
-        switch self.plan.stages[stage].operation {
+        switch self.graph.stages[stage].keyed?.operation {
         case .process, .join: true
-        case .pass, .deduplicate: false
+        case .pass, .deduplicate, nil: false
         }
-    }
-
-    /// The state schema of each keyed stage, keyed by operator ID.
-    var stageShapes: [String: String] {
-        var shapes: [String: String] = [:]
-        for stage in self.plan.stages {
-            if let id = stage.operatorID { shapes[id] = stage.shape }
-        }
-        return shapes
     }
 
     /// Creates a keyed stage.
@@ -135,10 +174,13 @@ extension CompiledStream {
         tables: [LookupTable] = [],
         cold: (any ColdTier)? = nil
     ) -> KeyedStage {
-        let operation = self.stages[stage].operation
-        let isLast = stage + 1 == self.stageCount
-        let keepsKeys = isLast && form == .messages && self.isKeyed(stage)
-        let disorder: Int64 = if case .bounded(let bound) = self.order { bound } else { 0 }
+        guard case .keyed(let operation) = self.stages[stage], let keyed = self.graph.stages[stage].keyed else {
+            preconditionFailure("the stage is a window")
+        }
+        let writes = self.graph.edges.contains { edge in
+            if case .sink = edge.consumer { edge.producer == .stage(stage) } else { false }
+        }
+        let keepsKeys = writes && form == .messages && keyed.isKeyed
         let host = ProcessHost(
             jobName: self.name,
             keepsKeys: keepsKeys,
@@ -152,8 +194,8 @@ extension CompiledStream {
             settings: ProcessSettings(
                 keepsKeys: keepsKeys,
                 carriesMetadata: self.plan.definition.outputMessages.usesSource,
-                nilKeys: self.plan.stages[stage].nilKeys,
-                disorder: disorder
+                nilKeys: keyed.nilKeys,
+                disorder: self.disorder(before: stage)
             ),
             machine: Machine(program: self.program, limits: self.limits, host: host),
             store: TieredStateStore(
@@ -166,59 +208,63 @@ extension CompiledStream {
         )
     }
 
-    /// Creates the map stage between the given keyed stage and the next stage.
+    /// Creates the map stage of an edge between two stages.
     ///
-    /// It writes to the same dead-letter buffer as the keyed stage.
+    /// It writes to the same dead-letter buffer as its producer.
     package func makeMapStage(
-        after stage: Int,
+        edge: Int,
         tables: [LookupTable] = [],
         deadLetters: OutputBlock? = nil
     ) -> StreamMapStage {
+        guard let compiled = self.edges[edge], case .stage(let stage) = self.graph.edges[edge].producer else {
+            preconditionFailure("the producer applies this edge")
+        }
         var map = self.makeMapStage(
             StreamFunctions(
                 usesRecordContext: false,
-                map: .record(self.stages[stage].map),
+                map: .record(compiled.map),
                 mapFieldCount: 0,
                 emission: nil,
                 time: nil,
                 output: self.plan.definition.outputMessages,
-                probe: self.stages[stage].probe
+                probe: compiled.probe
             ),
-            columnCount: self.plan.stages[stage].columnCount,
+            of: self.graph.edges[edge],
             decode: DecodeStep(format: .json),
-            feeding: stage + 1,
+            order: self.order,
             context: RecordContext(tables: tables),
             deadLetters: deadLetters
         )
-        let name = self.plan.stages[stage].operatorID ?? "stage \(stage + 1)"
+        let name = self.isDataflow ? self.graph.stages[stage].name : self.operatorID(of: stage) ?? "stage \(stage + 1)"
         _ = map.addSplit(named: name, latest: WatermarkTracker.none)
         return map
     }
 
-    /// Creates the final stage of a stream that has no window.
+    /// Creates the stage of an edge to a sink.
     ///
-    /// It writes to the same dead-letter buffer as the preceding keyed stage.
+    /// It writes to the same dead-letter buffer as its producer.
     package func makeSinkStage(
+        edge: Int,
         form: OutputForm,
         tables: [LookupTable] = [],
         deadLetters: OutputBlock? = nil
     ) -> SinkStage {
-        guard let last = self.stages.last else { preconditionFailure("a stream without a window must have a stage") }
+        guard let compiled = self.edges[edge] else { preconditionFailure("the producer applies this edge") }
+        let (format, options) = self.sink(self.side(of: edge))
         let formatter = StreamFormatter(
             form: form,
-            format: self.plan.definition.settings.sinkFormat,
+            format: format,
             content: .records,
             warnings: self.warnings
         )
-        let options = self.plan.definition.outputMessages
         let host = SinkHost(
             formatter: MessageFormatter(formatter, options: options),
             context: RecordContext(tables: tables)
         )
         return SinkStage(
             machine: Machine(program: self.program, limits: self.limits, host: host),
-            function: last.map,
-            probe: last.probe,
+            function: compiled.map,
+            probe: compiled.probe,
             usesSource: options.usesSource,
             policy: self.policy,
             name: "the records of \(self.name)",

@@ -12,20 +12,17 @@ package final class CompiledStream: Sendable {
     /// The number of subtasks in each stage.
     package let parallelism: Int
     let program: CompiledProgram
-    private let functions: StreamFunctions
+    package let graph: StreamGraph
 
-    /// The stages between the source stage and the window or sink.
+    /// The compiled parts of ``graph``, in its order. An edge is nil if its producer applies it.
+    private let sources: [CompiledSource]
     let stages: [CompiledStage]
-
-    /// The function that is called for each window, or nil if the stream has no window.
-    private let call: WindowCall?
-    private let template: RecordTemplate?
-    package let windows: StreamWindows?
+    let edges: [CompiledEdge?]
     let limits: MachineLimits
     private let memoryBytes: Int64
     private let tableBytes: Int64?
 
-    /// The assumed ordering of event times in the input.
+    /// The ordering of event times that is assumed for the whole input, or else that of the first source.
     package let order: TimeOrder
     package let routing: Routing
 
@@ -38,7 +35,8 @@ package final class CompiledStream: Sendable {
     ///
     /// `parallelism` must be in 1…``keyGroupCount``. `memoryBytes` is the combined memory budget for all tables.
     /// `outOfOrdernessBound` is the source's default bound in milliseconds; `order` and the bound in the stream's
-    /// definition take precedence over it. `tableBytes`, if set, is the size at which a subtask's windows or keyed
+    /// definition take precedence over it, and `sourceOrders`, with one for each source of the graph, over all.
+    /// `tableBytes`, if set, is the size at which a subtask's windows or keyed
     /// state spill to disk. If `kernelsEnabled` is false, the virtual machine runs every function.
     ///
     /// - Throws: An error if a function cannot be compiled.
@@ -48,6 +46,7 @@ package final class CompiledStream: Sendable {
         memoryBytes: Int64,
         outOfOrdernessBound: Int64,
         order: TimeOrder? = nil,
+        sourceOrders: [TimeOrder]? = nil,
         tableBytes: Int64? = nil,
         kernelsEnabled: Bool = true,
         limits: MachineLimits
@@ -59,43 +58,46 @@ package final class CompiledStream: Sendable {
         self.memoryBytes = memoryBytes
         self.tableBytes = tableBytes
         self.limits = limits
-        self.order = order ?? .bounded(plan.definition.settings.outOfOrdernessBound ?? outOfOrdernessBound)
-        self.windows = try StreamWindows(plan, limits.timeZones)
-        let whole = try compiler.add(plan.map.whole.closure.discardingResult)
-        let map: MapCall
-        if plan.map.fields != nil {
-            let projected = try compiler.add(plan.map.closure.discardingResult)
-            map = .fields(projected, whole: whole, takesKey: plan.map.takesKey)
-        } else {
-            map = plan.map.takesKey ? .keyAndRecord(whole) : .record(whole)
+
+        let graph = plan.graph
+        self.graph = graph
+        self.sources = try graph.sources.indices.map { index throws(CompilationError) in
+            let bound = graph.sources[index].settings.outOfOrdernessBound ?? outOfOrdernessBound
+            return CompiledSource(
+                functions: try StreamFunctions(
+                    source: index,
+                    of: graph,
+                    plan.definition.outputMessages,
+                    kernelsEnabled: kernelsEnabled,
+                    &compiler
+                ),
+                order: sourceOrders?[index] ?? order ?? .bounded(bound)
+            )
         }
-        let time = try plan.time.map { time throws(CompilationError) in
-            try StreamTimeCall(time, kernelsEnabled: kernelsEnabled, &compiler)
+        let lateness = graph.windows.map(\.allowedLateness).max() ?? plan.definition.settings.allowedLateness
+        self.stages = try graph.stages.map { stage throws(CompilationError) in
+            switch stage.kind {
+            case .keyed(let keyed): .keyed(try ProcessOperation(keyed.operation, allowedLateness: lateness, &compiler))
+            case .window(let window):
+                .window(
+                    try CompiledWindow(
+                        window,
+                        limits.timeZones,
+                        at: stage.range,
+                        kernelsEnabled: kernelsEnabled,
+                        &compiler
+                    )
+                )
+            }
         }
-        self.functions = StreamFunctions(
-            usesRecordContext: plan.usesRecordContext,
-            map: map,
-            mapFieldCount: plan.map.fields?.count ?? 0,
-            emission: kernelsEnabled ? FieldEmission(plan.map, columnCount: plan.columnCount) : nil,
-            time: time,
-            output: plan.definition.outputMessages,
-            probe: try ProbeFunctions(plan.probes.first, &compiler)
-        )
-        let lateness = plan.definition.settings.allowedLateness
-        self.stages = try plan.stages.enumerated().map { index, stage throws(CompilationError) in
-            let probe = try ProbeFunctions(plan.probes.dropFirst(index + 1).first, &compiler)
-            return try CompiledStage(stage, probe: probe, allowedLateness: lateness, &compiler)
+        self.edges = try graph.edges.map { edge throws(CompilationError) in
+            guard case .stage(let stage) = edge.producer, graph.directOutput(of: stage) == nil else { return nil }
+            return CompiledEdge(
+                map: try compiler.add(edge.map.discardingResult),
+                probe: try ProbeFunctions(edge.probe, &compiler)
+            )
         }
-        switch plan.reduce {
-        case nil:
-            (self.call, self.template) = (nil, nil)
-        case .general(let closure):
-            self.call = .general(try compiler.add(closure.discardingResult))
-            self.template = nil
-        case .aggregates(_, let result):
-            self.call = .aggregates(try compiler.add(result.discardingResult))
-            self.template = kernelsEnabled ? RecordTemplate(result) : nil
-        }
+        self.order = order ?? .bounded(graph.sources[0].settings.outOfOrdernessBound ?? outOfOrdernessBound)
         self.program = compiler.finish()
         self.routing = Self.routing(parallelism)
     }
@@ -113,8 +115,8 @@ package final class CompiledStream: Sendable {
     package var name: String { self.plan.definition.name }
 
     /// The framing that a file source must use to divide its input.
-    package var framing: Framing {
-        switch self.plan.decode.format {
+    package func framing(of source: Int) -> Framing {
+        switch self.graph.sources[source].decode.format {
         case .text, .json: .lines(lengthLimit: CompiledJob.lineBytesLimit)
         case .csv: .stream
         case .bytes, .stored: .whole(lengthLimit: self.limits.memoryBytes)
@@ -122,13 +124,10 @@ package final class CompiledStream: Sendable {
     }
 
     /// Adapts a file source to the stream's input format.
-    package func recordSource(_ source: any Source) -> any Source {
-        guard case .json = self.plan.decode.format else { return source }
-        return JSONDocumentSource(source, use: RecordUse(self.plan.map.whole))
+    package func recordSource(_ files: any Source, of source: Int) -> any Source {
+        guard case .json = self.graph.sources[source].decode.format else { return files }
+        return JSONDocumentSource(files, use: RecordUse(self.graph.sources[source].map.whole))
     }
-
-    /// The kind of content that the stream passes to its sink.
-    package var sinkContent: SinkContent { PairFormatter(format: self.plan.definition.settings.sinkFormat).content }
 
     /// The lookup tables used by the stream's functions, in index order.
     package var tables: [ConnectorCall] { self.program.tables }
@@ -136,46 +135,33 @@ package final class CompiledStream: Sendable {
     /// The default size limit of each lookup table, which is a quarter of the memory budget.
     package var tableBytesLimit: Int64 { self.memoryBytes / 4 }
 
-    /// Returns the kind of content that is passed to the sink of a side output.
-    package func sideContent(_ side: SideOutput) -> SinkContent { PairFormatter(format: side.format).content }
+    /// Returns the kind of content that is passed to a side output, or to the main output for nil.
+    package func content(ofSide side: Int?) -> SinkContent { PairFormatter(format: self.sink(side).format).content }
 
-    /// The idle timeout in milliseconds.
-    ///
-    /// A split that produces no records for this long no longer holds back the watermark.
-    package var idleAfter: Int64 { self.plan.definition.settings.idleAfter }
+    func sink(_ side: Int?) -> (format: RecordFormat, options: MessageOptions) {
+        let definition = self.plan.definition
+        guard let side else { return (definition.settings.sinkFormat, definition.outputMessages) }
+        return (definition.settings.sides[side].format, definition.messageOptions(of: definition.settings.sides[side]))
+    }
+
+    /// Whether the stream is a `define-dataflow`, whose checkpoints are aligned and have a watermark for each port.
+    package var isDataflow: Bool { self.plan.definition.dataflow != nil }
 
     /// The maximum event-time drift of a split ahead of the slowest split, in milliseconds, or nil for no limit.
     package var driftLimit: Int64? { self.plan.definition.settings.driftLimit }
 
-    /// The maximum number of milliseconds that a record's timestamp may be ahead of the wall clock and still advance
-    /// event time.
-    package var futureLimit: Int64 { self.plan.definition.settings.futureLimit }
-
-    /// The interval in milliseconds between early firings of windows, or nil if there are no early firings.
-    package var earlyMilliseconds: Int64? { self.plan.definition.settings.trigger.earlyMilliseconds }
-
-    /// The ID of the window operator in checkpoints.
-    package static let windowOperatorID = StreamDefinition.windowOperatorID
+    /// The shortest interval in milliseconds between early firings of a window, or nil if there are none.
+    package var earlyMilliseconds: Int64? { self.graph.windows.compactMap(\.trigger.earlyMilliseconds).min() }
 
     /// A description of each stateful operator's state.
     ///
     /// Two states are compatible if and only if their descriptions are equal.
     package var operatorShapes: [String: String] {
-        var shapes = self.stageShapes
-        guard let windows = self.windows else { return shapes }
-        var parts = ["by \(self.plan.definition.grouping)"]
-        switch windows.kind {
-        case .sliced where windows.layout.span != nil: parts.append("global")
-        case .sliced(let grid): parts.append(grid.shape)
-        case .session(let gap): parts.append("session \(gap)")
-        case .count(let count, let slide): parts.append("count \(count) every \(slide)")
-        case .global: parts.append("global")
+        var shapes: [String: String] = [:]
+        for (stage, compiled) in zip(self.graph.stages, self.stages) {
+            guard let id = stage.operatorID else { continue }
+            shapes[id] = stage.keyed?.shape ?? compiled.window?.windows.shape(grouping: stage.window?.grouping ?? "")
         }
-        for column in windows.layout.results {
-            let place = column.aggregate.column.map { " of value \($0)" } ?? ""
-            parts.append("\(column.aggregate.function)\(column.aggregate.input.map { " of \($0)" } ?? place)")
-        }
-        shapes[Self.windowOperatorID] = parts.joined(separator: ", ")
         return shapes
     }
 
@@ -187,7 +173,7 @@ package final class CompiledStream: Sendable {
     }
 
     /// Creates a buffer for a stage's dead letters, or returns nil if there is no dead-letter sink.
-    func makeDeadLetters() -> OutputBlock? {
+    package func makeDeadLetters() -> OutputBlock? {
         if case .deadLetter = self.plan.definition.settings.onError { return OutputBlock() }
         return nil
     }
@@ -195,36 +181,55 @@ package final class CompiledStream: Sendable {
     /// The fraction of the memory budget, given as a divisor, that all subtasks share for their pre-aggregation tables.
     private static let mapShare: Int64 = 8
 
-    /// Creates the source stage.
+    /// Creates the stage that reads a source.
     ///
-    /// `sideForms` lists the record form that the sink of each side output expects.
-    package func makeMapStage(tables: [LookupTable] = [], sideForms: [OutputForm] = []) -> StreamMapStage {
-        self.warnings?.setComparedFields(self.plan.map.whole.closure.comparedFields)
+    /// `sideForms` lists the record form that the sink of each side output expects. The sources of one subtask can
+    /// share `deadLetters`.
+    package func makeMapStage(
+        source: Int = 0,
+        tables: [LookupTable] = [],
+        sideForms: [OutputForm] = [],
+        deadLetters: OutputBlock? = nil
+    ) -> StreamMapStage {
+        self.warnings?.setComparedFields(self.graph.sources[0].map.whole.closure.comparedFields)
         let definition = self.plan.definition
         let sides = zip(definition.settings.sides, sideForms).map { side, form in
             SideStream(side, form: form, options: definition.messageOptions(of: side), warnings: self.warnings)
         }
         return self.makeMapStage(
-            self.functions,
-            columnCount: self.plan.columnCount,
-            decode: self.plan.decode,
-            feeding: 0,
+            self.sources[source].functions,
+            of: self.graph.edges[self.graph.outputs(of: .source(source))[0]],
+            decode: self.graph.sources[source].decode,
+            order: self.sources[source].order,
             context: RecordContext(tables: tables, sides: sides),
-            deadLetters: self.makeDeadLetters()
+            deadLetters: deadLetters ?? self.makeDeadLetters()
         )
+    }
+
+    /// Returns the largest out-of-orderness bound of the sources that a stage depends on.
+    func disorder(before stage: Int) -> Int64 {
+        let bounds = self.graph.origins(of: .stage(stage)).map { source -> Int64 in
+            if case .bounded(let bound) = self.sources[source].order { bound } else { 0 }
+        }
+        return bounds.max() ?? 0
+    }
+
+    private func windows(fedBy edge: StreamGraph.Edge) -> StreamWindows? {
+        guard case .stage(let stage) = edge.consumer else { return nil }
+        return self.stages[stage].window?.windows
     }
 
     func makeMapStage(
         _ functions: StreamFunctions,
-        columnCount: Int,
+        of edge: StreamGraph.Edge,
         decode: DecodeStep,
-        feeding stage: Int,
+        order: TimeOrder,
         context: RecordContext,
         deadLetters: OutputBlock?
     ) -> StreamMapStage {
-        let feedsWindow = stage == self.stages.count
+        let tableCount = max(self.graph.edges.count { self.windows(fedBy: $0) != nil }, 1) * self.parallelism
         let host = StreamMapHost(
-            columnCount: columnCount,
+            columnCount: edge.columnCount,
             recordBytesLimit: self.limits.memoryBytes,
             context: context
         )
@@ -233,11 +238,11 @@ package final class CompiledStream: Sendable {
             functions: functions,
             decode: decode,
             policy: self.policy,
-            windows: feedsWindow ? self.windows ?? .records : .records,
+            windows: self.windows(fedBy: edge) ?? .records,
             routing: self.routing,
             limits: StreamLimits(
-                order: self.order,
-                tableBytes: Int(self.memoryBytes / Self.mapShare / Int64(self.parallelism)),
+                order: order,
+                tableBytes: Int(self.memoryBytes / Self.mapShare / Int64(tableCount)),
                 batchBytes: CompiledJob.batchBytes
             ),
             deadLetters: deadLetters
@@ -248,35 +253,39 @@ package final class CompiledStream: Sendable {
     ///
     /// Half of the memory budget is divided among the subtasks of all stateful stages.
     var stateBytesLimit: Int {
-        let stageCount = self.stages.count { $0.operation.keepsState } + (self.windows == nil ? 0 : 1)
+        let stageCount = self.graph.stages.count { $0.operatorID != nil }
         return Int(self.tableBytes ?? self.memoryBytes / 2 / Int64(self.parallelism * max(stageCount, 1)))
     }
 
-    /// Creates the window stage.
+    /// Creates a window stage, which is the last stage unless `stage` is specified.
     ///
     /// `form` is the record form that the sink expects. `spill` receives windows that do not fit in memory, and `cold`
     /// does the same for per-key windows. If they are nil, all windows stay in memory.
     package func makeWindowStage(
+        _ stage: Int? = nil,
         subtask: Int,
         form: OutputForm,
         spill: (any SpillStore)? = nil,
         cold: (any ColdTier)? = nil
     ) -> WindowStage {
         let definition = self.plan.definition
-        guard let windows = self.windows, let call = self.call else { preconditionFailure("the stream has no window") }
+        let stage = stage ?? self.stageCount - 1
+        guard let compiled = self.stages[stage].window else { preconditionFailure("the stage is not a window") }
+        let windows = compiled.windows
+        let direct = self.graph.directOutput(of: stage)
+        let sink = self.sink(direct.flatMap { self.side(of: $0) })
+        let content: StreamFormatter.Content =
+            self.isDataflow ? .records : definition.kind == .streamProcessor ? .groups : .pairs
         let host = WindowHost(
-            formatter: StreamFormatter(
-                form: form,
-                format: definition.settings.sinkFormat,
-                content: definition.kind == .streamProcessor ? .groups : .pairs,
-                warnings: self.warnings
-            ),
-            options: definition.outputMessages,
-            jobName: definition.name
+            formatter: StreamFormatter(form: form, format: sink.format, content: content, warnings: self.warnings),
+            options: sink.options,
+            jobName: definition.name,
+            emitted: direct == nil ? EmittedRecords() : nil,
+            keepsKeys: form == .messages
         )
         let emitter = WindowEmitter(
-            call: call,
-            template: self.template,
+            call: compiled.call,
+            template: compiled.template,
             layout: windows.layout,
             policy: self.policy,
             machine: Machine(program: self.program, limits: self.limits, host: host),
@@ -290,6 +299,61 @@ package final class CompiledStream: Sendable {
             routing: self.routing,
             subtask: subtask
         )
+    }
+}
+
+private struct CompiledSource {
+    let functions: StreamFunctions
+    let order: TimeOrder
+}
+
+extension StreamFunctions {
+    fileprivate init(
+        source index: Int,
+        of graph: StreamGraph,
+        _ output: MessageOptions,
+        kernelsEnabled: Bool,
+        _ compiler: inout ProgramCompiler
+    ) throws(CompilationError) {
+        let (source, edge) = (graph.sources[index], graph.edges[graph.outputs(of: .source(index))[0]])
+        let whole = try compiler.add(source.map.whole.closure.discardingResult)
+        let map: MapCall
+        if source.map.fields != nil {
+            let projected = try compiler.add(source.map.closure.discardingResult)
+            map = .fields(projected, whole: whole, takesKey: source.map.takesKey)
+        } else {
+            map = source.map.takesKey ? .keyAndRecord(whole) : .record(whole)
+        }
+        let time = try source.time.map { time throws(CompilationError) in
+            try StreamTimeCall(time, kernelsEnabled: kernelsEnabled, &compiler)
+        }
+        self.init(
+            usesRecordContext: source.usesRecordContext,
+            map: map,
+            mapFieldCount: source.map.fields?.count ?? 0,
+            emission: kernelsEnabled ? FieldEmission(source.map, columnCount: edge.columnCount) : nil,
+            time: time,
+            output: output,
+            probe: try ProbeFunctions(edge.probe, &compiler)
+        )
+    }
+}
+
+extension StreamWindows {
+    fileprivate func shape(grouping: String) -> String {
+        var parts = ["by \(grouping)"]
+        switch self.kind {
+        case .sliced where self.layout.span != nil: parts.append("global")
+        case .sliced(let grid): parts.append(grid.shape)
+        case .session(let gap): parts.append("session \(gap)")
+        case .count(let count, let slide): parts.append("count \(count) every \(slide)")
+        case .global: parts.append("global")
+        }
+        for column in self.layout.results {
+            let place = column.aggregate.column.map { " of value \($0)" } ?? ""
+            parts.append("\(column.aggregate.function)\(column.aggregate.input.map { " of \($0)" } ?? place)")
+        }
+        return parts.joined(separator: ", ")
     }
 }
 

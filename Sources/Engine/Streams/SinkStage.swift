@@ -2,7 +2,7 @@ package import ConnectorKit
 internal import FluentSyntax
 internal import JobPlan
 
-/// The final stage of a stream that has no window.
+/// The end of an edge that leads to a sink.
 ///
 /// It runs the last map function and formats the output for the sink.
 package struct SinkStage: ~Copyable {
@@ -92,7 +92,7 @@ package struct SinkStage: ~Copyable {
     }
 }
 
-/// The virtual machine host for the final map function of a stream that has no window.
+/// The virtual machine host for the map function of an edge that leads to a sink.
 struct SinkHost: ~Copyable, RecordHost {
     let output = OutputBlock()
     private var formatter: MessageFormatter

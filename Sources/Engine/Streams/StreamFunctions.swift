@@ -33,19 +33,15 @@ package struct StreamWindows: Sendable {
     /// Whether windows can fire before their end.
     var firesEarly: Bool { self.trigger.earlyCount != nil || self.trigger.earlyMilliseconds != nil }
 
-    /// Creates the configuration, or returns nil if the stream has no window.
-    ///
-    /// Throws if its time zone is unknown.
-    init?(_ plan: StreamPlan, _ timeZones: TimeZones) throws(CompilationError) {
-        let definition = plan.definition
-        guard let window = definition.window, let reduce = plan.reduce else { return nil }
-        let trigger = definition.settings.trigger
+    /// Creates the configuration, or throws if the window's time zone is unknown.
+    init(_ planned: StreamGraph.Window, _ timeZones: TimeZones, at range: SourceRange) throws(CompilationError) {
+        let (window, reduce, trigger) = (planned.specification, planned.reduce, planned.trigger)
         let firesEarly = trigger.earlyCount != nil || trigger.earlyMilliseconds != nil
         let isOneSlice = window == .global && !firesEarly
         self.kind =
             switch window {
             case .tumbling(let size, let offset): .sliced(SliceGrid(size: size, slide: size, offset: offset))
-            case .clock(let window): .sliced(try window.grid(timeZones, at: definition.range))
+            case .clock(let window): .sliced(try window.grid(timeZones, at: range))
             case .sliding(let size, let slide): .sliced(SliceGrid(size: size, slide: slide))
             case .session(let gap): .session(gap: gap)
             case .count(let count, let slide): .count(count: count, slide: slide)
@@ -59,7 +55,7 @@ package struct StreamWindows: Sendable {
             self.layout = WindowLayout(aggregates, keepsSpan: isOneSlice)
             self.takesAggregates = true
         }
-        self.allowedLateness = definition.settings.allowedLateness
+        self.allowedLateness = planned.allowedLateness
         self.trigger = trigger
     }
 }

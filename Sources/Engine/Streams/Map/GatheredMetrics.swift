@@ -18,4 +18,12 @@ package struct GatheredMetrics: Hashable, Sendable {
         self.keyCount = keyCount
         self.bytes = bytes
     }
+
+    /// Adds the metrics of another source of the same subtask.
+    package mutating func add(_ other: GatheredMetrics) {
+        self.keyCount += other.keyCount
+        self.bytes += other.bytes
+        guard let end = other.firstEnd, end < self.firstEnd ?? .max else { return }
+        (self.firstEnd, self.bound) = (end, other.bound)
+    }
 }

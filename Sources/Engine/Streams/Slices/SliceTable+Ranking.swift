@@ -23,14 +23,14 @@ extension SliceTable {
         let count = unsafe Int(words[2])
         // Prune only at powers of two, so that incomparable values are not retried until the list has doubled.
         guard count >= 2 * limit, count >= Self.rankedLeast, count & (count - 1) == 0 else { return }
-        unsafe Self.keepLargest(limit, in: words)
+        unsafe Self.keepLargest(limit, in: words, by: self.layout.recordOrder)
     }
 
     /// The minimum list length for which sorting is worthwhile.
     private static var rankedLeast: Int { 32 }
 
-    /// Prunes a list to its largest values, keeping their arrival order.
-    private static func keepLargest(_ limit: Int, in words: UnsafeMutablePointer<UInt64>) {
+    /// Prunes a list to its largest values or its first records, keeping their arrival order.
+    private static func keepLargest(_ limit: Int, in words: UnsafeMutablePointer<UInt64>, by records: RecordOrder?) {
         var arena = Arena(limitBytes: 64 << 20)
         var nodes: [UInt] = []
         var values: [Value] = []
@@ -45,7 +45,7 @@ extension SliceTable {
             next = unsafe UInt(UnsafeRawPointer(bitPattern: next).map { unsafe $0.load(as: UInt64.self) } ?? 0)
         }
         // Incomparable values are reported when the window fires.
-        guard let order = try? Self.descending(values) else { return }
+        guard let order = try? records?.ranking(values) ?? Self.descending(values) else { return }
         let kept = order.prefix(limit).sorted()
         for (place, number) in kept.enumerated() {
             let following = place + 1 < kept.count ? UInt64(nodes[kept[place + 1]]) : 0

@@ -295,6 +295,17 @@ extension SliceTable {
             let kept = min(limit, count)
             for index in 0..<kept { elements[index] = sorted[index] }
             return unsafe Value(.list, of: Elements(start: elements.start, count: kept))
+        case .leading(let limit, let descending):
+            let order = RecordOrder(descending: descending)
+            let entries = (0..<count).map { elements[$0] }
+            guard let ranking = try? order.ranking(entries) else {
+                let reason = "a value is too large to compare"
+                throw EvaluationError(.invalidArgument(operation: "top", reason: reason), at: column.aggregate.range)
+            }
+            for (place, index) in ranking.prefix(limit).enumerated() {
+                elements[place] = order.record(of: entries[index])
+            }
+            return unsafe Value(.list, of: Elements(start: elements.start, count: min(limit, count)))
         case .quantile(let share):
             for index in 0..<count where !elements[index].isNumber {
                 let found = elements[index].tag.typeName

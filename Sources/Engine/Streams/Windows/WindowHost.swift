@@ -20,6 +20,11 @@ struct FiredWindow: Equatable {
 struct WindowHost: ~Copyable, MachineHost {
     let output = OutputBlock()
     let alerts = OutputBlock()
+
+    /// The results for the stage's edges, or nil if they are formatted into ``output``.
+    let emitted: EmittedRecords?
+    private var keyBytes = ByteBuffer(capacity: 64)
+    private let keepsKeys: Bool
     private var messages: MessageFormatter
     private var texts = WindowTexts()
     private let jobName: String
@@ -32,16 +37,27 @@ struct WindowHost: ~Copyable, MachineHost {
     private var firstValue = ValueChain(address: 0)
     private var nextValue = ValueChain(address: 0)
 
-    init(formatter: consuming StreamFormatter, options: MessageOptions, jobName: String) {
+    /// Creates a host. `keepsKeys` is true if the records in `emitted` must carry the key of their group.
+    init(
+        formatter: consuming StreamFormatter,
+        options: MessageOptions,
+        jobName: String,
+        emitted: EmittedRecords? = nil,
+        keepsKeys: Bool = false
+    ) {
+        self.emitted = emitted
+        self.keepsKeys = keepsKeys
         self.messages = MessageFormatter(formatter, options: options)
         self.jobName = jobName
     }
 
     /// Whether ``write(_:column:)`` produces the same output as the virtual machine.
-    var takesTemplates: Bool { self.messages.formatter.writesMapsAsJSON && !self.messages.writesHeaders }
+    var takesTemplates: Bool {
+        self.emitted == nil && self.messages.formatter.writesMapsAsJSON && !self.messages.writesHeaders
+    }
 
     /// Whether the output format allows records to be written in bulk by ``RecordLines``.
-    var takesLines: Bool { self.messages.formatter.writesRecordLines }
+    var takesLines: Bool { self.emitted == nil && self.messages.formatter.writesRecordLines }
 
     /// Writes the record of the current group, using `column` to get its results.
     ///
@@ -63,6 +79,11 @@ struct WindowHost: ~Copyable, MachineHost {
 
     mutating func emit(key: Value, value: Value) throws(EvaluationError) {
         do {
+            if let emitted = self.emitted {
+                self.keyBytes.removeAll()
+                if self.keepsKeys { try ValueCodec.encode(self.groupKey, into: &self.keyBytes) }
+                return try emitted.append(value, time: self.window.end - 1, key: self.keyBytes.bytes)
+            }
             try self.messages.append(
                 key: key,
                 value: value,

@@ -74,7 +74,7 @@ package struct WindowLayout: Sendable {
                 needsTimes = true
             case .collect, .quantile:
                 storage = .chain
-            case .top(let limit):
+            case .top(let limit), .leading(let limit, _):
                 storage = .ranked(limit)
             case .countDistinct:
                 storage = .distinct(distinctCount)
@@ -95,6 +95,12 @@ package struct WindowLayout: Sendable {
         self.wordCount = max(offset, 1)
         self.distinctCount = distinctCount
         self.needsTimes = needsTimes
+    }
+
+    /// The order of the ranked column of a `top` stage, which has no other column, or nil for any other stage.
+    var recordOrder: RecordOrder? {
+        guard case .leading(_, let descending) = self.columns.first?.aggregate.function else { return nil }
+        return RecordOrder(descending: descending)
     }
 
     /// The columns that are passed to the reduce function.

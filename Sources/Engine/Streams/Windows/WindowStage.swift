@@ -96,6 +96,9 @@ package struct WindowStage: ~Copyable {
     /// The pending output of the reduce function.
     package var output: OutputBlock { self.emitter.machine.host.output }
 
+    /// The pending results for the stage's edges, or nil if the stage writes them to ``output``.
+    package var emitted: EmittedRecords? { self.emitter.machine.host.emitted }
+
     /// The pending alerts of the reduce function.
     package var alerts: OutputBlock { self.emitter.machine.host.alerts }
 

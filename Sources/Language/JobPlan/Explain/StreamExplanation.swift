@@ -22,8 +22,12 @@ package struct StreamExplanation: Sendable {
             "stream \(definition.name) (\(position))",
             "  on error: \(definition.settings.onError.summary)",
         ]
-        lines += ["", "logical plan"] + definition.steps.map { "  \($0.name) \($0.summary)" }
-        lines += ["", "optimised plan"] + self.plan.steps.map { "  \($0.name) \($0.summary)" }
+        if let graph = self.plan.dataflow {
+            lines += ["", "operators"] + self.operators(of: graph).flatMap(\.lines)
+        } else {
+            lines += ["", "logical plan"] + definition.steps.map { "  \($0.name) \($0.summary)" }
+            lines += ["", "optimised plan"] + self.plan.steps.map { "  \($0.name) \($0.summary)" }
+        }
         lines += ["", "rewrites"] + self.plan.rewrites.map { "  \($0.line(in: self.source))" }
         return lines.joined(separator: "\n") + "\n"
     }
@@ -33,6 +37,15 @@ package struct StreamExplanation: Sendable {
     /// Members may be added but are never removed.
     package var json: JSONValue {
         let definition = self.plan.definition
+        if let graph = self.plan.dataflow {
+            return .object([
+                .init("stream", .string(definition.name)),
+                .init("place", self.source.node(for: definition.range)),
+                .init("on-error", .string(definition.settings.onError.summary)),
+                .init("operators", .array(self.operators(of: graph).map(\.node))),
+                .init("rewrites", .array(self.plan.rewrites.map { $0.node(in: self.source) })),
+            ])
+        }
         return .object([
             .init("stream", .string(definition.name)),
             .init("place", self.source.node(for: definition.range)),
@@ -46,6 +59,7 @@ package struct StreamExplanation: Sendable {
 
     /// The optimised plan in Graphviz format, with a node for each step and branches for side outputs.
     package var dot: String {
+        if let graph = self.plan.dataflow { return self.dot(of: graph) }
         let name = self.plan.definition.name
         var lines = ["digraph \(PlanExplanation.quoted(name)) {", "  rankdir=LR;", "  node [shape=box];"]
         let steps = self.numberedSteps
@@ -78,7 +92,7 @@ package struct StreamExplanation: Sendable {
         }
     }
 
-    private func edge(_ producer: String, _ consumer: String) -> String {
+    func edge(_ producer: String, _ consumer: String) -> String {
         let name = self.plan.definition.name
         return "\(PlanExplanation.quoted("\(name)/\(producer)")) -> \(PlanExplanation.quoted("\(name)/\(consumer)"))"
     }
@@ -135,7 +149,8 @@ extension StreamDefinition {
         var shipped = columnCount
         for stage in stages {
             if stage.isKeyed { steps.append(StreamStep("shuffle", "by key, ships records")) }
-            steps += stage.steps
+            steps.append(stage.operation.step(shape: stage.shape, isKeyed: stage.isKeyed))
+            steps.append(StreamStep("map", printer.text(stage.map.lambda)))
             shipped = stage.columnCount
         }
         if let window = self.window, let reduce {
@@ -179,22 +194,17 @@ extension StreamPlan {
     }
 }
 
-extension StreamStage {
-    /// The steps that describe this stage: its operation, followed by the map that processes its output.
-    fileprivate var steps: [StreamStep] {
+extension StreamStage.Operation {
+    func step(shape: String, isKeyed: Bool) -> StreamStep {
         let printer = ExpressionPrinter()
-        let map = StreamStep("map", printer.text(self.map.lambda))
-        switch self.operation {
-        case .pass: return [StreamStep("pass", self.isKeyed ? self.shape : "in the subtask that read the record"), map]
-        case .deduplicate(let within):
-            return [StreamStep("deduplicate", "\(self.shape), within \(TimeSpan.text(of: within))"), map]
-        case .join(let join):
-            return [StreamStep("join", "\(self.shape), \(printer.text(join.function.lambda))"), map]
+        switch self {
+        case .pass: return StreamStep("pass", isKeyed ? shape : "in the subtask that read the record")
+        case .deduplicate(let within): return StreamStep("deduplicate", "\(shape), within \(TimeSpan.text(of: within))")
+        case .join(let join): return StreamStep("join", "\(shape), \(printer.text(join.function.lambda))")
         case .process(let functions):
             let ttl = functions.timeToLive.map { ", state TTL \(TimeSpan.text(of: $0))" } ?? ""
             let timer = functions.onTimer.map { ", on timer \(printer.text($0.lambda))" } ?? ""
-            let summary = "\(self.shape)\(ttl), on event \(printer.text(functions.onEvent.lambda))\(timer)"
-            return [StreamStep("process", summary), map]
+            return StreamStep("process", "\(shape)\(ttl), on event \(printer.text(functions.onEvent.lambda))\(timer)")
         }
     }
 }
@@ -208,7 +218,7 @@ extension StreamDefinition {
 }
 
 extension StreamDefinition.Settings {
-    fileprivate var watermarkSummary: String {
+    var watermarkSummary: String {
         let bound = self.outOfOrdernessBound.map { "\(TimeSpan.text(of: $0)) behind the newest event time" }
         let drift = self.driftLimit.map { ", splits pause when \(TimeSpan.text(of: $0)) ahead" } ?? ""
         let specifiesLateness = self.allowedLateness > 0 || self.late != nil
@@ -243,7 +253,7 @@ extension WindowSpecification {
 }
 
 extension TriggerSpecification {
-    fileprivate var summary: String {
+    var summary: String {
         var parts: [String] = []
         if let span = self.earlyMilliseconds { parts.append("every \(TimeSpan.text(of: span)) before the end") }
         if let count = self.earlyCount { parts.append("every \(count) records before the end") }
@@ -254,7 +264,7 @@ extension TriggerSpecification {
 }
 
 extension WindowReduce {
-    fileprivate var summary: String {
+    var summary: String {
         let printer = ExpressionPrinter()
         switch self {
         case .general(let closure): return "\(printer.text(closure.lambda)) over its values"
@@ -285,7 +295,7 @@ extension WindowAggregate.Function {
         case .first: "first"
         case .last: "last"
         case .collect: "collect"
-        case .top(let count): "top \(count)"
+        case .top(let count), .leading(let count, _): "top \(count)"
         case .quantile(let fraction): "quantile \(fraction)"
         }
     }

@@ -57,7 +57,7 @@ extension StreamDefinition {
     }
 
     package func messageOptions(of side: SideOutput) -> MessageOptions {
-        self.messageOptions(of: side.sink, isRekeyed: false)
+        self.messageOptions(of: side.sink, isRekeyed: self.dataflow != nil)
     }
 
     private func messageOptions(of sink: ConnectorCall?, isRekeyed: Bool) -> MessageOptions {

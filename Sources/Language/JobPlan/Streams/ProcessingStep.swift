@@ -136,7 +136,7 @@ extension JobOptionReader {
 
 extension SideOutput {
     /// Returns whether `text` is a valid side output name, which must be usable as a directory name.
-    fileprivate static func isName(_ text: String) -> Bool {
+    static func isName(_ text: String) -> Bool {
         let allowed: (UInt8) -> Bool = { byte in
             switch byte {
             case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"): true

@@ -19,6 +19,9 @@ struct RecordMapping {
     let columns: [RecordFunction]?
     let range: SourceRange
 
+    /// The sort keys that are emitted in a list before the record, if ``columns`` is nil.
+    var sortKeys: [RecordFunction] = []
+
     /// The map function, which takes a record and emits the results.
     var map: Closure {
         var builder = MapBuilder(self, isTrace: false)
@@ -47,7 +50,7 @@ private struct MapBuilder {
         let functions =
             mapping.steps.compactMap(\.function) + mapping.group.keys.map(\.function) + (mapping.columns ?? [])
             + (mapping.sides?.rightGroup.keys.map(\.function) ?? [])
-        let largest = functions.map { $0.closure(named: "record").largestVariableID }.max() ?? 0
+        let largest = (functions + mapping.sortKeys).map { $0.closure(named: "record").largestVariableID }.max() ?? 0
         self.nextID = largest + 1
     }
 
@@ -198,8 +201,9 @@ private struct MapBuilder {
         let range = self.mapping.range
         let key = self.key(self.mapping.group, of: record)
         guard let columns = self.mapping.columns else {
-            let value = Expression(.variable(record), range: range)
-            return Expression(.builtin(.emit, arguments: [key, value]), range: range)
+            let values =
+                self.mapping.sortKeys.map { self.call($0, on: record) } + [Expression(.variable(record), range: range)]
+            return Expression(.builtin(.emit, arguments: [key, .columns(values, at: range)]), range: range)
         }
         let values = columns.map { self.call($0, on: record) }
         return Expression(.builtin(.emit, arguments: [key, .columns(values, at: range)]), range: range)

@@ -110,8 +110,13 @@ extension StreamProcessing {
         return inputs
     }
 
-    private func transformations(upTo count: Int) -> [Closure] {
-        self.steps.prefix(count).compactMap { step in
+    private func transformations(upTo count: Int) -> [Closure] { self.steps.prefix(count).transformations }
+}
+
+extension Sequence<ProcessingStep> {
+    /// The functions of the steps that change records.
+    var transformations: [Closure] {
+        self.compactMap { step in
             switch step {
             case .function(.map, _), .function(.flatMap, _), .enrich: step.function?.asClosure
             case .function(.filter, _), .side: nil
@@ -123,7 +128,7 @@ extension StreamProcessing {
 extension RecordFunction {
     /// A closure that refers to this function, by name if possible, so that a named function is recorded as a
     /// dependency.
-    fileprivate var asClosure: Closure {
+    var asClosure: Closure {
         let closure = self.closure(named: "record")
         guard !closure.lambda.name.isEmpty else { return closure }
         let body = Expression(.global(closure.lambda.name), range: self.range)

@@ -57,6 +57,11 @@ package struct StreamDefinition: Sendable {
     /// The step traces of a processor: one for the steps before the first keyed stage, and one after each stage.
     var traces: [StepTrace] = []
 
+    /// The graph of a `define-dataflow`, or nil for the other forms.
+    ///
+    /// If it is set, ``stages`` and ``window`` are empty, and ``map`` is that of the first source.
+    package let dataflow: StreamGraph?
+
     /// The name of the window operator in checkpoints.
     package static let windowOperatorID = "window"
 
@@ -71,15 +76,17 @@ package struct StreamDefinition: Sendable {
         window: WindowSpecification?,
         grouping: String,
         settings: Settings,
+        dataflow: StreamGraph? = nil,
         range: SourceRange
     ) {
+        self.dataflow = dataflow
         self.name = name
         self.kind = kind
         self.input = endpoints.input
         self.output = endpoints.output
         self.map = map.closure
         self.columnCount = map.columnCount
-        precondition(window != nil || !stages.isEmpty, "a stream without a window must have at least one stage")
+        precondition(window != nil || !stages.isEmpty || dataflow != nil, "a stream must have at least one stage")
         self.combiner = combiner
         self.stages = stages
         self.reduce = reduce
@@ -216,6 +223,10 @@ package struct WindowAggregate: Hashable, Sendable {
         case collect
         /// The N largest values, in descending order.
         case top(Int)
+        /// The first N records in an order, in which ties are broken by the records themselves.
+        ///
+        /// Each input is a list of the sort keys followed by the record.
+        case leading(Int, descending: [Bool])
         /// The given quantile, expressed as a fraction from 0 to 1.
         case quantile(Double)
     }

@@ -1,6 +1,6 @@
 import FluentSyntax
 
-extension StreamPlan {
+extension StreamGraph.Source {
     /// Whether the map or time function needs context beyond the record: lookup tables, side outputs or message
     /// metadata.
     package var usesRecordContext: Bool {

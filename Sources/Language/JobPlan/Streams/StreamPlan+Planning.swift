@@ -5,6 +5,10 @@ extension StreamPlan {
     ///
     /// The result depends only on the arguments.
     package init(_ definition: StreamDefinition, options: PlanOptions) {
+        if let dataflow = definition.dataflow {
+            self.init(definition, dataflow: dataflow, options: options)
+            return
+        }
         let inlining = StreamInlining(definition, parameters: options.parameters)
         let (wholeMap, keyRewrite) = MapPlan.withoutUnusedKey(WholeMap(inlining.map))
         let reducePlan = StreamReducePlan(definition, inlining, map: wholeMap)
@@ -31,9 +35,7 @@ extension StreamPlan {
         self.probes = maps.enumerated().map { index, map in
             StepProbe(map, trace: definition.traces.dropFirst(index).first, parameters: options.parameters)
         }
-        self.fingerprints = definition.stateInputs.mapValues {
-            StateFingerprints.of($0, parameters: options.parameters ?? [:])
-        }
+        self.fingerprints = definition.fingerprints(parameters: options.parameters)
     }
 
     private static func slideRewrite(_ definition: StreamDefinition) -> Rewrite? {
@@ -73,33 +75,53 @@ struct StreamInlining {
         self.stages = definition.stages.map { stage in
             let context = Inliner.Context(parameters: parameters, isValueUsed: false)
             let map = Inliner.inlined(stage.map, role: "map", in: context).closure
-            switch stage.operation {
-            case .pass, .deduplicate: return stage.with(stage.operation, map: map)
-            case .process(let functions):
-                let inlinedFunctions = ProcessFunctions(
-                    onEvent: inlined(functions.onEvent, "on-event", context),
-                    onTimer: functions.onTimer.map { inlined($0, "on-timer", context) },
-                    timeToLive: functions.timeToLive
-                )
-                return stage.with(.process(inlinedFunctions), map: map)
-            case .join(let join):
-                let function = inlined(join.function, "join", Inliner.Context(parameters: parameters))
-                let inlinedJoin = StreamJoin(from: join.from, to: join.to, function: function, range: join.range)
-                return stage.with(.join(inlinedJoin), map: map)
-            }
+            return stage.with(stage.operation.inlined(parameters: parameters, rewrites: &rewrites), map: map)
         }
-        var reduceContext = Inliner.Context(parameters: parameters, isValueUsed: false)
-        switch definition.reduce {
-        case nil: self.reduce = nil
+        self.reduce = definition.reduce?.inlined(parameters: parameters, rewrites: &rewrites)
+        self.rewrites = rewrites
+    }
+}
+
+extension StreamStage.Operation {
+    func inlined(parameters: [String: String]?, rewrites: inout [Rewrite]) -> StreamStage.Operation {
+        func inlined(_ closure: Closure, _ role: String, _ context: Inliner.Context) -> Closure {
+            let result = Inliner.inlined(closure, role: role, in: context)
+            rewrites += result.rewrites
+            return result.closure
+        }
+        switch self {
+        case .pass, .deduplicate: return self
+        case .process(let functions):
+            let context = Inliner.Context(parameters: parameters, isValueUsed: false)
+            let onEvent = inlined(functions.onEvent, "on-event", context)
+            let onTimer = functions.onTimer.map { inlined($0, "on-timer", context) }
+            return .process(ProcessFunctions(onEvent: onEvent, onTimer: onTimer, timeToLive: functions.timeToLive))
+        case .join(let join):
+            let function = inlined(join.function, "join", Inliner.Context(parameters: parameters))
+            return .join(StreamJoin(from: join.from, to: join.to, function: function, range: join.range))
+        }
+    }
+}
+
+extension WindowReduce {
+    func inlined(parameters: [String: String]?, rewrites: inout [Rewrite]) -> WindowReduce {
+        var context = Inliner.Context(parameters: parameters, isValueUsed: false)
+        switch self {
         case .general(let reduce):
-            reduceContext.sequences = [reduce.lambda.parameters[1]]
-            self.reduce = .general(inlined(reduce, "reduce", reduceContext))
+            context.sequences = [reduce.lambda.parameters[1]]
+            let result = Inliner.inlined(reduce, role: "reduce", in: context)
+            rewrites += result.rewrites
+            return .general(result.closure)
         case .aggregates(let aggregates, let result):
             // The planner generated this function, so its rewrites are not reported.
-            let inlined = Inliner.inlined(result, role: "reduce", in: reduceContext).closure
-            self.reduce = .aggregates(aggregates, result: inlined)
+            return .aggregates(aggregates, result: Inliner.inlined(result, role: "reduce", in: context).closure)
         }
-        self.rewrites = rewrites
+    }
+}
+
+extension StreamDefinition {
+    func fingerprints(parameters: [String: String]?) -> [String: [String: UInt64]] {
+        self.stateInputs.mapValues { StateFingerprints.of($0, parameters: parameters ?? [:]) }
     }
 }
 

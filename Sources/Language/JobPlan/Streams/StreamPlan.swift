@@ -41,6 +41,9 @@ package struct StreamPlan: Sendable {
     /// For each stateful operator, the hashes of the parameters and definitions that its keys and values depend on.
     package internal(set) var fingerprints: [String: [String: UInt64]] = [:]
 
+    /// The optimised graph of a `define-dataflow`, or nil for the other forms.
+    var dataflow: StreamGraph?
+
     package init(
         definition: StreamDefinition,
         decode: DecodeStep,

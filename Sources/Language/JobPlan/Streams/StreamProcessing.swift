@@ -106,7 +106,7 @@ struct StreamProcessing {
     let range: SourceRange
 
     /// The distinct inputs of the aggregates.
-    private var columns: [RecordFunction] {
+    var columns: [RecordFunction] {
         var columns: [RecordFunction] = []
         for input in self.aggregates.compactMap(\.column) where !columns.contains(where: { $0.kind == input.kind }) {
             columns.append(input)
@@ -161,7 +161,7 @@ struct StreamProcessing {
         )
     }
 
-    private func windowAggregates(over columns: [RecordFunction]) -> [WindowAggregate] {
+    func windowAggregates(over columns: [RecordFunction]) -> [WindowAggregate] {
         self.aggregates.map { aggregate in
             WindowAggregate(
                 aggregate.function,
@@ -175,7 +175,7 @@ struct StreamProcessing {
 
     /// The function that emits the group key and an output record containing the key fields, aggregates and window
     /// bounds.
-    private var result: Closure {
+    var result: Closure {
         let key = Variable(id: 0, name: "group")
         let results = self.aggregates.enumerated().map { Variable(id: $0 + 1, name: $1.name) }
         let group = Expression(.variable(key), range: self.range)
@@ -212,7 +212,7 @@ extension StreamProcessing.Stage {
         )
     }
 
-    private var shape: String {
+    var shape: String {
         let key = self.group.text
         switch self.operation {
         case .pass: return "pass by \(key)"
@@ -229,7 +229,7 @@ extension StreamProcessing.Stage {
 
 extension RecordGroup {
     /// A canonical description of the grouping key, which is the same for identically written keys.
-    fileprivate var text: String {
+    var text: String {
         let keys = self.keys.map { $0.function.text }.joined(separator: " ")
         return self.isList ? "[\(keys)]" : keys
     }

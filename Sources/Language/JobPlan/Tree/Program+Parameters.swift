@@ -88,17 +88,18 @@ extension StreamPlan {
     ///
     /// See ``PlannedJob/unsetParameters``.
     package var unsetParameters: [(name: String, range: SourceRange)] {
-        var lambdas = [self.map.closure.lambda]
-        if let time = self.time { lambdas.append(time.whole.lambda) }
-        for stage in self.stages {
-            lambdas.append(stage.map.lambda)
-            guard case .process(let functions) = stage.operation else { continue }
-            lambdas.append(functions.onEvent.lambda)
-            if let onTimer = functions.onTimer { lambdas.append(onTimer.lambda) }
-        }
-        switch self.reduce {
-        case nil: break
-        case .general(let closure), .aggregates(_, let closure): lambdas.append(closure.lambda)
+        let graph = self.graph
+        var lambdas = graph.sources.flatMap { [$0.map.closure.lambda] + ($0.time.map { [$0.whole.lambda] } ?? []) }
+        for (index, stage) in graph.stages.enumerated() {
+            lambdas += graph.outputs(of: .stage(index)).map { graph.edges[$0].map.lambda }
+            if case .process(let functions) = stage.keyed?.operation {
+                lambdas.append(functions.onEvent.lambda)
+                if let onTimer = functions.onTimer { lambdas.append(onTimer.lambda) }
+            }
+            switch stage.window?.reduce {
+            case nil: break
+            case .general(let closure), .aggregates(_, let closure): lambdas.append(closure.lambda)
+            }
         }
         return UnsetParameters.find(in: lambdas)
     }

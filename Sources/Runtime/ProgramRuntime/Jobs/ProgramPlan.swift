@@ -21,12 +21,7 @@ package enum ProgramDefinition: Sendable {
             self = .stream(try StreamDefinition(form: form, values: values, range: range))
         case .dataflow:
             let dataflow = try DataflowDefinition(form: form, values: values, range: range)
-            guard !dataflow.isStream else {
-                let message = "\(form.name) is a stream, and only batch dataflows are supported"
-                let problem = Diagnostic(.error, "unsupported", message, help: "use define-stream-processor", at: range)
-                throw JobDefinitionError(problems: [problem])
-            }
-            self = .dataflow(dataflow)
+            self = dataflow.isStream ? .stream(try StreamDefinition(dataflow)) : .dataflow(dataflow)
         }
     }
 

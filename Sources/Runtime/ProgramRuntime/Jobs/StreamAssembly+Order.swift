@@ -11,28 +11,53 @@ extension StreamAssembly {
     ///
     /// - Returns: Nil if records may be late or the results do not depend on event time.
     static func order(of plan: StreamPlan, _ sources: StreamSources, allowsRestart: Bool) -> TimeOrder? {
-        let settings = plan.definition.settings
-        let specifiesLateness =
-            settings.outOfOrdernessBound != nil || settings.allowedLateness > 0 || settings.late != nil
-        guard sources.areComplete, !specifiesLateness, plan.dependsOnTime else { return nil }
+        let graph = plan.graph
+        let hasBound = graph.sources.contains { $0.settings.outOfOrdernessBound != nil }
+        guard sources.areComplete, !hasBound, !plan.expectsLateRecords, graph.dependsOnTime else { return nil }
         // Early results are wanted immediately and may be delivered, because they are not final.
-        let firesEarly = settings.trigger.earlyCount != nil || settings.trigger.earlyMilliseconds != nil
+        let triggers = graph.windows.map(\.trigger) + [plan.definition.settings.trigger]
+        let firesEarly = triggers.contains { $0.earlyCount != nil || $0.earlyMilliseconds != nil }
         return allowsRestart && !firesEarly ? .assumed : .unknown
+    }
+
+    /// Returns the time order of each source of a dataflow, or nil for the other forms.
+    ///
+    /// Files without a `:watermark` have no late records, whatever the other sources specify.
+    static func sourceOrders(of plan: StreamPlan, _ sources: StreamSources) -> [TimeOrder]? {
+        plan.definition.dataflow?.sources.map { source in
+            if let bound = source.settings.outOfOrdernessBound { return .bounded(bound) }
+            let own = StreamSources(Array(sources.parts[source.parts]))
+            if own.areComplete, !plan.expectsLateRecords { return .unknown }
+            return .bounded(own.areBounded ? 0 : Self.unboundedDisorder)
+        }
     }
 }
 
 extension StreamPlan {
+    /// Whether the program specifies what happens to late records.
+    fileprivate var expectsLateRecords: Bool {
+        let settings = self.definition.settings
+        return settings.allowedLateness > 0 || settings.late != nil
+            || self.graph.windows.contains { $0.allowedLateness > 0 || $0.lateSide != nil }
+    }
+}
+
+extension StreamGraph {
     /// Whether the results depend on the progress of event time, and not only on the records.
     fileprivate var dependsOnTime: Bool {
-        switch self.definition.window {
-        case .tumbling, .clock, .sliding, .session: return true
-        case nil, .count, .global: break
-        }
-        return self.stages.contains { stage in
-            switch stage.operation {
-            case .pass: false
-            case .deduplicate, .join: true
-            case .process(let functions): functions.onTimer != nil || functions.timeToLive != nil
+        self.stages.contains { stage in
+            switch stage.kind {
+            case .window(let window):
+                switch window.specification {
+                case .tumbling, .clock, .sliding, .session: true
+                case .count, .global: false
+                }
+            case .keyed(let keyed):
+                switch keyed.operation {
+                case .pass: false
+                case .deduplicate, .join: true
+                case .process(let functions): functions.onTimer != nil || functions.timeToLive != nil
+                }
             }
         }
     }

@@ -11,7 +11,7 @@ struct StreamAssembly {
     let connectors: StoreConnectors
 
     /// The default out-of-orderness bound for the records of a topic's partition, in milliseconds.
-    private static let unboundedDisorder: Int64 = 2_000
+    static let unboundedDisorder: Int64 = 2_000
 
     /// Compiles the functions of a stream that reads the given sources.
     static func compile(
@@ -30,6 +30,7 @@ struct StreamAssembly {
                 memoryBytes: memoryBytes,
                 outOfOrdernessBound: sources.parts.contains { !$0.isBounded } ? Self.unboundedDisorder : 0,
                 order: order,
+                sourceOrders: order == nil ? Self.sourceOrders(of: plan, sources) : nil,
                 tableBytes: options.tableBytes,
                 kernelsEnabled: options.kernelsEnabled,
                 limits: limits
@@ -41,7 +42,7 @@ struct StreamAssembly {
 
     func sources(of stream: StreamDefinition) throws(EvaluationError) -> StreamSources {
         var parts: [StreamSources.Part] = []
-        for source in stream.sources {
+        for (part, source) in stream.sources.enumerated() {
             do throws(ConnectorError) {
                 var made = try self.connectors.makeSource(source.call.settings(overwriting: false))
                 guard !(made is any DecodingSource) else {
@@ -49,9 +50,11 @@ struct StreamAssembly {
                     throw ConnectorError(.user, retry: .never, message)
                 }
                 made = (made as? any PipeSource)?.pipeStream ?? made
-                if case .csv = stream.settings.format {
-                    let step = StreamPlan(stream, options: PlanOptions(parallelism: 1)).decode
-                    made = InferringSource.wrapping(made, decodedBy: step)
+                if case .csv = stream.settings(ofPart: part).format {
+                    let graph = StreamPlan(stream, options: PlanOptions(parallelism: 1)).graph
+                    for owner in graph.sources where owner.parts.contains(part) {
+                        made = InferringSource.wrapping(made, decodedBy: owner.decode)
+                    }
                 }
                 parts.append(StreamSources.Part(name: source.name, source: made))
             } catch {

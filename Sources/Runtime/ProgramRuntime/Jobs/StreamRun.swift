@@ -73,7 +73,10 @@ extension ProgramContext {
 
     private static func checkHasEventTime(_ stream: StreamDefinition, _ sources: StreamSources) throws(EvaluationError)
     {
-        guard stream.settings.time == nil, let timeless = sources.parts.firstIndex(where: \.isBounded) else { return }
+        let timeless = sources.parts.indices.first {
+            sources.parts[$0].isBounded && stream.settings(ofPart: $0).time == nil
+        }
+        guard let timeless else { return }
         let call = stream.sources[timeless].call
         let message =
             "\(call.name) provides no timestamps for its records; use :time to specify the event time of each record"

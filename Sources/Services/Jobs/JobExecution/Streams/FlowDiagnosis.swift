@@ -6,7 +6,7 @@ internal import WorkerService
 
 /// A diagnosis of why records do not reach a stream's output, based on the counters of its operators.
 struct FlowDiagnosis {
-    let plan: StreamPlan
+    let graph: StreamGraph
     let source: SourceFile
 
     /// The counters and samples collected for the source, followed by those for each stage.
@@ -16,21 +16,31 @@ struct FlowDiagnosis {
     /// The maximum number of fields that a message names.
     private static let fieldLimit = 5
 
+    /// The probe for each element of ``findings``, which describes the first edge of its operator.
+    private var probes: [StepProbe?] {
+        let producers = [StreamGraph.Producer.source(0)] + self.graph.stages.indices.map { .stage($0) }
+        return producers.map { producer in self.graph.outputs(of: producer).first.flatMap { self.graph.edges[$0].probe }
+        }
+    }
+
     /// A description of the first operator that has received records but emitted none since the stream started.
     var droppingOperator: String? {
-        if self.rejectedCount > 0, let first = self.findings.first?.steps, first.passed == 0,
+        if self.rejectedCount > 0, self.graph.sources.count == 1, let first = self.findings.first?.steps,
+            first.passed == 0,
             self.rejectedCount >= first.received
         {
             return "every record has failed, and :on-error has skipped \(Self.records(self.rejectedCount))"
         }
-        for (index, (probe, found)) in zip(self.plan.probes, self.findings).enumerated() {
+        for (index, (probe, found)) in zip(self.probes, self.findings).enumerated() {
             if index > 0, found.takenCount > 0, found.steps.received == 0 {
-                let stage = self.plan.stages[index - 1]
-                guard let name = Self.name(of: stage.operation) else { continue }
+                let stage = self.graph.stages[index - 1]
+                guard let name = Self.name(of: stage.keyed?.operation) else { continue }
                 return "the \(name) on line \(self.line(stage.range)) has received \(Self.records(found.takenCount)) "
                     + "and emitted nothing so far"
             }
-            if found.steps.received > 0, found.steps.passed == 0 { return self.text(of: probe, dropping: found.steps) }
+            if let probe, found.steps.received > 0, found.steps.passed == 0 {
+                return self.text(of: probe, dropping: found.steps)
+            }
         }
         return nil
     }
@@ -50,7 +60,8 @@ struct FlowDiagnosis {
 
     /// A description of the fields that the program reads but that are missing from every sampled record.
     var missingFields: String? {
-        let texts = zip(self.plan.probes, self.findings).compactMap { probe, found -> String? in
+        let texts = zip(self.probes, self.findings).compactMap { probe, found -> String? in
+            guard let probe else { return nil }
             let flow = found.steps
             let missing = probe.fields.indices.filter { flow.seenFields & 1 << $0 == 0 }.map { probe.fields[$0] }
             guard flow.examined > 0, !missing.isEmpty else { return nil }
@@ -64,9 +75,9 @@ struct FlowDiagnosis {
 
     /// A description of the records whose key is nil in a `deduplicate` or `join` without `:nil-key`.
     var nilKeys: String? {
-        let texts = zip(self.plan.stages, self.findings.dropFirst()).compactMap { stage, found -> String? in
-            guard found.nilKeyCount > 0, let name = Self.name(of: stage.operation) else { return nil }
-            let isJoin = if case .join = stage.operation { true } else { false }
+        let texts = zip(self.graph.stages, self.findings.dropFirst()).compactMap { stage, found -> String? in
+            guard found.nilKeyCount > 0, let name = Self.name(of: stage.keyed?.operation) else { return nil }
+            let isJoin = if case .join = stage.keyed?.operation { true } else { false }
             return
                 "\(Self.records(found.nilKeyCount)) had nil in the key of the \(name) on line "
                 + "\(self.line(stage.range)), "
@@ -79,9 +90,9 @@ struct FlowDiagnosis {
         return texts.isEmpty ? nil : texts.joined(separator: "; ")
     }
 
-    private static func name(of operation: StreamStage.Operation) -> String? {
+    private static func name(of operation: StreamStage.Operation?) -> String? {
         switch operation {
-        case .pass: nil
+        case .pass, nil: nil
         case .deduplicate: "deduplicate"
         case .process: "process"
         case .join: "join"

@@ -24,7 +24,7 @@ extension StreamJob {
 
     var flowDiagnosis: FlowDiagnosis {
         FlowDiagnosis(
-            plan: self.stream.plan,
+            graph: self.stream.graph,
             source: self.source,
             findings: self.counters.operatorFindings,
             rejectedCount: self.counters.rejectedRecords

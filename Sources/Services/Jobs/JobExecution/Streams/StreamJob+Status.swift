@@ -2,6 +2,7 @@ internal import ConnectorKit
 internal import JobsCore
 package import Engine
 internal import Environment
+internal import JobPlan
 internal import Platform
 internal import Storage
 internal import Synchronization
@@ -10,6 +11,12 @@ internal import WorkerService
 extension StreamJob {
     /// The record that revealed that the input is not in time order, if the stream assumed that it was.
     package var disorder: TimedPlace? { self.state.withLock { $0.disorder } }
+
+    /// A description of the main output, or of all sinks of a dataflow.
+    var outputSummary: String {
+        guard self.stream.isDataflow else { return self.endpoints.sink.summary }
+        return self.endpoints.sides.map(\.sink.summary).joined(separator: " and ")
+    }
 
     /// Samples the stream's metrics.
     ///
@@ -58,7 +65,7 @@ extension StreamJob {
     private func status(_ state: State, now: Int64, wall: Int64) -> StreamStatus {
         var status = StreamStatus()
         status.input = self.endpoints.sources.summary
-        status.output = self.endpoints.sink.summary
+        status.output = self.outputSummary
         status.job = self.stream.name
         status.state = state.isStopping && state.phase == .running ? "stopping" : state.phase.rawValue
         status.writtenAt = wall
@@ -111,7 +118,7 @@ extension StreamJob {
             let load = monitor.load(ofOperator: place, subtaskCount: self.stream.parallelism)
             let hasTime = ![WatermarkTracker.none, WatermarkTracker.end].contains(metrics.watermark)
             var status = OperatorStatus(
-                name: place == 0 ? "read" : self.stream.operatorID(of: place - 1) ?? "stage-\(place)",
+                name: place == 0 ? "read" : self.stream.graph.stages[place - 1].name,
                 records: metrics.records,
                 bytes: metrics.bytes,
                 busyPercent: Int64(load.busy),

@@ -160,7 +160,7 @@ package final class StreamJob: Sendable {
             failure: failure?.message ?? "",
             isReaderGone: failure?.cause == .readerGone,
             input: self.endpoints.sources.summary,
-            output: self.endpoints.sink.summary,
+            output: self.outputSummary,
             inputBytes: self.counters.inputBytes,
             inputRecords: self.counters.inputRecords,
             mappedPairs: self.counters.mappedPairs,

@@ -171,6 +171,7 @@ extension StreamRunner {
         let ordered = parts.sorted { left, right in
             (left.key.position(in: stream), left.key.index) < (right.key.position(in: stream), right.key.index)
         }
+        if stream.isDataflow { Self.notePorts(parts, in: stream, &manifest) }
         let isUnaligned = ordered.contains { $0.value.inFlight != nil }
         for (subtask, part) in ordered {
             if isUnaligned { Self.note(part, of: subtask, in: stream, &manifest) }
@@ -207,6 +208,33 @@ extension StreamRunner {
             )
         }
         return positions
+    }
+
+    /// Records the watermark of each port of a dataflow.
+    ///
+    /// A port has the watermark that its producer has sent. A source derives its watermark from the restored splits,
+    /// so its port needs only the watermark of the consumer, which determines the records that are late.
+    private static func notePorts(
+        _ parts: [StreamSubtaskID: SubtaskSnapshot],
+        in stream: CompiledStream,
+        _ manifest: inout CheckpointManifest
+    ) {
+        manifest.version = 3
+        var watermarks: [Int: Int64] = [:]
+        for (subtask, part) in parts {
+            guard case .state(let snapshot) = part.content else { continue }
+            let stage = subtask.position(in: stream) - 1
+            watermarks[stage] = min(watermarks[stage] ?? .max, snapshot.watermark)
+        }
+        for (index, edge) in stream.graph.edges.enumerated() {
+            guard case .stage(let consumer) = edge.consumer else { continue }
+            var watermark = watermarks[consumer]
+            if case .stage(let producer) = edge.producer {
+                let isHeld = stream.graph.stages[producer].window?.specification == .global
+                watermark = isHeld ? WatermarkTracker.none : watermarks[producer]
+            }
+            manifest.stageWatermarks[stream.portID(of: index)] = watermark
+        }
     }
 
     /// Records the watermark at the input of a subtask's stage, including any watermark among the in-flight records.

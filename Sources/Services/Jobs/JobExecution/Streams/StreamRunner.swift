@@ -2,6 +2,7 @@ internal import ConnectorKit
 internal import JobsCore
 internal import CoreTypes
 internal import Engine
+internal import JobPlan
 internal import Platform
 internal import Storage
 internal import Synchronization
@@ -54,8 +55,11 @@ struct StreamRunner {
         self.recovery = StreamRecovery.find(job)
         self.deliveries = StreamDeliveries(job)
         self.worker = job.makeExecution(endpoints: self.deliveries.endpoints, begin: self.recovery.start)
+        var configuration = job.options.checkpoints
+        // In-flight records are stored by position in a chain, so a dataflow takes only aligned checkpoints.
+        if job.stream.isDataflow { configuration.alignmentTimeout = .max }
         self.coordinator = CheckpointCoordinator(
-            configuration: job.options.checkpoints,
+            configuration: configuration,
             subtaskCount: (1 + job.stream.stageCount) * job.stream.parallelism,
             retained: self.recovery.retained,
             lastNumber: self.recovery.lastNumber
@@ -149,8 +153,11 @@ struct StreamRunner {
         for part in job.endpoints.sources.parts {
             (part.source as? any WarningSource)?.logWarnings(to: job.options.warn)
         }
+        let framings = job.stream.graph.sources.enumerated().flatMap { index, source in
+            source.parts.map { _ in job.stream.framing(of: index) }
+        }
         let found = try self.waiting(for: job.endpoints.sources.summary) { () throws(ConnectorError) in
-            try job.endpoints.sources.findSplits(framing: job.stream.framing, known: known) { reason in
+            try job.endpoints.sources.findSplits(framing: { framings[$0] }, known: known) { reason in
                 job.state.withLock { $0.startWait = reason }
             }
         }

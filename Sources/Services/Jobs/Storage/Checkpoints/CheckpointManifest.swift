@@ -76,6 +76,8 @@ package struct CheckpointManifest: Hashable, Sendable {
         }
     }
 
+    /// The format version: 2 for a chain of stages, and 3 for a dataflow.
+    package var version = 2
     package var number: Int64
     package var job: String
 
@@ -97,7 +99,7 @@ package struct CheckpointManifest: Hashable, Sendable {
 
     /// The input watermark of each stage, by channel name.
     ///
-    /// Empty if no stage was ahead of another.
+    /// In version 2, it is empty if no stage was ahead of another. In version 3, it has an entry for each port.
     package var stageWatermarks: [String: Int64] = [:]
     package var splits: [SplitProgress] = []
     package var blobs: [Blob] = []
@@ -139,11 +141,12 @@ package struct ManifestError: Error, Hashable, Sendable, CustomStringConvertible
 }
 
 extension CheckpointManifest {
-    private static let header = "weir-checkpoint 2"
+    private static let header = "weir-checkpoint"
 
     package var text: String {
         var lines = [
-            Self.header, "number \(self.number)", "job \(Self.escaped(self.job))", "parallelism \(self.parallelism)",
+            "\(Self.header) \(self.version)", "number \(self.number)", "job \(Self.escaped(self.job))",
+            "parallelism \(self.parallelism)",
             "savepoint \(self.isSavepoint ? 1 : 0)", "created \(self.createdAt)", "watermark \(self.watermark)",
         ]
         for (id, shape) in self.operators.sorted(by: { $0.key < $1.key }) {
@@ -193,10 +196,11 @@ extension CheckpointManifest {
                 reason: "the hash does not match: the file was modified or is corrupt"
             )
         }
-        guard lines.first.map(String.init) == Self.header else {
+        guard let version = (2...3).first(where: { lines.first == "\(Self.header) \($0)" }) else {
             throw ManifestError(line: 1, reason: "it was written by another version of Weir")
         }
         self.init(number: 0, job: "", parallelism: 0, createdAt: 0, watermark: 0)
+        self.version = version
         for (index, line) in lines.enumerated().dropFirst() {
             let fields = line.split(separator: " ", omittingEmptySubsequences: false).map(String.init)
             guard self.take(fields) else {

@@ -25,6 +25,9 @@ struct AlignedInput {
     private let inbox: StreamInbox
     private let meter: SubtaskMeter
     private var clock: ChannelClock
+
+    /// The clock that replaces ``clock`` in a dataflow.
+    private var ports: PortClock?
     private var ended: [Bool]
     private var aligned: [Bool]
 
@@ -41,7 +44,8 @@ struct AlignedInput {
     private var takenNumber = Int64.min
 
     /// Creates an input whose elements are counted by `meter`.
-    init(_ inbox: StreamInbox, meter: SubtaskMeter = SubtaskMeter()) {
+    init(_ inbox: StreamInbox, meter: SubtaskMeter = SubtaskMeter(), ports: PortClock? = nil) {
+        self.ports = ports
         self.inbox = inbox
         self.meter = meter
         self.clock = ChannelClock(channelCount: inbox.channelCount)
@@ -57,7 +61,7 @@ struct AlignedInput {
     var hasEnded: Bool { self.ended.allSatisfy { $0 } }
 
     /// Whether no channel holds event time back.
-    var isIdle: Bool { self.clock.isFullyIdle }
+    var isIdle: Bool { self.ports?.isFullyIdle ?? self.clock.isFullyIdle }
 
     /// Returns the next element, polling the channels in turn, or nil if none is available.
     mutating func next() -> Arrival? {
@@ -82,8 +86,9 @@ struct AlignedInput {
         case .timed(let batch):
             self.meter.add(records: batch.rowCount, bytes: Int64(batch.count))
             return .timed(batch)
-        case .watermark(let watermark): return self.pass(self.clock.advance(channel, to: watermark))
-        case .idle: return self.pass(self.clock.setIdle(channel))
+        case .watermark(let watermark):
+            return self.pass(self.ports?.advance(channel, to: watermark) ?? self.clock.advance(channel, to: watermark))
+        case .idle: return self.pass(self.ports?.setIdle(channel) ?? self.clock.setIdle(channel))
         case .tick(let now):
             self.ticks[channel] = now
             let least = self.ticks.indices.filter { !self.ended[$0] }.map { self.ticks[$0] }.min() ?? now
@@ -98,7 +103,7 @@ struct AlignedInput {
     }
 
     private func pass(_ watermark: Int64) -> Arrival {
-        self.meter.set(watermark: self.clock.isFullyIdle ? WatermarkTracker.end : watermark)
+        self.meter.set(watermark: self.isIdle ? WatermarkTracker.end : watermark)
         return .time(watermark)
     }
 

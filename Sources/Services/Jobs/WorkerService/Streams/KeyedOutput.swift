@@ -1,6 +1,6 @@
 internal import Engine
 
-/// The consumer of the records that a keyed stage emits.
+/// The consumer of the records that a stage emits.
 ///
 /// Isolation: one worker thread.
 protocol KeyedOutput: AnyObject {
@@ -46,7 +46,11 @@ final class StageOutput: KeyedOutput {
     private var stage: StreamMapStage
     private var channels: OutgoingChannels
 
-    init(_ stage: consuming StreamMapStage, _ channels: OutgoingChannels) {
+    /// Whether the next stage may have other ports, which must not wait for this one while it is idle.
+    private let isPort: Bool
+
+    init(_ stage: consuming StreamMapStage, _ channels: OutgoingChannels, isPort: Bool) {
+        self.isPort = isPort
         self.stage = stage
         self.channels = channels
     }
@@ -61,6 +65,8 @@ final class StageOutput: KeyedOutput {
 
     func pass(_ watermark: Int64, isIdle: Bool) {
         self.stage.pass(watermark, isIdle: isIdle, isForced: true)
+        // A call that advances the watermark does not also report idleness.
+        if isIdle, self.isPort { self.stage.pass(watermark, isIdle: true, isForced: true) }
         self.channels.add(self.stage.takeReady())
     }
 
@@ -89,8 +95,6 @@ final class StageOutput: KeyedOutput {
 }
 
 /// An output that writes records to the sink.
-///
-/// It is the last stage of a stream that has no window.
 final class SinkOutput: KeyedOutput {
     private var stage: SinkStage
 

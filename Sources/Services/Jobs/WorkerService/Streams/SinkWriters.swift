@@ -11,6 +11,9 @@ struct SinkWriters {
 
         /// The number of this writer among the sink's writers.
         let number: Int
+
+        /// Whether the records count as the output of the stream.
+        let isOutput: Bool
         var takenCount = 0
     }
 
@@ -34,10 +37,11 @@ struct SinkWriters {
         to sink: any StreamSink,
         _ block: OutputBlock,
         _ content: SinkContent = .json,
-        number: Int
+        number: Int,
+        isOutput: Bool = false
     ) throws(ConnectorError) {
         let writer = try sink.makeStreamWriter(subtask: number, content: content) { [wakeup] in wakeup.signal() }
-        self.entries.append(Entry(sink: name, writer: writer, block: block, number: number))
+        self.entries.append(Entry(sink: name, writer: writer, block: block, number: number, isOutput: isOutput))
     }
 
     /// Registers a block that is emptied whenever the other blocks are written.
@@ -61,7 +65,7 @@ struct SinkWriters {
                 throw .connector(error)
             }
             self.entries[index].takenCount += taken
-            if entry.sink == .output, taken > 0 {
+            if entry.isOutput, taken > 0 {
                 outputCount += taken
                 if entry.takenCount == 0 { outputBytes += entry.block.byteCount }
             }

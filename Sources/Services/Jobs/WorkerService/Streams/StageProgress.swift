@@ -14,7 +14,7 @@ struct StageMetrics {
     /// The end time of the earliest open window.
     var nextOpenEnd: Int64?
 
-    /// The stage's diagnostic findings, or nil for a window stage.
+    /// The stage's diagnostic findings, or nil for a window that writes its own results.
     var findings: OperatorFindings?
 }
 

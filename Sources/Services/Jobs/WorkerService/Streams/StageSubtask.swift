@@ -41,6 +41,7 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
         slot: Int,
         stage: consuming Stage,
         inbox: StreamInbox,
+        ports: PortClock? = nil,
         outcomes: CheckpointOutcomes,
         outlets: SinkWriters,
         lastNumber: Int64,
@@ -50,7 +51,7 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
         self.progress = StageProgress(slot: slot)
         self.next = stage.next
         self.stage = stage
-        self.input = AlignedInput(inbox, meter: wiring.counters.meter(slot: slot))
+        self.input = AlignedInput(inbox, meter: wiring.counters.meter(slot: slot), ports: ports)
         self.outcomes = outcomes
         self.outlets = outlets
         self.lastNumber = lastNumber

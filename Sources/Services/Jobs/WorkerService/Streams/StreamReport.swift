@@ -6,8 +6,9 @@ package import Engine
 package struct StreamSubtaskID: Hashable, Sendable {
     package enum Stage: Hashable, Sendable {
         case source
-        /// A keyed stage between the source and the window or sink, numbered from 0.
+        /// Any stage but ``window``, numbered from 0.
         case keyed(Int)
+        /// The last stage, if it is a window.
         case window
     }
 

@@ -42,31 +42,32 @@ final class StreamMailbox: Sendable {
 /// Isolation: one worker thread.
 final class StreamSourceSubtask: StreamSubtask {
     let id: StreamSubtaskID
-    private var stage: StreamMapStage
-    private let input: any StreamInput
+    private let feeds: [SourceFeed]
+
+    /// The feed whose block is being processed, if any.
+    private var open: SourceFeed?
+
+    /// The number of polls so far.
+    private var pollCount = 0
+
+    /// The number of polls after which the next feed in turn is polled first, however far ahead it is.
+    private static let turnLimit = 16
     private let mailbox: StreamMailbox
     private let wakeup: Wakeup
     private let report: any StreamReport
     private let counters: StreamCounters
     private let unaligned: UnalignedBarrier
-    private let idleAfter: Int64
     private let hold: OutputHold?
-    private let futureLimit: Int64
-
-    private var channels: OutgoingChannels
 
     /// The interval in milliseconds at which buffered results are sent downstream, for windows that fire early.
     ///
-    /// `earlyAt` is the time of the next early firing. `passes` is the processing time to send downstream when that
-    /// firing is due.
+    /// `earlyAt` is the time of the next early firing.
     private let earlyMilliseconds: Int64?
     private let sourceAlignment: SourceAlignment?
     private var earlyAt: Int64?
-    private var passes: Int64?
 
     /// Whether the next stage is applying backpressure.
     private var isBlocked = false
-    private var hasOpenBlock = false
 
     /// The number of clock ticks since the current block was started or, if more recent, since a watermark was sent.
     private var openTicks = 0
@@ -77,7 +78,6 @@ final class StreamSourceSubtask: StreamSubtask {
     ///
     /// Until then, it must not report that it has no input.
     private var isAssigned = false
-    private var isForced = false
 
     /// Whether a final checkpoint was requested.
     ///
@@ -97,9 +97,7 @@ final class StreamSourceSubtask: StreamSubtask {
 
     init(
         index: Int,
-        stage: consuming StreamMapStage,
-        input: any StreamInput,
-        channels: OutgoingChannels,
+        feeds: [SourceFeed],
         wiring: StreamWiring,
         mailbox: StreamMailbox,
         outlets: SinkWriters,
@@ -107,36 +105,26 @@ final class StreamSourceSubtask: StreamSubtask {
     ) {
         self.lastNumber = lastNumber
         self.id = StreamSubtaskID(.source, index)
-        self.stage = stage
-        self.input = input
-        self.channels = channels
+        self.feeds = feeds
         self.mailbox = mailbox
         self.wakeup = wiring.wakeup
         self.report = wiring.report
         self.counters = wiring.counters
         self.unaligned = wiring.unaligned
         self.hold = wiring.hold
-        self.futureLimit = min(wiring.futureLimit, SliceGrid.timeLimit)
-        self.idleAfter = wiring.idleAfter
         self.earlyMilliseconds = wiring.earlyMilliseconds
         self.sourceAlignment = wiring.sourceAlignment
         self.outlets = outlets
-        self.setHorizon()
-    }
-
-    /// Updates the maximum accepted event time from the wall clock.
-    ///
-    /// Records with later timestamps do not advance event time.
-    private func setHorizon() {
-        self.stage.setHorizon(SystemWallClock().millisecondsSince1970 + self.futureLimit)
     }
 
     func step() -> SubtaskStep {
         do {
             try self.readMail()
             guard try self.outlets.write().isDone else { return .waiting }
-            self.channels.push(throughBarrier: self.unaligned.checkpoint)
-            if self.isUnaligned, self.hasEnded { self.channels.pushAll() }
+            for feed in self.feeds {
+                feed.channels.push(throughBarrier: self.unaligned.checkpoint)
+                if self.isUnaligned, self.hasEnded { feed.channels.pushAll() }
+            }
             let isSent = self.sendOutbox()
             guard isSent || (self.isUnaligned && !self.checkpoints.isEmpty) else { return .waiting }
             if self.hasEnded { return try self.end() }
@@ -144,7 +132,8 @@ final class StreamSourceSubtask: StreamSubtask {
             if let step = try self.takeCheckpoint() { return step }
             if self.stop.isAsked { return self.finish() }
             guard !self.isPaused else { return .waiting }
-            return self.hasOpenBlock ? try self.stepBlock() : try self.poll()
+            guard let feed = self.open else { return try self.poll() }
+            return try self.stepBlock(of: feed)
         } catch {
             self.cancel()
             self.report.failed(self.id, error)
@@ -156,23 +145,22 @@ final class StreamSourceSubtask: StreamSubtask {
         for message in self.mailbox.take() {
             switch message {
             case .tick(let now):
-                self.input.findIdle(&self.stage, now: now, idleAfter: self.idleAfter)
-                self.setHorizon()
-                self.stage.refillProbe()
-                self.isForced = true
+                for feed in self.feeds { feed.tick(now) }
                 self.openTicks += 1
                 self.findEarly(now)
                 try self.align()
                 self.publish()
             case .add(let splits):
-                try self.input.add(splits, to: &self.stage)
+                for feed in self.feeds { try feed.add(splits) }
                 self.isAssigned = true
-            case .noMoreSplits: self.isComplete = true
+            case .noMoreSplits:
+                self.isComplete = true
+                for feed in self.feeds { feed.isComplete = true }
             case .checkpoint(let number, let isLast):
                 self.checkpoints.append(number)
                 self.isPaused = self.isPaused || isLast
             case .completed(let number):
-                if let progress = self.snapshots[number] { self.input.publish(progress) }
+                if let progress = self.snapshots[number] { for feed in self.feeds { feed.input.publish(progress) } }
                 self.snapshots = self.snapshots.filter { $0.key > number }
             case .stop(let fires): self.stop = (true, fires)
             }
@@ -182,81 +170,78 @@ final class StreamSourceSubtask: StreamSubtask {
     /// Pauses splits that are too far ahead, if a drift limit is set.
     private func align() throws(EngineError) {
         guard let board = self.sourceAlignment else { return }
-        let least = board.exchange(self.hasEnded ? nil : self.stage.clock.leastActive, of: self.id.index)
-        try self.input.align(self.stage, least: least, limit: board.limit)
+        let own = self.hasEnded ? nil : self.feeds.compactMap { $0.stage.clock.leastActive }.min()
+        let least = board.exchange(own, of: self.id.index)
+        for feed in self.feeds { try feed.input.align(feed.stage, least: least, limit: board.limit) }
     }
 
     private func findEarly(_ now: Int64) {
         guard let span = self.earlyMilliseconds else { return }
         if let due = self.earlyAt {
             guard now >= due else { return }
-            self.passes = now
+            for feed in self.feeds { feed.clockTime = now }
         }
         self.earlyAt = now + span
     }
 
     private func poll() throws(EngineError) -> SubtaskStep {
         guard self.isAssigned else { return .waiting }
-        switch try self.input.poll(&self.stage) {
-        case .block:
-            self.hasOpenBlock = true
-            self.openTicks = 0
-            return try self.stepBlock()
-        case .progressed:
-            try self.checkOrder()
-            self.advance()
-            return .progressed
-        case .nothing:
-            let hadMore = self.isForced
-            self.advance()
-            if hadMore { self.publish() }
-            return hadMore ? .progressed : .waiting
-        case .finished:
-            self.advance()
-            guard self.isComplete else { return self.channels.isEmpty ? .waiting : .progressed }
-            return self.finish()
+        var isFinished = true
+        var hasTicked = false
+        for feed in self.pollOrder() {
+            switch try feed.input.poll(&feed.stage) {
+            case .block:
+                self.open = feed
+                self.openTicks = 0
+                return try self.stepBlock(of: feed)
+            case .progressed:
+                try feed.checkOrder()
+                feed.advance()
+                return .progressed
+            case .nothing:
+                isFinished = false
+                hasTicked = hasTicked || feed.isForced
+                feed.advance()
+            case .finished: feed.advance()
+            }
         }
+        if isFinished, self.isComplete { return self.finish() }
+        if hasTicked { self.publish() }
+        return hasTicked || self.feeds.contains { !$0.channels.isEmpty } ? .progressed : .waiting
     }
 
-    private func stepBlock() throws(EngineError) -> SubtaskStep {
-        self.hasOpenBlock = try self.stage.step()
-        try self.checkOrder()
-        if !self.hasOpenBlock {
-            self.input.endBlock(&self.stage)
-            self.advance()
+    /// Returns the feeds with the one that is furthest behind in event time first, so that little data waits for it.
+    private func pollOrder() -> [SourceFeed] {
+        guard self.feeds.count > 1 else { return self.feeds }
+        // A feed without an active split comes first, because it must report that it is idle or has ended.
+        let times = self.feeds.map { $0.input.latest($0.stage.clock) ?? WatermarkTracker.none }
+        var order = self.feeds.indices.sorted { (times[$0], $0) < (times[$1], $1) }
+        self.pollCount += 1
+        let (turn, rest) = self.pollCount.quotientAndRemainder(dividingBy: Self.turnLimit)
+        if rest == 0 { order = [turn % order.count] + order.filter { $0 != turn % order.count } }
+        return order.map { self.feeds[$0] }
+    }
+
+    private func stepBlock(of feed: SourceFeed) throws(EngineError) -> SubtaskStep {
+        let hasMore = try feed.stage.step()
+        try feed.checkOrder()
+        if !hasMore {
+            self.open = nil
+            feed.input.endBlock(&feed.stage)
+            feed.advance()
             try self.align()
             self.publish()
         } else if self.openTicks > Self.openTicksLimit {
             // Advance within the block, so that slow functions do not delay windows until its end.
             self.openTicks = 0
-            self.advance()
-        } else if self.stage.isFull {
-            self.collect()
+            feed.advance()
+        } else if feed.stage.isFull {
+            feed.collect()
         }
         return .progressed
     }
 
-    /// Throws if a record has arrived out of order.
-    ///
-    /// This prevents sending pending results that the record invalidates.
-    private func checkOrder() throws(EngineError) {
-        if let late = self.stage.clock.firstLate { throw .disordered(late) }
-    }
-
-    /// Sends the watermark downstream if the next stage needs it or the clock has ticked.
-    private func advance() {
-        if let now = self.passes {
-            self.stage.pass(clock: now)
-            self.passes = nil
-        }
-        self.stage.advance(isComplete: self.isComplete, isForced: self.isForced)
-        self.isForced = false
-        self.collect()
-    }
-
-    private func collect() {
-        self.channels.add(self.stage.takeReady())
-    }
+    private var progress: [SplitProgress] { self.feeds.flatMap { $0.input.progress($0.stage) } }
 
     /// Whether the next checkpoint is unaligned: it does not wait for the next stage to accept earlier elements.
     private var isUnaligned: Bool { self.unaligned.checkpoint > self.lastNumber }
@@ -265,10 +250,12 @@ final class StreamSourceSubtask: StreamSubtask {
         guard let number = self.checkpoints.first else { return nil }
         guard try self.outlets.flush() else { return .waiting }
         self.checkpoints.removeFirst()
-        self.stage.barrier(number)
-        self.collect()
-        self.channels.push(throughBarrier: self.unaligned.checkpoint)
-        let progress = self.input.progress(self.stage)
+        for feed in self.feeds {
+            feed.stage.barrier(number)
+            feed.collect()
+            feed.channels.push(throughBarrier: self.unaligned.checkpoint)
+        }
+        let progress = self.progress
         self.snapshots[number] = progress
         let outputs = try self.outlets.endEpoch(number)
         self.lastNumber = number
@@ -284,9 +271,11 @@ final class StreamSourceSubtask: StreamSubtask {
     ///
     /// Windows fire if the input has ended or the stop request asked for it.
     private func finish() -> SubtaskStep {
-        if self.stop.isAsked, self.stop.fires { self.stage.endTime() }
-        self.stage.end()
-        self.collect()
+        for feed in self.feeds {
+            if self.stop.isAsked, self.stop.fires { feed.stage.endTime() }
+            feed.stage.end()
+            feed.collect()
+        }
         self.hasEnded = true
         self.hold?.endReading()
         _ = self.sourceAlignment?.exchange(nil, of: self.id.index)
@@ -298,45 +287,49 @@ final class StreamSourceSubtask: StreamSubtask {
         let outputs = try self.outlets.endEpoch(self.lastNumber + 1)
         self.outlets.close()
         self.publish()
-        let splits = self.input.progress(self.stage)
-        self.input.close()
+        let splits = self.progress
+        for feed in self.feeds { feed.input.close() }
         self.report.finished(
             self.id,
-            SubtaskRemainder(outputs: outputs, rejected: self.stage.rejectedExamples, splits: splits)
+            SubtaskRemainder(
+                outputs: outputs,
+                rejected: self.feeds.flatMap { $0.stage.rejectedExamples },
+                splits: splits
+            )
         )
         return .ended
     }
 
     private func publish() {
-        let metrics = self.stage.metrics
-        let (records, bytes) = (metrics.records - self.counted.records, self.input.takeBytes())
+        var metrics = StreamMapMetrics()
+        var (bytes, source, silent) = (Int64(0), SourceMetrics(watermark: WatermarkTracker.end), SilentSplits())
+        var gathered = self.feeds[0].stage.gathered
+        for feed in self.feeds {
+            metrics.records += feed.stage.metrics.records
+            metrics.pairs += feed.stage.metrics.pairs
+            metrics.rejected += feed.stage.metrics.rejected
+            bytes += feed.input.takeBytes()
+            silent = silent + feed.input.silent
+            feed.addMetrics(to: &source)
+            if feed !== self.feeds[0] { gathered.add(feed.stage.gathered) }
+        }
         let meter = self.counters.meters[self.id.index]
-        meter.add(records: records, bytes: bytes)
-        meter.set(watermark: self.stage.clock.isFullyIdle ? WatermarkTracker.end : self.stage.clock.current)
+        meter.add(records: metrics.records - self.counted.records, bytes: bytes)
+        meter.set(watermark: source.watermark)
         self.counters.addInput(
-            records: records,
+            records: metrics.records - self.counted.records,
             bytes: bytes,
             pairs: metrics.pairs - self.counted.pairs,
             rejected: metrics.rejected - self.counted.rejected
         )
         self.counted = metrics
-        self.counters.setWarning(self.id.index, self.input.warning)
-        self.counters.setTimes(self.id.index, reached: self.stage.clock.current, self.stage.clock.findings)
-        self.counters.setFlow(self.id.index, self.stage.flow)
-        self.counters.setWaiting(self.id.index, self.stage.gathered, self.input.silent)
-        let slowest = self.stage.clock.slowest
-        self.counters.setSource(
-            self.id.index,
-            SourceMetrics(
-                watermark: self.stage.clock.isFullyIdle ? WatermarkTracker.end : self.stage.clock.current,
-                slowest: slowest.map { self.stage.splitName($0) },
-                splitCount: self.stage.clock.splitCount,
-                idleCount: self.stage.clock.idleCount,
-                heldCount: self.input.heldCount,
-                lagRecords: self.input.lagRecords,
-                advances: self.input.advances
-            )
-        )
+        self.counters.setWarning(self.id.index, self.feeds.lazy.compactMap { $0.input.warning }.first)
+        let reached = self.feeds.lazy.map { $0.stage.clock.current }.min() ?? WatermarkTracker.none
+        let odd = self.feeds.first { $0.stage.clock.findings.unit != nil || $0.stage.clock.findings.future != nil }
+        self.counters.setTimes(self.id.index, reached: reached, (odd ?? self.feeds[0]).stage.clock.findings)
+        self.counters.setFlow(self.id.index, self.feeds[0].stage.flow)
+        self.counters.setWaiting(self.id.index, gathered, silent)
+        self.counters.setSource(self.id.index, source)
     }
 
     private func setBlocked(_ isBlocked: Bool) {
@@ -349,15 +342,18 @@ final class StreamSourceSubtask: StreamSubtask {
     ///
     /// Returns false if a channel is full, in which case the wakeup is signalled when space may be available.
     private func sendOutbox() -> Bool {
-        let isSent = self.channels.send()
+        var isSent = true
+        for feed in self.feeds where !feed.channels.send() { isSent = false }
         self.setBlocked(!isSent)
         return isSent
     }
 
     func cancel() {
-        self.input.close()
+        for feed in self.feeds {
+            feed.input.close()
+            feed.channels.removeAll()
+        }
         self.outlets.close()
-        self.channels.removeAll()
     }
 }
 
@@ -366,7 +362,6 @@ struct StreamWiring {
     let wakeup: Wakeup
     let report: any StreamReport
     let counters: StreamCounters
-    let idleAfter: Int64
 
     /// The interval in milliseconds between early firings of windows, or nil if windows do not fire early.
     let earlyMilliseconds: Int64?
@@ -377,10 +372,6 @@ struct StreamWiring {
 
     /// The gate that holds back output until all input has been read, or nil if output is not delayed.
     let hold: OutputHold?
-
-    /// The maximum time in milliseconds that a record's timestamp may be ahead of the wall clock and still advance
-    /// event time.
-    let futureLimit: Int64
 }
 
 /// A shared, thread-safe reference to the number of the latest unaligned checkpoint.

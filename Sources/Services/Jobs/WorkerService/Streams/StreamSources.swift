@@ -92,17 +92,17 @@ extension StreamSources {
     /// `known` holds the split positions from the checkpoint. A source that has no splits in the checkpoint was added
     /// later, so it starts as it would in a new job, regardless of the other sources.
     ///
-    /// `notify` receives a description of anything that a source is waiting for.
+    /// `framing` returns the framing of the source at a position. `notify` receives a description of anything that a source is waiting for.
     ///
     /// Throws if a source is unavailable or two splits have the same name.
     package func findSplits(
-        framing: Framing,
+        framing: (Int) -> Framing,
         known: [String: Int64],
         notify: @escaping @Sendable (String) -> Void = { _ in }
     ) throws(ConnectorError) -> [FoundSplit] {
         var found: [FoundSplit] = []
         for index in self.parts.indices {
-            found += try self.splits(of: index, framing: framing, known: known, notify)
+            found += try self.splits(of: index, framing: framing(index), known: known, notify)
         }
         try Self.checkNames(found)
         return found

@@ -71,9 +71,9 @@ package struct StreamStart: Sendable {
     /// The watermark up to which windows and timers had fired at the checkpoint.
     package var watermark = WatermarkTracker.none
 
-    /// The input watermark of each stage, keyed by ``CompiledStream/channelsID(before:)``.
+    /// The watermark of each port of each stage, keyed by ``CompiledStream/portID(of:)``.
     ///
-    /// The watermarks of the stages differ if the checkpoint overtook elements in flight between them.
+    /// It is empty for an aligned checkpoint of a chain, whose stages all have the same watermark.
     package var stageWatermarks: [String: Int64] = [:]
 
     /// The highest checkpoint number used so far.
@@ -91,11 +91,11 @@ package struct StreamStart: Sendable {
 /// ## Order of calls
 /// Call `start` once, then `join` once. In between, any thread may call `post` and `cancelAll`.
 package final class StreamWorker: StreamExecution {
-    private let stream: CompiledStream
-    private let endpoints: StreamEndpoints
+    let stream: CompiledStream
+    let endpoints: StreamEndpoints
     private let counters: StreamCounters
     private let report: any StreamReport
-    private let begin: StreamStart
+    let begin: StreamStart
     private let threads: SubtaskThreads
     private let mailboxes: [StreamMailbox]
 
@@ -103,7 +103,7 @@ package final class StreamWorker: StreamExecution {
     ///
     /// Thread `i` runs the `i`-th subtask.
     private let subtasks: Range<Int>
-    private let channels: StreamChannels
+    let channels: StreamChannels
 
     /// The checkpoint outcomes, indexed by stage (excluding the source stage) and then by thread.
     private let outcomes: [[CheckpointOutcomes]]
@@ -135,7 +135,8 @@ package final class StreamWorker: StreamExecution {
         self.mailboxes = wakeups.map { StreamMailbox(wakeup: $0) }
         self.outcomes = (0..<stream.stageCount).map { _ in wakeups.map { CheckpointOutcomes(wakeup: $0) } }
         self.subtasks = share.subtasks
-        self.channels = StreamChannels(stageCount: stream.stageCount, share: share, wakeups: wakeups)
+        let inputs = (0..<stream.stageCount).map { stream.graph.inputs(of: .stage($0)) }
+        self.channels = StreamChannels(inputs: inputs, share: share, wakeups: wakeups)
     }
 
     /// Creates the connections to the other processes that run the stream.
@@ -143,7 +144,7 @@ package final class StreamWorker: StreamExecution {
         StreamExchange(self.channels, token: token, onLoss: onLoss)
     }
 
-    private func wakeup(_ subtask: Int) -> Wakeup { self.threads.wakeups[subtask - self.subtasks.lowerBound] }
+    func wakeup(_ subtask: Int) -> Wakeup { self.threads.wakeups[subtask - self.subtasks.lowerBound] }
 
     private func outcomes(_ stage: Int, _ subtask: Int) -> CheckpointOutcomes {
         self.outcomes[stage][subtask - self.subtasks.lowerBound]
@@ -211,8 +212,10 @@ package final class StreamWorker: StreamExecution {
         var subtasks: [any StreamSubtask] = []
         for stage in (0..<self.stream.stageCount).reversed() {
             try self.restoreChannels(stage, index)
-            let isWindow = self.id(stage, index).stage == .window
-            subtasks.append(isWindow ? try self.makeWindows(stage, index) : try self.makeKeyed(stage, index, tables))
+            let isWindow = self.stream.graph.stages[stage].window != nil
+            subtasks.append(
+                isWindow ? try self.makeWindows(stage, index, tables) : try self.makeKeyed(stage, index, tables)
+            )
         }
         return subtasks + [try self.makeSource(index, tables)]
     }
@@ -221,54 +224,33 @@ package final class StreamWorker: StreamExecution {
         StreamSubtaskID(self.stream.subtaskStage(stage), index)
     }
 
-    /// Returns the initial watermark of the input channels of a stage.
-    private func sentWatermark(to stage: Int) -> Int64 {
-        guard !self.begin.stageWatermarks.isEmpty else { return self.begin.watermark }
-        return self.begin.stageWatermarks[self.stream.channelsID(before: stage)] ?? WatermarkTracker.none
-    }
-
-    /// The number of bytes of a file to read at a time.
-    private static let blockBytes = 256 << 10
-
     private func wiring(_ subtask: Int) -> StreamWiring {
         StreamWiring(
             wakeup: self.wakeup(subtask),
             report: self.report,
             counters: self.counters,
-            idleAfter: self.stream.idleAfter,
             earlyMilliseconds: self.stream.earlyMilliseconds,
             sourceAlignment: self.sourceAlignment,
             unaligned: self.unaligned,
-            hold: self.endpoints.hold,
-            futureLimit: self.stream.futureLimit
-        )
-    }
-
-    private func outgoing(to stage: Int, from subtask: Int) -> OutgoingChannels {
-        OutgoingChannels(
-            self.channels.targets(stage, from: subtask),
-            index: subtask,
-            isKeyed: self.stream.isKeyed(stage)
+            hold: self.endpoints.hold
         )
     }
 
     private func makeSource(_ index: Int, _ tables: [LookupTable]) throws(EngineError) -> any StreamSubtask {
-        var stage = self.stream.makeMapStage(tables: tables, sideForms: self.endpoints.sides.map(\.sink.recordForm))
-        stage.restore(sentWatermark: self.sentWatermark(to: 0))
-        if self.channels.areAllHere { stage.handOverTables() }
-        let input: any StreamInput
-        let outlets: SinkWriters
+        var outlets = SinkWriters(self.wakeup(index))
+        var feeds: [SourceFeed] = []
         do {
-            input = try self.makeInput(self.wakeup(index))
-            outlets = try self.makeOutlets(index, of: stage)
+            let deadLetters = self.stream.makeDeadLetters()
+            try self.addDeadLetters(deadLetters, of: nil, index, to: &outlets)
+            for source in self.stream.graph.sources.indices {
+                feeds.append(try self.makeFeed(source, index, tables, deadLetters, &outlets))
+            }
         } catch {
             throw .connector(error)
         }
         return StreamSourceSubtask(
             index: index,
-            stage: stage,
-            input: input,
-            channels: self.outgoing(to: 0, from: index),
+            feeds: feeds,
             wiring: self.wiring(index),
             mailbox: self.mailboxes[index - self.subtasks.lowerBound],
             outlets: outlets,
@@ -276,91 +258,59 @@ package final class StreamWorker: StreamExecution {
         )
     }
 
-    private func makeOutlets(_ subtask: Int, of stage: borrowing StreamMapStage) throws(ConnectorError) -> SinkWriters {
-        var outlets = SinkWriters(self.wakeup(subtask))
-        if let sink = self.endpoints.deadLetters, let block = stage.deadLetters {
-            try outlets.add(.deadLetters, to: sink, block, number: subtask)
-        }
-        let definitions = self.stream.plan.definition.settings.sides
-        for (index, block) in stage.sideBlocks.enumerated() {
-            let side = self.endpoints.sides[index]
-            let content = self.stream.sideContent(definitions[index])
-            try outlets.add(.side(side.name), to: side.sink, block, content, number: subtask)
-        }
-        return outlets
-    }
-
-    private func makeInput(_ wakeup: Wakeup) throws(ConnectorError) -> any StreamInput {
-        var inputs: [any StreamInput] = []
-        for part in self.endpoints.sources.parts {
-            if let source = part.source as? any StreamSource {
-                let reader = try source.makeStreamReader { wakeup.signal() }
-                inputs.append(MessageStreamInput(reader: reader, title: source.title(ofSplit:)))
-                continue
-            }
-            let block = SourceBlock(capacity: Self.blockBytes)
-            let source = self.stream.recordSource(part.source)
-            inputs.append(FileStreamInput(source: source, framing: self.stream.framing, block: block))
-        }
-        return inputs.count == 1 ? inputs[0] : UnionStreamInput(inputs)
-    }
-
     private func makeKeyed(
         _ number: Int,
         _ index: Int,
         _ tables: [LookupTable]
     ) throws(EngineError) -> any StreamSubtask {
-        let form = self.endpoints.sink.recordForm
         var stage = self.stream.makeKeyedStage(
             number,
             subtask: index,
-            form: form,
+            form: self.form(after: number),
             tables: tables,
             cold: self.endpoints.cold
         )
         let restoring = try self.restore(&stage, number, index)
-        let deadLetters = stage.deadLetters
         var outlets = SinkWriters(self.wakeup(index))
         let output: any KeyedOutput
         do {
             if self.stream.alerts(in: number) { try self.addAlerts(stage.alerts, of: number, index, to: &outlets) }
-            try self.addDeadLetters(deadLetters, of: number, index, to: &outlets)
-            if number + 1 == self.stream.stageCount {
-                let sink = self.stream.makeSinkStage(form: form, tables: tables, deadLetters: deadLetters)
-                try outlets.add(
-                    .output,
-                    to: self.endpoints.sink,
-                    sink.output,
-                    self.stream.sinkContent,
-                    number: index
-                )
-                output = SinkOutput(sink)
-            } else {
-                var map = self.stream.makeMapStage(after: number, tables: tables, deadLetters: deadLetters)
-                map.restore(sentWatermark: self.sentWatermark(to: number + 1))
-                if self.channels.areAllHere { map.handOverTables() }
-                output = StageOutput(map, self.outgoing(to: number + 1, from: index))
-            }
+            try self.addDeadLetters(stage.deadLetters, of: number, index, to: &outlets)
+            output = try self.makeOutput(of: number, index, tables, stage.deadLetters, &outlets)
         } catch {
             throw .connector(error)
         }
         return self.makeSubtask(number, index, KeyedOperator(stage, restoring, output), outlets)
     }
 
-    private func makeWindows(_ number: Int, _ index: Int) throws(EngineError) -> any StreamSubtask {
+    private func makeWindows(
+        _ number: Int,
+        _ index: Int,
+        _ tables: [LookupTable]
+    ) throws(EngineError) -> any StreamSubtask {
         var stage = self.stream.makeWindowStage(
+            number,
             subtask: index,
-            form: self.endpoints.sink.recordForm,
+            form: self.form(after: number),
             spill: self.endpoints.spill,
             cold: self.endpoints.cold
         )
-        try self.restore(&stage, index)
+        try self.restore(&stage, number, index)
+        let window = self.stream.graph.stages[number].window
         var outlets = SinkWriters(self.wakeup(index))
+        var output: (any KeyedOutput)?
         do {
-            try outlets.add(.output, to: self.endpoints.sink, stage.output, self.stream.sinkContent, number: index)
+            if let edge = self.stream.graph.directOutput(of: number) {
+                try self.addWriter(of: edge, index, stage.output, to: &outlets)
+            } else {
+                output = try self.makeOutput(of: number, index, tables, stage.deadLetters, &outlets)
+            }
             try self.addAlerts(stage.alerts, of: number, index, to: &outlets)
-            if let sink = self.endpoints.late {
-                try outlets.add(.late, to: sink, stage.late, number: index)
+            if let side = window?.lateSide.map({ self.endpoints.sides[$0] }) {
+                try outlets.add(.side(side.name), to: side.sink, stage.late, number: index)
+            } else if let sink = self.endpoints.late {
+                let earlier = self.stream.graph.stages[..<number].count { $0.window != nil }
+                try outlets.add(.late, to: sink, stage.late, number: earlier * self.stream.parallelism + index)
             } else {
                 outlets.discard(stage.late)
             }
@@ -368,7 +318,9 @@ package final class StreamWorker: StreamExecution {
         } catch {
             throw .connector(error)
         }
-        return self.makeSubtask(number, index, stage, outlets)
+        guard let output, let emitted = stage.emitted else { return self.makeSubtask(number, index, stage, outlets) }
+        let forwarding = WindowOperator(stage, emitted, output, holdsTime: window?.specification == .global)
+        return self.makeSubtask(number, index, forwarding, outlets)
     }
 
     private func makeSubtask<Stage: StageOperator & ~Copyable>(
@@ -382,6 +334,7 @@ package final class StreamWorker: StreamExecution {
             slot: number * self.stream.parallelism + index,
             stage: stage,
             inbox: self.channels.inbox(number, index),
+            ports: self.makePorts(of: number),
             outcomes: self.outcomes(number, index),
             outlets: outlets,
             lastNumber: self.begin.lastNumber,
@@ -405,9 +358,8 @@ package final class StreamWorker: StreamExecution {
         return nil
     }
 
-    private func restore(_ stage: inout WindowStage, _ index: Int) throws(EngineError) {
-        guard let state = self.begin.state else { return }
-        let id = CompiledStream.windowOperatorID
+    private func restore(_ stage: inout WindowStage, _ number: Int, _ index: Int) throws(EngineError) {
+        guard let state = self.begin.state, let id = self.stream.operatorID(of: number) else { return }
         let parallelism = self.stream.parallelism
         if let awaited = state.awaited(id, subtask: index),
             try stage.restore(awaited.pieces, lazilyFrom: awaited, isShared: state.keepsPieces)
@@ -455,13 +407,13 @@ package final class StreamWorker: StreamExecution {
 
     private func addDeadLetters(
         _ block: OutputBlock?,
-        of stage: Int,
+        of stage: Int?,
         _ index: Int,
         to outlets: inout SinkWriters
     ) throws(ConnectorError) {
         guard let sink = self.endpoints.deadLetters, let block else { return }
-        // The source subtasks use the lowest writer numbers.
-        let number = (stage + 1) * self.stream.parallelism + index
+        // The source subtasks, for which `stage` is nil, use the lowest writer numbers.
+        let number = (stage.map { $0 + 1 } ?? 0) * self.stream.parallelism + index
         try outlets.add(.deadLetters, to: sink, block, number: number)
     }
 }

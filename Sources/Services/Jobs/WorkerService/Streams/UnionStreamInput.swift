@@ -7,6 +7,9 @@ internal import Engine
 final class UnionStreamInput: StreamInput {
     private let inputs: [any StreamInput]
 
+    /// The position of the first input among the sources of the stream.
+    private let firstPart: Int
+
     /// The index of the input that supplied the stage's current block.
     private var current: Int?
 
@@ -18,14 +21,15 @@ final class UnionStreamInput: StreamInput {
     /// An input whose event time is held back by an inactive split must not starve the other inputs.
     private static let turnLimit = 16
 
-    /// Creates a union of `inputs`, which has one input for each source of the stream, in the same order.
-    init(_ inputs: [any StreamInput]) {
+    /// Creates a union of `inputs`, which has one input for each source from `firstPart` on, in the same order.
+    init(_ inputs: [any StreamInput], firstPart: Int = 0) {
+        self.firstPart = firstPart
         self.inputs = inputs
     }
 
     func add(_ splits: [AssignedSplit], to stage: inout StreamMapStage) throws(EngineError) {
         for (index, input) in self.inputs.enumerated() {
-            let share = splits.filter { $0.part == index }
+            let share = splits.filter { $0.part == self.firstPart + index }
             if !share.isEmpty { try input.add(share, to: &stage) }
         }
     }

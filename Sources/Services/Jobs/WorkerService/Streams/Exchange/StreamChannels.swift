@@ -35,6 +35,9 @@ struct StreamChannels: Sendable {
     /// The inboxes, indexed by downstream stage and then by local subtask.
     private let inboxes: [[StreamInbox]]
 
+    /// The stage and port that each edge leads to. Edges to sinks have no channels.
+    private let ports: [Int: (stage: Int, port: Int)]
+
     /// The outlets to subtasks in other processes, keyed by ``StreamShare/channel(_:to:from:)``.
     let outlets: [Int: ElementOutlet]
 
@@ -44,15 +47,21 @@ struct StreamChannels: Sendable {
 
     /// Creates the channels.
     ///
+    /// `inputs` lists the edges into each stage. An inbox has one channel for each port and producer.
     /// `wakeups` belong to this process's threads, one for each local subtask of a stage.
-    init(stageCount: Int, share: StreamShare, wakeups: [Wakeup]) {
+    init(inputs: [[Int]], share: StreamShare, wakeups: [Wakeup]) {
         let own = share.subtasks
         let producers = (0..<share.parallelism).map { own.contains($0) ? wakeups[$0 - own.lowerBound] : nil }
         self.share = share
-        self.inboxes = (0..<stageCount).map { _ in
+        var ports: [Int: (stage: Int, port: Int)] = [:]
+        for (stage, edges) in inputs.enumerated() {
+            for (port, edge) in edges.enumerated() { ports[edge] = (stage, port) }
+        }
+        self.ports = ports
+        self.inboxes = inputs.map { edges in
             wakeups.map { wakeup in
                 StreamInbox(
-                    producers: producers,
+                    producers: edges.flatMap { _ in producers },
                     consumer: wakeup,
                     countLimit: Self.countLimit,
                     bytesLimit: Self.bytesLimit
@@ -60,10 +69,10 @@ struct StreamChannels: Sendable {
             }
         }
         var outlets: [Int: ElementOutlet] = [:]
-        for stage in 0..<stageCount {
+        for edge in ports.keys {
             for consumer in 0..<share.parallelism where !own.contains(consumer) {
                 for producer in own {
-                    let channel = share.channel(stage, to: consumer, from: producer)
+                    let channel = share.channel(edge, to: consumer, from: producer)
                     let wakeup = wakeups[producer - own.lowerBound]
                     outlets[channel] = ElementOutlet(
                         channel: channel,
@@ -84,22 +93,23 @@ struct StreamChannels: Sendable {
         self.inboxes[stage][subtask - self.share.subtasks.lowerBound]
     }
 
-    /// Returns the routes from a local subtask to the subtasks of the next stage.
-    func targets(_ stage: Int, from producer: Int) -> [any ElementTarget] {
-        (0..<self.share.parallelism).map { consumer in
-            if let outlet = self.outlets[self.share.channel(stage, to: consumer, from: producer)] { return outlet }
-            return InboxChannel(inbox: self.inbox(stage, consumer), number: producer)
+    /// Returns the routes from a local subtask to the subtasks at the end of an edge.
+    func targets(_ edge: Int, from producer: Int) -> [any ElementTarget] {
+        guard let (stage, port) = self.ports[edge] else { preconditionFailure("the edge must lead to a stage") }
+        return (0..<self.share.parallelism).map { consumer in
+            if let outlet = self.outlets[self.share.channel(edge, to: consumer, from: producer)] { return outlet }
+            return InboxChannel(inbox: self.inbox(stage, consumer), number: port * self.share.parallelism + producer)
         }
     }
 
     /// Returns the inbox and its channel number for each channel from the subtasks of another process.
     func inputs(from place: Int) -> [Int: (inbox: StreamInbox, number: Int)] {
         var inputs: [Int: (inbox: StreamInbox, number: Int)] = [:]
-        for stage in self.inboxes.indices {
+        for (edge, (stage, port)) in self.ports {
             for consumer in self.share.subtasks {
                 for producer in self.share.subtasks(at: place) {
-                    let channel = self.share.channel(stage, to: consumer, from: producer)
-                    inputs[channel] = (self.inbox(stage, consumer), producer)
+                    let channel = self.share.channel(edge, to: consumer, from: producer)
+                    inputs[channel] = (self.inbox(stage, consumer), port * self.share.parallelism + producer)
                 }
             }
         }

@@ -39,8 +39,8 @@ package struct StreamShare: Hashable, Sendable {
         self.counts.indices.first { self.subtasks(at: $0).contains(subtask) } ?? self.place
     }
 
-    /// Returns the channel number of the frames from a producer in the previous stage to a consumer in `stage`.
-    func channel(_ stage: Int, to consumer: Int, from producer: Int) -> Int {
-        (stage * self.parallelism + consumer) * self.parallelism + producer
+    /// Returns the channel number of the frames from a producer to a consumer on the given edge.
+    func channel(_ edge: Int, to consumer: Int, from producer: Int) -> Int {
+        (edge * self.parallelism + consumer) * self.parallelism + producer
     }
 }

@@ -1,0 +1,134 @@
+import FluentSyntax
+
+extension DataflowLowering {
+    /// Applies one step of a flow to its branches.
+    mutating func add(_ step: DataflowDefinition.Step, of flow: String, to branches: inout [Branch]) {
+        let refused: (name: String, help: String)
+        switch step.operation {
+        case .records(let segment): return self.add(segment, of: flow, to: &branches, at: step.range)
+        case .top(let top): return self.add(top, of: flow, to: &branches, at: step.range)
+        case .group:
+            refused = ("group-by without a window", "write (window (tumbling-window \"1 h\") (group-by …))")
+        case .sort: refused = ("sort", "write (top N :by KEY :per :window-end) after a window")
+        case .limit: refused = ("limit", "write (top N :by KEY :per :window-end) after a window")
+        case .distinct: refused = ("distinct", "write (deduplicate KEY :within \"1 h\")")
+        case .columns: refused = ("columns", "select fields with a map step")
+        }
+        self.refuse(
+            "\(refused.name) is not supported in a dataflow that is a stream",
+            help: refused.help,
+            at: step.range
+        )
+    }
+
+    private mutating func add(
+        _ segment: DataflowDefinition.Segment,
+        of flow: String,
+        to branches: inout [Branch],
+        at range: SourceRange
+    ) {
+        let processing = segment.processing
+        for position in 0...processing.steps.count {
+            for stage in processing.stages where stage.stepCount == position {
+                branches = [self.add(stage, of: flow, reading: branches)]
+            }
+            guard position < processing.steps.count else { break }
+            guard case .side(let name, let predicate, let place) = processing.steps[position] else {
+                for index in branches.indices { branches[index].steps.append(processing.steps[position]) }
+                continue
+            }
+            guard let side = segment.settings.sides.first(where: { $0.name == name }) else { continue }
+            branches = self.shared(branches, in: flow, at: place)
+            var copies = branches
+            for index in copies.indices { copies[index].steps = predicate.map { [.function(.filter, $0)] } ?? [] }
+            self.write(copies, to: self.addSink(name, side.sink, side.format), of: flow, at: place)
+        }
+        guard let specification = segment.window else { return }
+        let columns = processing.columns
+        var window = StreamGraph.Window(
+            specification: specification,
+            reduce: .aggregates(processing.windowAggregates(over: columns), result: processing.result),
+            grouping: processing.group.text
+        )
+        (window.allowedLateness, window.trigger) = (segment.settings.allowedLateness, segment.settings.trigger)
+        if let late = segment.settings.late {
+            let name = "\(flow)-late"
+            let number = 1 + self.sinks.count { $0.name == name || $0.name.hasPrefix("\(name).") }
+            window.lateSide = self.addSink(name, number: number, late, .json)
+        }
+        let name = "\(flow)/window(\(processing.group.keys.map(\.name).joined(separator: " ")))"
+        let emission = Emission(group: processing.group, columns: columns)
+        var output = self.addStage(.window(window), named: name, reading: branches, emission, at: range)
+        output.hasWindowTime = true
+        output.hasRevisions = window.allowedLateness > 0 || window.trigger != TriggerSpecification()
+        branches = [output]
+    }
+
+    private mutating func add(_ stage: StreamProcessing.Stage, of flow: String, reading branches: [Branch]) -> Branch {
+        if stage.sides != nil {
+            let help = "use the join clause of a define-stream-processor"
+            self.refuse("join is not supported in a dataflow that is a stream", help: help, at: stage.range)
+        }
+        let keyed = StreamGraph.Keyed(
+            operation: stage.operation,
+            isKeyed: !stage.group.keys.isEmpty || stage.group.isList,
+            shape: stage.shape,
+            nilKeys: stage.nilKeys
+        )
+        let name = stage.operatorID ?? "key-by(\(stage.group.keys.map(\.name).joined(separator: " ")))"
+        let emission = Emission(group: stage.group)
+        return self.addStage(.keyed(keyed), named: "\(flow)/\(name)", reading: branches, emission, at: stage.range)
+    }
+
+    /// Adds a `top`.
+    ///
+    /// All results of one window have the same event time, so a window of one millisecond collects exactly these.
+    private mutating func add(
+        _ top: DataflowDefinition.Top,
+        of flow: String,
+        to branches: inout [Branch],
+        at range: SourceRange
+    ) {
+        guard let group = top.per?.group, group.keys.contains(where: { $0.function.kind == .field("window-end") }),
+            branches.allSatisfy(\.hasWindowTime)
+        else {
+            return self.refuse(
+                "top in a stream must rank the results of a window, with no process stage in between, and its :per "
+                    + "must include :window-end",
+                help: "write (top 3 :by (descending :field) :per :window-end) after a window",
+                at: range
+            )
+        }
+        guard (1...Int(AggregateName.topLimit)).contains(top.count) else {
+            let help = "use a number from 1 to \(AggregateName.topLimit)"
+            return self.refuse("top in a stream cannot keep \(top.count) records", help: help, at: range)
+        }
+        let aggregate = WindowAggregate(
+            .leading(top.count, descending: top.order.map(\.isDescending)),
+            column: 0,
+            input: top.order.map(\.function.text).joined(separator: " "),
+            skipsNil: false,
+            range: range
+        )
+        let window = StreamGraph.Window(
+            specification: .tumbling(size: 1, offset: 0),
+            reduce: .aggregates([aggregate], result: Self.emittingEach(at: range)),
+            grouping: group.text
+        )
+        let name = "\(flow)/top(\(group.keys.map(\.name).joined(separator: " ")))"
+        let emission = Emission(group: group, sortKeys: top.order.map(\.function))
+        branches = [self.addStage(.window(window), named: name, reading: branches, emission, at: range)]
+    }
+
+    /// Returns a function that takes a group and a list of records, and emits each record.
+    private static func emittingEach(at range: SourceRange) -> Closure {
+        let group = Variable(id: 0, name: "group")
+        let records = Variable(id: 1, name: "records")
+        let record = Variable(id: 2, name: "record")
+        let use = { (variable: Variable) in Expression(.variable(variable), range: range) }
+        let emission = Expression(.builtin(.emit, arguments: [use(group), use(record)]), range: range)
+        let loop = Expression(.forEach(record, sequence: use(records), body: emission, isNested: false), range: range)
+        let lambda = Lambda(name: "", parameters: [group, records], body: loop, captured: [], range: range)
+        return Closure(lambda: lambda, captured: [], globals: [:])
+    }
+}

@@ -1,0 +1,269 @@
+import FluentSyntax
+
+extension StreamDefinition {
+    /// Lowers a `define-dataflow` to a stream, whose sources form a union and whose sinks are side outputs.
+    ///
+    /// - Throws: An error that names each step that a stream does not support.
+    package init(_ dataflow: DataflowDefinition) throws(JobDefinitionError) {
+        var lowering = DataflowLowering(dataflow)
+        lowering.run()
+        guard lowering.problems.isEmpty, let first = lowering.graph.outputs(of: .source(0)).first else {
+            throw JobDefinitionError(problems: lowering.problems)
+        }
+        var settings = dataflow.settings
+        settings.sides = lowering.sinks
+        settings.driftLimit = dataflow.sources.compactMap(\.settings.driftLimit).min()
+        let edge = lowering.graph.edges[first]
+        self.init(
+            name: dataflow.name,
+            kind: .streamProcessor,
+            endpoints: (DataflowLowering.union(of: dataflow.sources[...], at: dataflow.range), nil),
+            map: (edge.map, edge.columnCount),
+            reduce: nil,
+            window: nil,
+            grouping: "",
+            settings: settings,
+            dataflow: lowering.graph,
+            range: dataflow.range
+        )
+        self.optionValues = dataflow.optionValues
+        self.stateInputs = lowering.stateInputs
+    }
+}
+
+/// A builder of the ``StreamGraph`` of a `define-dataflow`.
+struct DataflowLowering {
+    /// The records of one producer, with the steps that are not yet part of an edge.
+    struct Branch {
+        let producer: StreamGraph.Producer
+        var steps: [ProcessingStep] = []
+
+        /// The functions that computed the records, up to the producer.
+        var functions: [Closure] = []
+
+        /// Whether the event time of each record is the last millisecond of its window.
+        var hasWindowTime = false
+
+        /// Whether an upstream window can write several results for one key and window.
+        var hasRevisions = false
+    }
+
+    let dataflow: DataflowDefinition
+    var graph = StreamGraph()
+    private(set) var sinks: [SideOutput] = []
+    private(set) var stateInputs: [String: [Closure]] = [:]
+    private(set) var problems: [Diagnostic] = []
+    private var flows: [String: [Branch]] = [:]
+
+    init(_ dataflow: DataflowDefinition) { self.dataflow = dataflow }
+
+    static func union(of sources: ArraySlice<DataflowDefinition.Source>, at range: SourceRange) -> ConnectorCall {
+        let options = sources.map { ConnectorOption(name: $0.name, value: .connector($0.call)) }
+        return ConnectorCall(name: StreamSourceCall.union, arguments: [], options: options, range: range)
+    }
+
+    mutating func run() {
+        for source in self.dataflow.sources { self.add(source) }
+        for flow in self.dataflow.flows where self.problems.isEmpty {
+            var branches = self.input(of: flow)
+            for step in flow.steps { self.add(step, of: flow.name, to: &branches) }
+            self.define(flow.name, as: branches, at: flow.range)
+        }
+        var counts: [String: Int] = [:]
+        for sink in self.dataflow.sinks where self.problems.isEmpty {
+            counts[sink.input, default: 0] += 1
+            let number = counts[sink.input] ?? 1
+            let side = self.addSink(sink.input, number: number, sink.call, sink.format)
+            self.write(self.flows[sink.input] ?? [], to: side, of: sink.input, at: sink.range)
+        }
+    }
+
+    mutating func refuse(_ message: String, help: String, at range: SourceRange) {
+        self.problems.append(Diagnostic(.error, "stream-step", message, help: help, at: range))
+    }
+
+    private mutating func add(_ source: DataflowDefinition.Source) {
+        let first = self.graph.sources.last?.parts.upperBound ?? 0
+        let map = RecordMapping(steps: [], group: .none, sides: nil, columns: nil, range: source.range).map
+        self.graph.sources.append(
+            StreamGraph.Source(
+                name: source.name,
+                parts: first..<first + StreamSourceCall.parts(of: source.call).count,
+                settings: source.settings,
+                decode: DecodeStep(format: source.settings.format),
+                map: MapFunction(whole: WholeMap(map))
+            )
+        )
+        self.define(source.name, as: [Branch(producer: .source(self.graph.sources.count - 1))], at: source.range)
+    }
+
+    private mutating func input(of flow: DataflowDefinition.Flow) -> [Branch] {
+        switch flow.head {
+        case .name, .union:
+            let branches = flow.head.inputs.flatMap { self.flows[$0] ?? [] }
+            guard branches.count > StreamGraph.edgeLimit else { return branches }
+            self.refuseSize(at: flow.range)
+        case .join(let join):
+            let help = "use enrich to look records up in a table, or the join clause of a define-stream-processor"
+            self.refuse(
+                "\(join.kind.rawValue) is not supported in a dataflow that is a stream",
+                help: help,
+                at: join.range
+            )
+        case .sql(let query):
+            let help = "write the query with filter, map, window and top, or run it on the files that the stream writes"
+            self.refuse("sql is not supported in a dataflow that is a stream", help: help, at: query.range)
+        }
+        return []
+    }
+
+    private mutating func define(_ name: String, as branches: [Branch], at range: SourceRange) {
+        let readers = self.dataflow.flows.flatMap(\.head.inputs) + self.dataflow.sinks.map(\.input)
+        self.flows[name] = readers.count { $0 == name } > 1 ? self.shared(branches, in: name, at: range) : branches
+    }
+
+    /// Returns branches that several consumers can read, without decoding a record or applying a step twice.
+    mutating func shared(_ branches: [Branch], in flow: String, at range: SourceRange) -> [Branch] {
+        guard branches.contains(where: { !$0.steps.isEmpty || $0.isSource }) else { return branches }
+        return [self.passed(branches, named: "\(flow)/branch", at: range)]
+    }
+
+    private mutating func passed(_ branches: [Branch], named name: String, at range: SourceRange) -> Branch {
+        let keyed = StreamGraph.Keyed(operation: .pass, isKeyed: false, shape: "", nilKeys: .match)
+        return self.addStage(.keyed(keyed), named: name, reading: branches, Emission(), at: range)
+    }
+
+    // MARK: Stages and edges
+
+    /// The key and the values that the edges into a stage emit.
+    struct Emission {
+        var group = RecordGroup.none
+        var columns: [RecordFunction]?
+        var sortKeys: [RecordFunction] = []
+    }
+
+    /// Adds a stage with one port for each branch, and returns its output.
+    mutating func addStage(
+        _ kind: StreamGraph.Stage.Kind,
+        named name: String,
+        reading branches: [Branch],
+        _ emission: Emission,
+        at range: SourceRange
+    ) -> Branch {
+        let twinCount = self.graph.stages.count { $0.name == name || $0.name.hasPrefix("\(name)/") }
+        let stage = StreamGraph.Stage(
+            name: twinCount == 0 ? name : "\(name)/\(twinCount + 1)",
+            kind: kind,
+            range: range
+        )
+        var output = Branch(producer: .stage(self.graph.stages.count))
+        for branch in branches { self.connect(branch, to: .stage(self.graph.stages.count), emission, at: range) }
+        self.graph.stages.append(stage)
+        if self.graph.stages.count == StreamGraph.stageLimit + 1 { self.refuseSize(at: range) }
+        var seen: Set<Closure> = []
+        output.functions = branches.flatMap { $0.functions + $0.steps.transformations }.filter {
+            seen.insert($0).inserted
+        }
+        output.hasWindowTime = branches.allSatisfy(\.hasWindowTime)
+        output.hasRevisions = branches.contains(where: \.hasRevisions)
+        guard let id = stage.operatorID else { return output }
+        if output.hasRevisions {
+            self.refuse(
+                "\(name) cannot follow a window with :trigger or :allowed-lateness, because such a window writes "
+                    + "several results for one key, and each would be treated as a new record",
+                help:
+                    "remove the option from that window; to wait longer for late records, use :watermark on the source",
+                at: range
+            )
+        }
+        let inputs = (emission.group.keys.map(\.function) + (emission.columns ?? []) + emission.sortKeys).map(
+            \.asClosure
+        )
+        if case .process(let functions) = stage.keyed?.operation {
+            output.functions += [functions.onEvent] + (functions.onTimer.map { [$0] } ?? [])
+            output.hasWindowTime = false
+        }
+        self.stateInputs[id] = output.functions + inputs
+        if stage.window != nil { output.functions += inputs }
+        return output
+    }
+
+    private mutating func connect(
+        _ branch: Branch,
+        to consumer: StreamGraph.Consumer,
+        _ emission: Emission,
+        at range: SourceRange
+    ) {
+        let steps = branch.steps[...]
+        var mapping = RecordMapping(
+            steps: steps,
+            group: emission.group,
+            sides: nil,
+            columns: emission.columns,
+            range: range
+        )
+        mapping.sortKeys = emission.sortKeys
+        let map = mapping.map
+        if map.uses({ $0 == .emitTo }, []) {
+            let help = "write the records with a side step, or with another flow and sink"
+            self.refuse("emit-to cannot be used in a dataflow", help: help, at: range)
+        } else if !branch.isSource, map.uses({ $0.isAboutRecord && $0 != .lookup }, []) {
+            self.refuse(
+                "a step asks for the message, file or source of its record, which is not known after "
+                    + self.graph.name(of: branch.producer),
+                help: "copy the value into the record with a map step, in a flow that is the only reader of the source",
+                at: range
+            )
+        }
+        self.graph.edges.append(
+            StreamGraph.Edge(
+                producer: branch.producer,
+                consumer: consumer,
+                map: map,
+                columnCount: emission.columns?.count ?? 1,
+                hasSteps: !steps.isEmpty,
+                trace: StepTrace(steps, range: range)
+            )
+        )
+        if self.graph.edges.count == StreamGraph.edgeLimit + 1 { self.refuseSize(at: range) }
+    }
+
+    private mutating func refuseSize(at range: SourceRange) {
+        self.refuse(
+            "the stream has more than \(StreamGraph.stageLimit) stages or \(StreamGraph.edgeLimit) connections",
+            help: "divide it into several dataflows",
+            at: range
+        )
+    }
+
+    // MARK: Sinks
+
+    /// Adds a sink, and returns its position. `number` distinguishes the sinks of one flow.
+    mutating func addSink(_ name: String, number: Int = 1, _ call: ConnectorCall, _ format: RecordFormat) -> Int {
+        let unique = number == 1 ? name : "\(name).\(number)"
+        if !SideOutput.isName(name) {
+            let message = "\(name) cannot be used as the name of a sink in checkpoints"
+            self.refuse(message, help: "name the flow with at most 100 letters, digits, - and _", at: call.range)
+        } else if self.sinks.contains(where: { $0.name == unique }) {
+            self.refuse("two sinks are named \(unique)", help: "rename the flow or the side output", at: call.range)
+        } else if MessageOptions(call, isRekeyed: true).usesSource {
+            let help = "remove the option; :headers writes constants and fields of the record"
+            self.refuse("the sinks of a dataflow do not take :keep-key or :keep-headers", help: help, at: call.range)
+        }
+        self.sinks.append(SideOutput(name: unique, sink: call, format: format))
+        return self.sinks.count - 1
+    }
+
+    mutating func write(_ branches: [Branch], to side: Int, of flow: String, at range: SourceRange) {
+        var written = branches.filter { !$0.isSource }
+        // Only stages write to sinks.
+        if written.count < branches.count {
+            written.append(self.passed(branches.filter(\.isSource), named: "\(flow)/write", at: range))
+        }
+        for branch in written { self.connect(branch, to: .sink(side: side), Emission(), at: range) }
+    }
+}
+
+extension DataflowLowering.Branch {
+    fileprivate var isSource: Bool { if case .source = self.producer { true } else { false } }
+}

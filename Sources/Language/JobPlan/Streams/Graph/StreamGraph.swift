@@ -1,0 +1,195 @@
+package import FluentSyntax
+
+/// The sources, stages and edges that the engine runs for a stream.
+///
+/// Every stream form is lowered to a graph. A stage comes after all stages that it reads. A source has exactly one
+/// edge, so that its records are decoded, timestamped and mapped in one pass.
+package struct StreamGraph: Sendable {
+    /// A group of connectors that share a format, an event time function and a watermark.
+    package struct Source: Sendable {
+        package let name: String
+
+        /// The positions of the connectors in ``StreamDefinition/sources``.
+        package let parts: Range<Int>
+        package let settings: StreamDefinition.Settings
+        package internal(set) var decode: DecodeStep
+
+        /// The map function of the source's edge, which takes fields if ``decode`` projects them.
+        package internal(set) var map: MapFunction
+        package internal(set) var time: TimeFunction?
+    }
+
+    /// An operator that processes one record at a time.
+    package struct Keyed: Sendable {
+        package internal(set) var operation: StreamStage.Operation
+
+        /// Whether records are partitioned by key. Otherwise they stay in the subtask that produced them.
+        package let isKeyed: Bool
+        package let shape: String
+        package let nilKeys: NilKeyPolicy
+    }
+
+    /// An operator that aggregates the records of each key and window.
+    package struct Window: Sendable {
+        package let specification: WindowSpecification
+        package internal(set) var reduce: WindowReduce
+        package let grouping: String
+        package var allowedLateness: Int64 = 0
+        package var trigger = TriggerSpecification()
+
+        /// The side output for late records, or nil if they go to the stream's `:late` sink.
+        package var lateSide: Int?
+    }
+
+    package struct Stage: Sendable {
+        package enum Kind: Sendable {
+            case keyed(Keyed)
+            case window(Window)
+        }
+
+        /// A name that is unique within the stream. It identifies the stage's state in checkpoints.
+        package let name: String
+        package internal(set) var kind: Kind
+        package let range: SourceRange
+    }
+
+    package enum Producer: Hashable, Sendable {
+        case source(Int)
+        case stage(Int)
+    }
+
+    package enum Consumer: Hashable, Sendable {
+        case stage(Int)
+        /// The side output with the given position, or the main output for nil.
+        case sink(side: Int?)
+    }
+
+    /// A connection that applies the steps between two operators. Each edge into a stage is one of its ports.
+    package struct Edge: Sendable {
+        package let producer: Producer
+        package let consumer: Consumer
+
+        /// The function that takes a record and emits a key and ``columnCount`` values.
+        package internal(set) var map: Closure
+        package let columnCount: Int
+        package let hasSteps: Bool
+        package internal(set) var probe: StepProbe?
+        var trace: StepTrace?
+    }
+
+    package internal(set) var sources: [Source] = []
+    package internal(set) var stages: [Stage] = []
+    package internal(set) var edges: [Edge] = []
+
+    /// The maximum number of stages, each of which has a channel between every pair of subtasks for each port.
+    static let stageLimit = 256
+
+    /// The maximum number of edges. Nested unions could otherwise multiply them.
+    static let edgeLimit = 1_024
+
+    /// Returns the positions of the edges into a stage or sink, in the order of its ports.
+    package func inputs(of consumer: Consumer) -> [Int] {
+        self.edges.indices.filter { self.edges[$0].consumer == consumer }
+    }
+
+    /// Returns the positions of the edges from a source or stage.
+    package func outputs(of producer: Producer) -> [Int] {
+        self.edges.indices.filter { self.edges[$0].producer == producer }
+    }
+
+    package func name(of producer: Producer) -> String {
+        switch producer {
+        case .source(let source): self.sources[source].name
+        case .stage(let stage): self.stages[stage].name
+        }
+    }
+
+    /// Returns the sources whose records can reach the output of a producer.
+    package func origins(of producer: Producer) -> Set<Int> {
+        var reached: Set<Producer> = [producer]
+        // The edges into a stage come before the edges from it.
+        for edge in self.edges.reversed() {
+            if case .stage(let stage) = edge.consumer, reached.contains(.stage(stage)) { reached.insert(edge.producer) }
+        }
+        return Set(self.sources.indices.filter { reached.contains(.source($0)) })
+    }
+
+    /// Returns the only edge of a window if it leads to a sink without any step, so that the window formats its results.
+    package func directOutput(of stage: Int) -> Int? {
+        let outputs = self.outputs(of: .stage(stage))
+        guard self.stages[stage].window != nil, outputs.count == 1, !self.edges[outputs[0]].hasSteps,
+            case .sink = self.edges[outputs[0]].consumer
+        else { return nil }
+        return outputs[0]
+    }
+
+    /// The windows of all stages.
+    package var windows: [Window] { self.stages.compactMap(\.window) }
+}
+
+extension StreamGraph.Stage {
+    package var keyed: StreamGraph.Keyed? {
+        guard case .keyed(let keyed) = self.kind else { return nil }
+        return keyed
+    }
+
+    package var window: StreamGraph.Window? {
+        guard case .window(let window) = self.kind else { return nil }
+        return window
+    }
+
+    /// The name of the stage in checkpoints, or nil if it has no state.
+    package var operatorID: String? {
+        if case .pass = self.keyed?.operation { return nil }
+        return self.name
+    }
+}
+
+extension StreamPlan {
+    /// The optimised graph. For a form other than `define-dataflow`, it is a chain.
+    package var graph: StreamGraph { self.dataflow ?? StreamGraph(chain: self) }
+}
+
+extension StreamGraph {
+    /// Lowers a streaming job or a stream processor. Edge `i` leads to stage `i`, and the last edge to the output.
+    fileprivate init(chain plan: StreamPlan) {
+        let definition = plan.definition
+        let parts = 0..<definition.sources.count
+        let settings = definition.settings
+        self.sources = [
+            Source(name: "read", parts: parts, settings: settings, decode: plan.decode, map: plan.map, time: plan.time)
+        ]
+        var maps = [(plan.map.whole.closure, plan.columnCount)]
+        for (index, stage) in plan.stages.enumerated() {
+            let keyed = Keyed(
+                operation: stage.operation,
+                isKeyed: stage.isKeyed,
+                shape: stage.shape,
+                nilKeys: stage.nilKeys
+            )
+            let name = stage.operatorID ?? "stage-\(index + 1)"
+            self.stages.append(Stage(name: name, kind: .keyed(keyed), range: stage.range))
+            maps.append((stage.map, stage.columnCount))
+        }
+        if let specification = definition.window, let reduce = plan.reduce {
+            var window = Window(specification: specification, reduce: reduce, grouping: definition.grouping)
+            (window.allowedLateness, window.trigger) = (settings.allowedLateness, settings.trigger)
+            let name = StreamDefinition.windowOperatorID
+            self.stages.append(Stage(name: name, kind: .window(window), range: definition.range))
+            maps.append(
+                (RecordMapping(steps: [], group: .none, sides: nil, columns: nil, range: definition.range).map, 1)
+            )
+        }
+        let stageCount = self.stages.count
+        self.edges = maps.enumerated().map { index, map in
+            Edge(
+                producer: index == 0 ? .source(0) : .stage(index - 1),
+                consumer: index < stageCount ? .stage(index) : .sink(side: nil),
+                map: map.0,
+                columnCount: map.1,
+                hasSteps: index <= plan.stages.count,
+                probe: plan.probes.dropFirst(index).first
+            )
+        }
+    }
+}

@@ -1,0 +1,139 @@
+internal import ConnectorKit
+internal import Engine
+internal import JobPlan
+internal import Platform
+
+/// The construction of the inputs and outputs that connect the subtasks of a stream.
+extension StreamWorker {
+    /// The number of bytes of a file to read at a time.
+    private static let blockBytes = 256 << 10
+
+    /// Returns the initial watermark of an edge into a stage.
+    private func sentWatermark(on edge: Int) -> Int64 {
+        guard self.stream.isDataflow || !self.begin.stageWatermarks.isEmpty else { return self.begin.watermark }
+        return self.begin.stageWatermarks[self.stream.portID(of: edge)] ?? WatermarkTracker.none
+    }
+
+    /// Returns the clock of a stage in a dataflow, or nil in a chain.
+    func makePorts(of stage: Int) -> PortClock? {
+        guard self.stream.isDataflow else { return nil }
+        let graph = self.stream.graph
+        let ports = graph.inputs(of: .stage(stage)).map { edge in
+            let producer = graph.edges[edge].producer
+            let isOfSource = if case .source = producer { true } else { false }
+            // The producer sends a restored final watermark again.
+            let watermark = self.sentWatermark(on: edge)
+            let initial = watermark == WatermarkTracker.end ? WatermarkTracker.none : watermark
+            return PortClock.Port(origins: graph.origins(of: producer), isOfSource: isOfSource, watermark: initial)
+        }
+        return PortClock(ports, parallelism: self.stream.parallelism)
+    }
+
+    /// Prepares the map stage of an edge into a stage, and returns the channels for its output.
+    private func connect(_ map: inout StreamMapStage, on edge: Int, from subtask: Int) -> OutgoingChannels {
+        guard case .stage(let stage) = self.stream.graph.edges[edge].consumer else {
+            preconditionFailure("the edge must lead to a stage")
+        }
+        map.restore(sentWatermark: self.sentWatermark(on: edge))
+        if self.channels.areAllHere { map.handOverTables() }
+        return OutgoingChannels(
+            self.channels.targets(edge, from: subtask),
+            index: subtask,
+            isKeyed: self.stream.isKeyed(stage)
+        )
+    }
+
+    func makeFeed(
+        _ number: Int,
+        _ index: Int,
+        _ tables: [LookupTable],
+        _ deadLetters: OutputBlock?,
+        _ outlets: inout SinkWriters
+    ) throws(ConnectorError) -> SourceFeed {
+        // The side outputs of a dataflow are its sinks, which stages write.
+        let sides = self.stream.isDataflow ? [] : self.endpoints.sides
+        let forms = sides.map(\.sink.recordForm)
+        var stage = self.stream.makeMapStage(source: number, tables: tables, sideForms: forms, deadLetters: deadLetters)
+        let channels = self.connect(&stage, on: self.stream.graph.outputs(of: .source(number))[0], from: index)
+        let source = self.stream.graph.sources[number]
+        let parts = self.endpoints.sources.parts[source.parts]
+        var inputs: [any StreamInput] = []
+        for part in parts { inputs.append(try self.makeInput(part.source, of: number, self.wakeup(index))) }
+        for (side, block) in stage.sideBlocks.enumerated() {
+            let content = self.stream.content(ofSide: side)
+            try outlets.add(.side(sides[side].name), to: sides[side].sink, block, content, number: index)
+        }
+        return SourceFeed(
+            source,
+            isBounded: parts.allSatisfy(\.isBounded),
+            stage: stage,
+            input: inputs.count == 1 ? inputs[0] : UnionStreamInput(inputs, firstPart: source.parts.lowerBound),
+            channels: channels
+        )
+    }
+
+    private func makeInput(
+        _ connector: any Source,
+        of source: Int,
+        _ wakeup: Wakeup
+    ) throws(ConnectorError) -> any StreamInput {
+        if let connector = connector as? any StreamSource {
+            let reader = try connector.makeStreamReader { wakeup.signal() }
+            return MessageStreamInput(reader: reader, title: connector.title(ofSplit:))
+        }
+        return FileStreamInput(
+            source: self.stream.recordSource(connector, of: source),
+            framing: self.stream.framing(of: source),
+            block: SourceBlock(capacity: Self.blockBytes)
+        )
+    }
+
+    /// Returns the sink that an edge leads to, or nil if it leads to a stage.
+    private func sink(of edge: Int) -> (name: WrittenOutput.Sink, sink: any StreamSink)? {
+        guard case .sink(let side) = self.stream.graph.edges[edge].consumer else { return nil }
+        guard let side else { return (.output, self.endpoints.sink) }
+        return (.side(self.endpoints.sides[side].name), self.endpoints.sides[side].sink)
+    }
+
+    /// Returns the form of messages if any sink of a stage expects it, because the stage must then keep its keys.
+    func form(after stage: Int) -> OutputForm {
+        let forms = self.stream.graph.outputs(of: .stage(stage)).map { self.sink(of: $0)?.sink.recordForm }
+        return forms.contains(.messages) ? .messages : .lines
+    }
+
+    /// Adds the writer of an edge to a sink. Several edges can lead to one sink, and each has its own writer numbers.
+    func addWriter(
+        of edge: Int,
+        _ index: Int,
+        _ block: OutputBlock,
+        to outlets: inout SinkWriters
+    ) throws(ConnectorError) {
+        guard let (name, sink) = self.sink(of: edge) else { preconditionFailure("the edge must lead to a sink") }
+        let port = self.stream.graph.inputs(of: self.stream.graph.edges[edge].consumer).count { $0 < edge }
+        let content = self.stream.content(ofSide: self.stream.side(of: edge))
+        try outlets.add(name, to: sink, block, content, number: port * self.stream.parallelism + index, isOutput: true)
+    }
+
+    /// Creates the consumer of a stage's records, which applies all edges from the stage.
+    func makeOutput(
+        of stage: Int,
+        _ index: Int,
+        _ tables: [LookupTable],
+        _ deadLetters: OutputBlock?,
+        _ outlets: inout SinkWriters
+    ) throws(ConnectorError) -> any KeyedOutput {
+        var outputs: [any KeyedOutput] = []
+        for edge in self.stream.graph.outputs(of: .stage(stage)) {
+            if let form = self.sink(of: edge)?.sink.recordForm {
+                let sink = self.stream.makeSinkStage(edge: edge, form: form, tables: tables, deadLetters: deadLetters)
+                try self.addWriter(of: edge, index, sink.output, to: &outlets)
+                outputs.append(SinkOutput(sink))
+            } else {
+                var map = self.stream.makeMapStage(edge: edge, tables: tables, deadLetters: deadLetters)
+                let channels = self.connect(&map, on: edge, from: index)
+                outputs.append(StageOutput(map, channels, isPort: self.stream.isDataflow))
+            }
+        }
+        return outputs.count == 1 ? outputs[0] : BranchOutput(outputs)
+    }
+}
