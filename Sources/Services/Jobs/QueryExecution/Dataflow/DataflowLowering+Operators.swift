@@ -176,6 +176,7 @@ private struct GroupMethod {
         case .collect: method = ("collect", .element, ["string_agg"], .elements(function))
         case .top: method = ("top", .element, ["string_agg"], .elements(function))
         case .quantile: method = ("quantile", .element, ["string_agg"], .elements(function))
+        case .leading: preconditionFailure("only the top step of a stream creates this aggregate")
         case .first, .last:
             throw QueryError(
                 "unsupported",
