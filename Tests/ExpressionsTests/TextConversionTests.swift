@@ -143,7 +143,7 @@ import Testing
         }
     }
 
-    @Test func `values without a JSON form become strings`() {
+    @Test func `values without a JSON form become strings`() throws {
         let cases: [(Scalar, SQLType, Scalar)] = [
             (.double(.nan), .double, .text("\"NaN\"")),
             (.int64(1), .timestamptz, .text("\"1970-01-01T00:00:00.000001+00:00\"")),
@@ -153,8 +153,16 @@ import Testing
         ]
 
         for (value, type, expected) in cases {
-            let actual = TextConversion.json(Column(type.storage, [value]), type)[0]
+            let actual = try TextConversion.json(Column(type.storage, [value]), type)[0]
             #expect(actual == expected)
         }
+    }
+
+    @Test func `a value whose JSON text is too long is an error in its row`() {
+        let column = Column(.bytes, [.text("short"), .text(String(repeating: "\u{1}", count: 100))])
+
+        let error = #expect(throws: QueryError.self) { try TextConversion.json(column, .text, lengthLimit: 500) }
+
+        #expect(error?.row == 1)
     }
 }

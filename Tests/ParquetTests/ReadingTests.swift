@@ -91,6 +91,12 @@ struct ReadingTests {
         }
     }
 
+    @Test func `a nested column describes its members`() throws {
+        let types = try table(fixture("nested")).fields.map(\.typeDescription)
+
+        #expect(types == ["JSON [[BIGINT]]", #"JSON {x: INTEGER, a "b": [TEXT]}"#, "JSON {*: TEXT}"])
+    }
+
     @Test func `legacy lists follow the compatibility rules`() throws {
         let list = CraftedFile.Element(convertedType: 3)
         func repeated(_ name: String) -> CraftedFile.Element { .init(name: name, repetition: .repeated) }

@@ -103,7 +103,7 @@ import WorkerService
         #expect(lostCount > 0)
     }
 
-    private static func job(
+    static func job(
         _ query: RecordedQuery,
         _ variant: Variant,
         sink: KeptSink,

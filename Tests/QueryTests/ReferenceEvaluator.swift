@@ -68,10 +68,22 @@ final class ReferenceEvaluator {
             return try self.groups(input(), by: specification.partition).flatMap {
                 try self.window(specification, $0.rows, ids)
             }
+        case .unnest(let array, _):
+            return try input().flatMap { try self.unnest(array, $0, as: plan.columns.suffix(2)) }
         case .sort(let keys): return try self.sorted(input(), by: keys)
         case .limit(let count, let offset): return Array(try input().dropFirst(offset).prefix(count ?? .max))
         case .unionAll: return try plan.inputs.flatMap(positional)
         case .shared(let shared): return try positional(shared.plan)
+        }
+    }
+
+    /// Finds the elements by subscript, which shares no code with the operator.
+    private func unnest(_ array: Expression, _ row: Row, as columns: [PlanColumn]) throws -> [Row] {
+        guard case .int64(let count) = try self.value(.makeCall("json_array_length", [array]), row) else { return [] }
+        return try (0..<count).map { index in
+            let element = try self.value(.makeCall("->", [array, .literal(.int64(index), .bigint)]), row)
+            let values = [element == .text("null") ? .null : element, .int64(index + 1)]
+            return row.merging(zip(columns.map(\.id), values)) { $1 }
         }
     }
 

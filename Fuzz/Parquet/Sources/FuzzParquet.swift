@@ -35,7 +35,7 @@ private func read(field: Int, of table: ParquetTable, isSparse: Bool) throws(Que
             precondition(column.count == rows?.count ?? count, "a column has the requested rows")
             precondition(column.storage == table.fields[field].type.storage, "a column has the storage of its field")
             precondition(table.fields[field].isNullable || !column.scalars.contains(.null), "NULLs are declared")
-            _ = TextConversion.json(column, table.fields[field].type)
+            _ = try? TextConversion.json(column, table.fields[field].type)
         }
     }
 }

@@ -8,10 +8,20 @@ package struct Field: Hashable, Sendable {
     /// False is a promise that the optimiser relies on.
     package var isNullable: Bool
 
-    package init(_ name: String, _ type: SQLType, isNullable: Bool = true) {
+    /// The structure of the values of a JSON column, if it is known.
+    package var nested: NestedType?
+
+    package init(_ name: String, _ type: SQLType, isNullable: Bool = true, nested: NestedType? = nil) {
         self.name = name
         self.type = type
         self.isNullable = isNullable
+        self.nested = nested
+    }
+
+    /// The type, followed by the structure of the values if it is known.
+    package var typeDescription: String {
+        guard self.type == .json, let nested = self.nested else { return self.type.description }
+        return "\(self.type) \(nested)"
     }
 }
 

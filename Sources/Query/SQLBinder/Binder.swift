@@ -21,6 +21,9 @@ final class Binder {
     var externalTables: [TableReference: any Table] = [:]
     var tableCount = 0
 
+    /// The known structure of JSON columns and of their parts.
+    var nestedTypes: [Expression: NestedType] = [:]
+
     /// The number of scopes so far, which is the serial number of the next one.
     private(set) var scopeCount = 0
 
@@ -38,7 +41,11 @@ final class Binder {
 
     func makeColumn(_ name: String, _ type: SQLType) -> PlanColumn { self.context.identifiers.makeColumn(name, type) }
 
-    func makeCopy(of column: PlanColumn) -> PlanColumn { self.makeColumn(self.name(of: column.id), column.type) }
+    func makeCopy(of column: PlanColumn) -> PlanColumn {
+        self.makeColumn(
+            for: Field(self.name(of: column.id), column.type, nested: self.nestedType(of: column.expression))
+        )
+    }
 
     func name(of columnID: Int) -> String { self.context.identifiers.names[columnID] }
 

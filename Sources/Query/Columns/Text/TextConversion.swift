@@ -37,16 +37,36 @@ package enum TextConversion {
         return QueryError("invalid-cast", "cannot convert \(text.quoted) to \(type): \(reason)")
     }
 
-    /// Returns each value as text.
+    /// Returns each value as text, which is at most about twice as long as the longest value.
     package static func format(_ column: Column, _ type: SQLType) -> Column {
-        type == .text || type == .json ? column : self.write(column, type, isJSON: false)
+        type == .text || type == .json ? column : self.write(column, type, isJSON: false, limit: Int(UInt32.max)).texts
     }
 
     /// Returns each value as JSON text, and NULL for NULL.
     ///
     /// Values that JSON has no form for, including NaN and the infinities, become strings.
-    package static func json(_ column: Column, _ type: SQLType) -> Column {
-        type == .json ? column : self.write(column, type, isJSON: true)
+    ///
+    /// - Throws: An error with the row of the first value whose JSON text is longer than `lengthLimit`.
+    package static func json(
+        _ column: Column,
+        _ type: SQLType,
+        lengthLimit: Int = TextView.lengthLimit
+    ) throws(QueryError) -> Column {
+        guard type != .json else { return column }
+        let (texts, longRow) = self.write(column, type, isJSON: true, limit: lengthLimit)
+        guard let longRow else { return texts }
+        let message = "cannot convert a value to JSON: the result is longer than \(lengthLimit) bytes"
+        var error = QueryError("text-too-long", message, help: "shorten the value, or use another format")
+        error.row = longRow
+        throw error
+    }
+
+    /// Returns the name of a column or member as a JSON string.
+    package static func json(name: String) -> [UInt8] {
+        let text = Buffer(copying: Array(name.utf8))
+        var writer = TextWriter()
+        writer.append(jsonString: text.bytes)
+        return withExtendedLifetime((text, writer)) { writer.bytes.array }
     }
 
     /// Returns one value as text, for a message or a plan.
@@ -55,10 +75,17 @@ package enum TextConversion {
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    private static func write(_ column: Column, _ type: SQLType, isJSON: Bool) -> Column {
-        guard type != .null else { return Column(.bytes, repeating: .null, count: column.count) }
+    /// Returns the texts, and the first row whose text was cut off at the limit.
+    private static func write(
+        _ column: Column,
+        _ type: SQLType,
+        isJSON: Bool,
+        limit: Int
+    ) -> (texts: Column, longRow: Int?) {
+        guard type != .null else { return (Column(.bytes, repeating: .null, count: column.count), nil) }
+        var longRow: Int?
         var result = Column(.bytes, count: column.count)
-        var (arena, writer) = (TextArena(), TextWriter(lengthLimit: Int(UInt32.max)))
+        var (arena, writer) = (TextArena(), TextWriter(lengthLimit: limit))
         let (texts, nulls) = (result.texts, column.nullFlags)
         let isQuoted = isJSON && !type.isNumeric && type != .boolean && type != .text
         for row in 0..<column.count {
@@ -68,13 +95,13 @@ package enum TextConversion {
                 self.write(column, row, type, isJSON: isJSON, to: &writer)
                 if isQuoted { writer.append("\"") }
             }
-            texts[row] = arena.store(writer.bytes)
+            if writer.isTooLong, longRow == nil { longRow = row }
+            texts[row] = writer.isTooLong ? TextView() : arena.store(writer.bytes)
         }
-        precondition(!writer.isTooLong, "the text of a value is shorter than 4 GiB")
         withExtendedLifetime(writer) {}
         result.nulls = column.nulls
         result.owners = arena.blocks
-        return result
+        return (result, longRow)
     }
 
     @inline(__always)

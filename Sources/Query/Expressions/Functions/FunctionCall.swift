@@ -184,6 +184,9 @@ final class FunctionCall {
         }
     }
 
+    /// Raises an error for the current batch, unless there is an earlier one.
+    func fail(_ error: QueryError) { self.error = self.error ?? error }
+
     fileprivate func fail(row: Int, _ reason: String, code: String) {
         guard self.error == nil else { return }
         let name = self.function.name

@@ -112,7 +112,14 @@ enum JSONFunctions {
     }
 
     private static func convert(_ call: FunctionCall) -> Column {
-        guard call.types[0] == .text else { return TextConversion.json(call.arguments[0], call.types[0]) }
+        guard call.types[0] == .text else {
+            do {
+                return try TextConversion.json(call.arguments[0], call.types[0])
+            } catch {
+                call.fail(error)
+                return Column(.bytes, repeating: .null, count: call.count)
+            }
+        }
         return call.run(
             .text { row, output in
                 output.append(jsonString: row.text(0))

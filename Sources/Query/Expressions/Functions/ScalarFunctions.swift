@@ -12,7 +12,7 @@ package enum ScalarFunctions {
     static let functions: [String: [ScalarFunction]] = Dictionary(
         grouping: [
             NumberFunctions.all, TextFunctions.all, PatternFunctions.all, DateParts.all, DateFunctions.all,
-            DateFormatFunctions.all, JSONFunctions.all, ChoiceFunctions.all,
+            DateFormatFunctions.all, JSONFunctions.all, ChoiceFunctions.all, NestedFunctions.all,
         ].joined(),
         by: \.name
     )

@@ -22,7 +22,7 @@ struct CastKernel {
             let parts = [(Selection(range: 0..<column.count), dates), (rest, times)]
             return try self.checked(Column(merging: parts, count: column.count, .date), column)
         case (.text, _): return try TextConversion.parse(column, as: self.to, isLenient: self.isLenient)
-        case (_, .json): return TextConversion.json(column.stored(as: self.from), self.from)
+        case (_, .json): return try TextConversion.json(column.stored(as: self.from), self.from)
         case (.json, _): return try self.fromJSON(column)
         case (_, .boolean):
             let zeros = Buffer(byteCount: column.count * column.storage.width, isZeroed: true)

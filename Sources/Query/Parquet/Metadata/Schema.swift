@@ -66,6 +66,22 @@ struct Schema: Sendable {
         return self.leaves[leaf].isAlwaysNull ? .null : self.leaves[leaf].type
     }
 
+    /// Returns the structure of the JSON text that a node is read as.
+    func nestedType(of node: SchemaNode, depth: Int = 0) -> NestedType {
+        let shape: NestedType.Shape
+        switch node.kind {
+        case .leaf:
+            let leaf = self.leaves[node.leaves.lowerBound]
+            shape = .leaf(leaf.isAlwaysNull ? .null : leaf.type)
+        case _ where depth >= NestedType.depthLimit: shape = .leaf(.json)
+        case .structure:
+            shape = .structure(node.children.map { .init($0.name, self.nestedType(of: $0, depth: depth + 1)) })
+        case .list: shape = .list(self.nestedType(of: node.children[0], depth: depth + 1))
+        case .map: shape = .map(self.nestedType(of: node.children[1], depth: depth + 1))
+        }
+        return NestedType(shape, isInferred: false)
+    }
+
     /// Returns the index of a column's leaf, or nil if the column is nested.
     func flatLeaf(ofColumn index: Int) -> Int? {
         self.columns[index].kind == .leaf ? self.columns[index].leaves.lowerBound : nil

@@ -39,7 +39,7 @@ final class LeafCursor {
         if self.index >= self.jsonEntries.upperBound {
             var part = self.values[self.index..<self.values.count]
             while part.count > 1, part.outOfLineByteCount > Self.conversionByteLimit { part.count /= 2 }
-            self.json = TextConversion.json(try self.reader.leaf.validated(part), self.reader.leaf.type)
+            self.json = try TextConversion.json(self.reader.leaf.validated(part), self.reader.leaf.type)
             self.jsonEntries = self.index..<self.index + part.count
         }
         return self.json.texts.bytes(at: self.index &- self.jsonEntries.lowerBound)
@@ -97,8 +97,8 @@ final class NestedReader {
         var pending = [root]
         while self.nodes.count < pending.count {
             let node = pending[self.nodes.count]
-            let (name, start) = (TextConversion.json(Column(.bytes, [.text(node.name)]), .text), self.names.count)
-            withExtendedLifetime(name) { self.names.append(name.texts.bytes(at: 0)) }
+            let (name, start) = (Buffer(copying: TextConversion.json(name: node.name)), self.names.count)
+            withExtendedLifetime(name) { self.names.append(name.bytes) }
             let first = node.leaves.lowerBound - root.leaves.lowerBound
             self.nodes.append(
                 Node(

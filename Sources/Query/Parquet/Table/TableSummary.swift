@@ -11,6 +11,7 @@ struct TableSummary {
         var typeFile = ""
         var typeInFile = SQLType.null
         var isNullable = false
+        var nested: NestedType?
 
         /// The range of the values, which is divided by the unit of their type so that it survives widening.
         var range: ClosedRange<Double>?
@@ -30,7 +31,12 @@ struct TableSummary {
 
     init(names: [String] = []) { self.entries = names.map { Entry(name: $0) } }
 
-    var fields: [Field] { self.entries.map { Field($0.name, $0.type, isNullable: $0.isNullable) } }
+    var fields: [Field] {
+        self.entries.map { entry in
+            let isNested = entry.type == .json && entry.nested?.isContainer == true
+            return Field(entry.name, entry.type, isNullable: entry.isNullable, nested: isNested ? entry.nested : nil)
+        }
+    }
 
     var statistics: TableStatistics {
         let columns = self.entries.map { entry in
@@ -68,6 +74,9 @@ struct TableSummary {
             }
             if schema.names[column] != self.entries[index].name { self.hasInexactMatch = true }
             try Self.widen(&self.entries[index], to: schema.type(ofColumn: column), in: file.name)
+            let nested = schema.nestedType(of: schema.columns[column])
+            self.entries[index].nested =
+                self.entries[index].nested?.merged(with: nested, common: Widening.common) ?? nested
             Self.measure(&self.entries[index], column: column, footer, file)
         }
         self.rowCount += footer.rowGroups.reduce(0) { $0 + Double($1.rowCount) }

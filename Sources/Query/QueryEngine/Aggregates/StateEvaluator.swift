@@ -77,7 +77,7 @@ final class StateEvaluator {
                     state.kind == .exactSum || state.kind == .count
                         ? values[$0] : values[$0].extended(to: set.expressions[$0].type.storage)
                 }
-                states[index] = self.columns(of: state, arguments, count: input.count)
+                states[index] = try self.columns(of: state, arguments, count: input.count)
                 if let places { states[index] = states[index].map { $0.gatheredOrNull(places) } }
             }
         }
@@ -100,7 +100,7 @@ final class StateEvaluator {
         return result
     }
 
-    private func columns(of state: AggregateState, _ inputs: [Column], count: Int) -> [Column] {
+    private func columns(of state: AggregateState, _ inputs: [Column], count: Int) throws(QueryError) -> [Column] {
         defer { extendLifetime(inputs) }
         let arguments = Array(inputs.prefix(state.arguments.count))
         let keys = zip(inputs.suffix(state.order.count), state.order).map { $0.asKey(of: $1.expression.type) }
@@ -122,7 +122,7 @@ final class StateEvaluator {
         case .sketch: return [SketchAccumulator.sketches(of: arguments[0].asKey(of: state.arguments[0].type))]
         case .pieces(isJSON: false): return arguments + order
         case .pieces:
-            let json = TextConversion.json(arguments[0], state.arguments[0].type)
+            let json = try TextConversion.json(arguments[0], state.arguments[0].type)
             let (texts, nulls, null) = (json.texts, json.nullFlags, self.jsonNull.texts[0])
             var values = Column.computed(.bytes, count: count) { nulls?[$0] == 1 ? null : texts[$0] }
             values.owners = json.owners

@@ -9,7 +9,7 @@ extension QueryStage {
         for (index, step) in self.operators.enumerated() {
             switch step {
             case .project: continue
-            case .filter, .expand: return index + 1
+            case .filter, .expand, .unnest: return index + 1
             case .partialAggregate(let aggregate):
                 // The arguments of a call with a filter are evaluated for a subset of the batch.
                 return aggregate.calls.allSatisfy { $0.filter == nil } ? index + 1 : index
@@ -24,6 +24,7 @@ extension QueryStage {
         self.operators[..<index].reduce(self.sourceTypes) { types, step in
             switch step {
             case .filter(_, let output): output.map { types[$0] }
+            case .unnest(_, _, let output): output.map { types[$0] } + [.json, .bigint]
             case .project(let expressions): expressions.map(\.type)
             case .expand(let lists): lists[0].map(\.type)
             case .transform(let code, _): code.outputTypes

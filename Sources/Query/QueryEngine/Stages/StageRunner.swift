@@ -96,6 +96,8 @@ package final class StageRunner {
     ) throws(QueryError) -> any BatchConsumer {
         switch step {
         case .filter(let conditions, let output): try FilterOperator(conditions, output: output, next: next)
+        case .unnest(let array, let keepsEmpty, let output):
+            try UnnestOperator(array, keepsEmpty: keepsEmpty, output: output, context, next: next)
         case .project(let expressions): try ProjectOperator([expressions], next: next)
         case .expand(let lists): try ProjectOperator(lists, next: next)
         case .transform(let code, let arguments): try TransformOperator(code, arguments, context, next: next)

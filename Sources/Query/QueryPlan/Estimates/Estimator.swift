@@ -23,6 +23,9 @@ struct Estimator {
     static let rowLimit = 1e18
     private static let unknownSelectivity = 0.25
 
+    /// The number of elements that an array is assumed to have.
+    private static let arrayLength = 10.0
+
     /// The number of distinct values that is assumed when a column without statistics is compared with a constant.
     private static let comparedDistinctLimit = 200.0
 
@@ -40,6 +43,7 @@ struct Estimator {
         case .window: return self.define(plan.addedColumns, rows: input)
         case .sort: return input
         case .limit(let count, _): return min(input, count.map(Double.init) ?? input)
+        case .unnest: return self.define(plan.addedColumns, rows: min(input * Self.arrayLength, Self.rowLimit))
         case .unionAll:
             let rows = plan.inputs.reduce(0) { $0 + $1.estimatedRows }
             return self.define(plan.columns, as: plan.input.columns.map(\.expression), rows: rows)

@@ -13,7 +13,7 @@ extension LogicalPlan {
         }
     }
 
-    var hasAtMostOneRow: Bool {
+    package var hasAtMostOneRow: Bool {
         switch self.operation {
         case .limit(let count?, _) where count <= 1: true
         case .project, .extend, .sort, .window, .filter, .limit: self.input.hasAtMostOneRow
@@ -35,6 +35,7 @@ extension LogicalPlan {
             return known[0].union(condition.columnIDs.filter { condition.rejectsNulls(in: [$0]) })
         case .project(let values), .aggregate(let values, _): return Set(defined(self.columns, by: values))
         case .extend(let values): return known[0].union(defined(self.addedColumns, by: values))
+        case .unnest: return known[0]
         case .join(.inner, _): return known[0].union(known[1])
         case .join(.right, _): return known[1]
         case .join(.full, _), .values, .expand, .transform, .unionAll, .shared: return []

@@ -19,14 +19,16 @@ extension LogicalPlan {
         case .aggregate(let keys, let calls): keys + calls.flatMap(\.expressions)
         case .window(let specification): specification.expressions
         case .sort(let keys): keys.map(\.expression)
+        case .unnest(let array, _): [array]
         }
     }
 
-    /// The columns that an `extend` or a `window` adds to those of its input.
+    /// The columns that an `extend`, a `window` or an `unnest` adds to those of its input.
     var addedColumns: [PlanColumn] {
         switch self.operation {
         case .extend(let values): self.columns.suffix(values.count)
         case .window(let specification): self.columns.suffix(specification.calls.count)
+        case .unnest: self.columns.suffix(2)
         default: []
         }
     }
@@ -47,6 +49,7 @@ extension LogicalPlan {
             copy.operation = .aggregate(keys: keys.map(transform), calls: calls.map { $0.mapExpressions(transform) })
         case .window(let specification): copy.operation = .window(specification.mapExpressions(transform))
         case .sort(let keys): copy.operation = .sort(keys.map { $0.mapExpression(transform) })
+        case .unnest(let array, let keepsEmpty): copy.operation = .unnest(transform(array), keepsEmpty: keepsEmpty)
         }
         return copy
     }
@@ -58,7 +61,7 @@ extension LogicalPlan {
         switch self.operation {
         case .scan, .values, .shared, .project, .expand, .transform, .aggregate, .unionAll: break
         case .filter, .sort, .limit: copy.columns = inputs[0].columns
-        case .extend, .window: copy.columns = inputs[0].columns + self.addedColumns
+        case .extend, .window, .unnest: copy.columns = inputs[0].columns + self.addedColumns
         case .join(let kind, let condition): return inputs[0].joined(kind, inputs[1], on: condition)
         }
         return copy
@@ -100,7 +103,7 @@ extension LogicalPlan {
     }
 
     /// The columns that the plan reads from an enclosing query.
-    var outerColumnIDs: Set<Int> {
+    package var outerColumnIDs: Set<Int> {
         var (read, defined) = (Set<Int>(), Set<Int>())
         self.forEach { plan in
             for expression in plan.expressions { expression.addColumnIDs(to: &read) }

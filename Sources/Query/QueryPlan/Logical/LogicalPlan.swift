@@ -61,6 +61,10 @@ package struct LogicalPlan: Sendable {
         case aggregate(keys: [Expression], calls: [AggregateCall])
         /// The input's columns followed by one column for each call.
         case window(WindowSpecification)
+        /// The input's columns, repeated for each element of a JSON array and followed by the element and its position.
+        ///
+        /// If `keepsEmpty` is set, a row without elements is kept, with NULL in both columns.
+        case unnest(Expression, keepsEmpty: Bool)
         /// An ordering, which lasts through the projections, filters and limits directly above it.
         case sort([SortKey])
         case limit(count: Int?, offset: Int)

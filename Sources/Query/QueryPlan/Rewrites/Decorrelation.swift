@@ -24,6 +24,10 @@ struct Decorrelation {
         if kind == .inner || (kind == .left && condition == .always), let joined = lifter.joinOneRow(right, to: left) {
             return joined.filtered(condition)
         }
+        if kind == .inner, let joined = Self.unnest(right, over: left) { return joined.filtered(condition) }
+        if kind == .left, condition == .always, case .unnest(let array, _) = right.operation, right.input.isSingleRow {
+            return LogicalPlan(.unnest(array, keepsEmpty: true), [left], columns: left.columns + right.columns)
+        }
         let enclosing = left.outerColumnIDs
         // A plan that is itself correlated cannot be shared, so the domain computes it a second time.
         let source = enclosing.isEmpty ? self.shared.share(left, as: "outer rows") : left
@@ -35,6 +39,7 @@ struct Decorrelation {
 
     private static func needsGuard(_ plan: LogicalPlan) -> Bool {
         if case .join(.single, _) = plan.operation { return true }
+        if case .unnest = plan.operation { return true }
         return plan.expressions.contains(where: \.needsGuard) || plan.inputs.contains(where: self.needsGuard)
     }
 
@@ -44,6 +49,21 @@ struct Decorrelation {
     private static func superset(of plan: LogicalPlan, without ids: Set<Int>) -> LogicalPlan {
         guard case .filter(let condition) = plan.operation, !condition.needsGuard else { return plan }
         return self.superset(of: plan.input, without: ids).filtered(condition.conjuncts.filter { !$0.readsAny(ids) })
+    }
+
+    /// Applies a subquery that reads no table, but only unnests, filters and computes, directly to the outer rows.
+    private static func unnest(_ plan: LogicalPlan, over left: LogicalPlan) -> LogicalPlan? {
+        switch plan.operation {
+        case .unnest, .filter, .extend: self.unnest(plan.input, over: left).map { plan.over([$0]) }
+        default: plan.isSingleRow ? left : nil
+        }
+    }
+}
+
+extension LogicalPlan {
+    /// Whether this is the input of a `SELECT` without `FROM`.
+    fileprivate var isSingleRow: Bool {
+        if case .values(let rows) = self.operation { rows.count == 1 && self.columns.isEmpty } else { false }
     }
 }
 
@@ -112,7 +132,7 @@ private struct ConditionLifter {
     func joinOneRow(_ plan: LogicalPlan, to left: LogicalPlan) -> LogicalPlan? {
         switch plan.operation {
         case .extend: return self.joinOneRow(plan.input, to: left).map { plan.over([$0]) }
-        case .values(let rows) where rows.count == 1 && plan.columns.isEmpty: return left
+        case .values where plan.isSingleRow: return left
         case .aggregate(let keys, let calls) where keys.isEmpty:
             // An outer row without a group has no match, but must get the results for no rows, such as a count of 0.
             let results = zip(plan.columns, calls).map {

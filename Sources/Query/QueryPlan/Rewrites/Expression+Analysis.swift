@@ -1,5 +1,5 @@
 internal import Columns
-internal import Expressions
+package import Expressions
 
 extension Expression {
     static func equal(_ left: Expression, _ right: Expression) -> Expression {
@@ -35,11 +35,13 @@ extension Expression {
     ///
     /// That holds if it is volatile, or fails for ordinary values, as a division or a cast of text does. Arithmetic that
     /// can only overflow is not guarded, or no join could use it in a key.
-    var needsGuard: Bool {
+    package var needsGuard: Bool {
         self.isVolatile
             || self.contains { node in
                 switch node.kind {
                 case .call(let name) where Self.tolerantFunctions.contains(name): return false
+                // A value that contradicts its nested type is invalid input, for which a scan fails in any row.
+                case .call where node.isNestedRead: return false
                 case .cast, .call, .arithmetic(.divide), .arithmetic(.remainder):
                     var alone = node
                     alone.arguments = node.arguments.map { $0.literalValue == nil ? .column(0, $0.type) : $0 }

@@ -46,6 +46,11 @@ struct FilterPushdown {
         case .window(let specification):
             let keys = specification.partition.filter { $0.type != .double }.compactMap(\.columnID)
             return self.push(conditions, through: plan, defining: [], passing: Set(keys))
+        case .unnest:
+            var above = conditions
+            let added = Set(plan.addedColumns.map(\.id))
+            let below = above.extract { !$0.readsAny(added) && !$0.needsGuard }
+            return plan.over([self.push(below, into: plan.input)]).filtered(above)
         case .unionAll:
             return plan.mapInputs { input in
                 let columns = Dictionary(zip(plan.columns.map(\.id), input.columns)) { first, _ in first }

@@ -113,6 +113,7 @@ extension QueryStage {
         for step in self.operators {
             switch step {
             case .filter(let values, _), .project(let values): expressions += values
+            case .unnest(let array, _, _): expressions.append(array)
             case .expand(let rows): expressions += rows.flatMap(\.self)
             case .probe(_, let join): expressions += join.residual.map { [$0] } ?? []
             case .partialAggregate(let aggregate): expressions += aggregate.keys

@@ -59,6 +59,8 @@ package struct QueryStage: Sendable {
     package enum Operator: Sendable {
         /// The columns `output` of the rows that meet all conditions, which are tested in order.
         case filter([Expression], output: [Int])
+        /// The given columns for each element of a JSON array, followed by the element and its position.
+        case unnest(Expression, keepsEmpty: Bool, output: [Int])
         case project([Expression])
         case expand([[Expression]])
         case transform(any RowTransform, [Expression])

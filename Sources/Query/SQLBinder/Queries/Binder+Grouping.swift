@@ -257,9 +257,15 @@ private final class GroupRewriter {
             let copy = self.binder.makeCopy(of: column)
             self.scope.attachments[copy.id] = .value(copy, self.rewrite(value))
             result = copy.expression
-        case .subquery(var kind, let plan) where !self.scope.attachedIDs.contains(id):
+        case .subquery(var kind, let plan, let condition) where !self.scope.attachedIDs.contains(id):
             if case .mark(let column, let test) = kind { kind = .mark(column, test: self.rewrite(test)) }
-            self.scope.attachments[id] = .subquery(kind, plan.rewritten(self.rewrite))
+            self.scope.attachments[id] = .subquery(
+                kind,
+                plan.rewritten(self.rewrite),
+                condition: self.rewrite(condition)
+            )
+        case .unnest(let element, let position, let array) where !self.scope.attachedIDs.contains(id):
+            self.scope.attachments[id] = .unnest(element, position: position, self.rewrite(array))
         case nil where !self.scope.list.ids.contains(id): return expression
         default:
             self.error =

@@ -20,7 +20,7 @@ extension Binder {
             if count != nil || offset > 0 { result.plan = result.plan.limited(count: count, offset: offset) }
         }
         try self.checkDepth(of: result.plan, at: syntax.range)
-        return result
+        return self.withNestedTypes(result)
     }
 
     private func orderedBody(_ syntax: QuerySyntax, outer: Scope?) throws(QueryError) -> BoundQuery {
@@ -179,6 +179,9 @@ extension Binder {
         guard plans.count > 1 else { return plans[0] }
         let inputs = try self.unified(plans, at: range)
         let union = LogicalPlan(.unionAll, inputs, columns: inputs[0].columns.map(self.makeCopy))
+        for (position, column) in union.columns.enumerated() where column.type == .json {
+            self.setNestedType(of: column.expression, toCommonOf: plans.map { $0.columns[position].expression })
+        }
         return isDistinct ? self.distinct(union) : union
     }
 

@@ -51,6 +51,8 @@ extension Binder {
         late.having = try self.condition(syntax.having, in: .having, scope)
         late.qualify = try self.condition(syntax.qualify, in: .late("QUALIFY"), scope)
         late.values = scope.items.map(\.value)
+        // The array determines the number of rows even if no item reads its elements, as in `typeof(unnest(x))`.
+        if let element = scope.unnested?.element, grouping == nil { late.values.append(element.expression) }
         scope.clause = .late("ORDER BY")
         try self.addOrder(order, to: &late, scope)
         for key in syntax.distinctOn { late.distinctOn.append(try self.position(of: key, in: &late.values, scope)) }
@@ -89,6 +91,9 @@ extension Binder {
         let columns = values.enumerated().map { position, value in
             let name = position < names.count ? names[position] : value.columnID.map(self.name) ?? "key"
             return self.makeColumn(name, value.type)
+        }
+        for (column, item) in zip(columns, scope.items) {
+            self.setNestedType(of: column.expression, to: self.nestedType(of: item.value))
         }
         var plan = LogicalPlan(.project(values), [scope.prepare(input, for: values)], columns: columns)
         if isDistinct { plan = self.distinct(plan) }

@@ -17,6 +17,8 @@ extension Binder {
         case .joined(let first, let rest): relation = try self.joins(first, rest, outer: outer, siblings: siblings)
         case .query(let query, let isLateral):
             relation = self.relation(try self.query(query, outer: isLateral ? siblings : outer), named: nil)
+        case .unnest(let array, let hasOrdinality):
+            relation = try self.unnestedTable(array, hasOrdinality: hasOrdinality, syntax, siblings: siblings)
         case .named(let name): relation = try self.namedTable(name)
         case .path(let path): relation = try self.file(self.text(of: path), at: syntax.range)
         case .function(let name, let arguments, let options):
@@ -81,13 +83,13 @@ extension Binder {
     ) throws(QueryError) -> BoundQuery {
         if let contents { return self.scan(contents) }
         if let reference = table.external { return try self.scan(reference, at: range) }
-        let columns = table.fields.map { self.makeColumn($0.name, $0.type) }
+        let columns = table.fields.map { self.makeColumn(for: $0) }
         return BoundQuery(plan: LogicalPlan(.values([]), columns: columns), fields: table.fields)
     }
 
     func scan(_ table: any Table) -> BoundQuery {
         let fields = table.fields
-        let columns = fields.map { self.makeColumn($0.name, $0.type) }
+        let columns = fields.map { self.makeColumn(for: $0) }
         return BoundQuery(
             plan: LogicalPlan(.scan(table, fields: Array(fields.indices)), columns: columns),
             fields: fields
@@ -138,7 +140,7 @@ extension Binder {
             throw .unknown(
                 "function",
                 name,
-                among: ["read_csv", "read_json", "read_parquet", "generate_series", "range"]
+                among: ["read_csv", "read_json", "read_parquet", "generate_series", "range", "unnest"]
             )
         }
         guard arguments.count == 1 else {
@@ -155,7 +157,7 @@ extension Binder {
     }
 
     private func reference(to shared: SharedQuery) -> BoundQuery {
-        let columns = shared.fields.map { self.makeColumn($0.name, $0.type) }
+        let columns = shared.fields.map { self.makeColumn(for: $0) }
         return BoundQuery(plan: LogicalPlan(.shared(shared.plan), columns: columns), fields: shared.fields)
     }
 

@@ -6,7 +6,9 @@ extension LogicalPlan {
     func attaching(_ attachments: [Attachment]) -> LogicalPlan {
         attachments.reduce(self) { plan, attachment in
             switch attachment {
-            case .subquery(let kind, let subquery): plan.joined(kind, subquery)
+            case .subquery(let kind, let subquery, let condition): plan.joined(kind, subquery, on: condition)
+            case .unnest(let element, let position, let array):
+                LogicalPlan(.unnest(array, keepsEmpty: false), [plan], columns: plan.columns + [element, position])
             case .value(let column, let value):
                 plan.projected(plan.columns.map { ($0, $0.expression) } + [(column, value)])
             }
@@ -33,6 +35,7 @@ extension LogicalPlan {
             .aggregate(keys: keys.map(transform), calls: calls.map { $0.mapExpressions(transform) })
         case .window(let specification): .window(specification.mapExpressions(transform))
         case .sort(let keys): .sort(keys.map { $0.mapExpression(transform) })
+        case .unnest(let array, let keepsEmpty): .unnest(transform(array), keepsEmpty: keepsEmpty)
         default: self.operation
         }
     }
@@ -42,9 +45,9 @@ extension Attachment {
     /// The columns that the attachment reads, including those that it defines itself.
     var referencedIDs: Set<Int> {
         switch self {
-        case .value(_, let value): return value.columnIDs
-        case .subquery(let kind, let plan):
-            var ids: Set<Int> = []
+        case .value(_, let value), .unnest(_, _, let value): return value.columnIDs
+        case .subquery(let kind, let plan, let condition):
+            var ids = condition.columnIDs
             if case .mark(_, let test) = kind { test.addColumnIDs(to: &ids) }
             _ = plan.rewritten { expression in
                 expression.addColumnIDs(to: &ids)

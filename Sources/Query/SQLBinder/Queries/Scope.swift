@@ -97,7 +97,9 @@ struct Clause {
 /// An operator that supplies a column to an expression, and is added to the plan below the expression's own operator.
 enum Attachment {
     /// A subquery, which is the right input of a join.
-    case subquery(JoinKind, LogicalPlan)
+    case subquery(JoinKind, LogicalPlan, condition: Expression = .always)
+    /// The elements of an array, each of which gets its own row.
+    case unnest(PlanColumn, position: PlanColumn, Expression)
     /// A value that is computed once because the expression uses it several times.
     case value(PlanColumn, Expression)
 }
@@ -134,6 +136,9 @@ final class Scope {
     var attachedIDs: Set<Int> = []
     var sharedValues: [Expression: PlanColumn] = [:]
 
+    /// The array that the select list unnests, with the column of its elements.
+    var unnested: (element: PlanColumn, array: Expression)?
+
     /// The columns that the keys of `GROUP BY` read, or nil if there is no such clause.
     var groupedIDs: Set<Int>?
     var aggregates: [(column: PlanColumn, call: AggregateCall)] = []
@@ -164,8 +169,9 @@ final class Scope {
         for id in ids.sorted() {
             guard let attachment = self.attachments[id], !self.attachedIDs.contains(id) else { continue }
             switch attachment {
-            case .subquery(.mark(_, let value), _), .value(_, let value): taken += self.takeAttachments(for: [value])
-            case .subquery: break
+            case .subquery(.mark(_, let value), _, _), .subquery(_, _, let value), .value(_, let value),
+                .unnest(_, _, let value):
+                taken += self.takeAttachments(for: [value])
             }
             self.attachedIDs.insert(id)
             taken.append(attachment)

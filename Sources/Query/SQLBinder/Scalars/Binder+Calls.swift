@@ -7,6 +7,9 @@ extension Binder {
     /// The number of arguments of `grouping`, whose result has one bit for each.
     private static let groupingArgumentLimit = 62
 
+    /// The aggregate functions that return one value of their first argument.
+    private static let selectingAggregates: Set = ["any_value", "first", "last", "min", "max", "arg_min", "arg_max"]
+
     func call(_ call: CallSyntax, _ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Expression {
         let name = call.name.key
         let isAggregate = AggregateFunctions.isAggregate(name)
@@ -22,6 +25,7 @@ extension Binder {
             )
         }
         if name == "grouping" || name == "grouping_id" { return try self.groupingCall(syntax, scope) }
+        if name == "unnest", syntax.operands.count == 1 { return try self.unnestCall(syntax, scope) }
         let hasStar = syntax.operands.contains { if case .star = $0.kind { true } else { false } }
         let result = try self.scalarCall(
             call.name,
@@ -114,6 +118,9 @@ extension Binder {
         try self.useAggregate(at: syntax.range, owner)
         if let column = owner.aggregateColumns[bound] { return column.expression }
         let column = self.makeColumn(Self.label(syntax), bound.type)
+        if Self.selectingAggregates.contains(bound.function) {
+            self.setNestedType(of: column.expression, to: self.nestedType(of: bound.arguments[0]))
+        }
         owner.aggregateColumns[bound] = column
         owner.aggregates.append((column, bound))
         return column.expression

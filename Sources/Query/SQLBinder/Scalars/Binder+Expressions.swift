@@ -48,6 +48,7 @@ extension Binder {
     func expression(_ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Expression {
         try self.descend(at: syntax.range)
         defer { self.depth -= 1 }
+        let (firstID, attachmentCount) = (self.context.identifiers.names.count, scope.attachments.count)
         var result: Expression
         switch syntax.kind {
         case .null, .boolean, .number, .string, .parameter, .star, .row: result = try self.literal(syntax)
@@ -56,6 +57,10 @@ extension Binder {
         case .subquery, .exists, .quantified: result = try self.subquery(syntax, scope)
         case .compare, .isSame, .inList: result = try self.comparison(syntax, scope)
         default: result = try self.operation(syntax, self.expressions(syntax.operands, scope), scope)
+        }
+        if result.kind == .conditional || result.kind == .coalesce {
+            if scope.attachments.count > attachmentCount { self.guardSubqueries(in: result, from: firstID, scope) }
+            self.setNestedType(ofChoice: result)
         }
         if result.range == nil || result.columnID != nil { result.range = self.range(of: syntax) }
         return result
@@ -156,7 +161,7 @@ extension Binder {
         case .cast(let type, let isLenient):
             let values = type == .text ? try self.readingFields(operands, syntax.operands, as: .text) : operands
             return try .makeCast(values[0], to: type, isLenient: isLenient, at: range)
-        case .element: return try self.element(operands[1], of: operands[0], at: range, scope)
+        case .element: return try self.part(operands[1], of: operands[0], at: range, scope)
         default: return try self.logic(syntax, operands)
         }
     }
@@ -247,6 +252,7 @@ extension Binder {
         if isSmall, !isVolatile { return value }
         if let column = scope.sharedValues[value] { return column.expression }
         let column = self.makeColumn("value", value.type)
+        self.setNestedType(of: column.expression, to: self.nestedType(of: value))
         if !isVolatile { scope.sharedValues[value] = column }
         return try self.attach(.value(column, value), as: column, at: value.range, scope)
     }

@@ -17,7 +17,7 @@ extension Binder {
         let range = self.range(of: syntax)
         value.range = value.columnID == nil ? value.range : range
         for field in fields {
-            value = try self.element(.literal(.text(field.text), .text), of: value, at: range, scope)
+            value = try self.part(.literal(.text(field.text), .text), of: value, at: range, scope)
         }
         return value
     }

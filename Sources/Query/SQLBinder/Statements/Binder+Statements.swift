@@ -59,7 +59,7 @@ extension Binder {
     private func result(_ syntax: QuerySyntax) throws(QueryError) -> BoundQuery {
         let query = try self.query(syntax, outer: nil)
         let values = query.plan.columns.map { $0.type == .null ? .literal(.null, .text) : $0.expression }
-        return BoundQuery(self.replacingColumns(of: query.plan, with: values), names: query.names)
+        return self.withNestedTypes(BoundQuery(self.replacingColumns(of: query.plan, with: values), names: query.names))
     }
 
     /// Appends a number to each repeated name, because the columns of a table or file are identified by name.
@@ -125,7 +125,10 @@ extension Binder {
     private func createTable(_ name: Name, _ syntax: TableSyntax) throws(QueryError) -> BoundStatement {
         if let query = syntax.query {
             let rows = self.withUniqueNames(try self.renamed(self.result(query), to: syntax.queryColumns))
-            return .createTable(TableDefinition(name: name.text, fields: rows.fields), contents: rows)
+            var fields = rows.fields
+            // A later INSERT may add any JSON value.
+            for position in fields.indices { fields[position].nested = fields[position].nested?.unverified }
+            return .createTable(TableDefinition(name: name.text, fields: fields), contents: rows)
         }
         guard syntax.columns.count <= SQLLimits.columns else {
             throw .limitExceeded(SQLLimits.columns, "columns", at: name.range)

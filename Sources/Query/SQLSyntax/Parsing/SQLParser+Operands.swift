@@ -40,7 +40,7 @@ extension SQLParser {
             guard self.isAt(anyOf: Keywords.clockFunctions) else { return nil }
             return try self.call(self.advance().text, [], from: start)
         }
-        try self.refuse("unnest", "UNNEST", Self.arrayHelp)
+        if self.accept("unnest") { return try self.call(word, [self.unnestArgument()], from: start) }
         try self.refuse("columns", "COLUMNS(…)", "list the columns, or use * EXCLUDE (…)")
         if self.accept("exists") { return try self.node(.exists(self.subquery()), from: start) }
         if self.accept("row") { return try self.node(.row, self.parenthesised(self.expression), from: start) }

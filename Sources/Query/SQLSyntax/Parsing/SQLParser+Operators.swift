@@ -17,7 +17,7 @@ enum Precedence: Comparable {
 }
 
 extension SQLParser {
-    static let arrayHelp = "there are no arrays; use IN (…), VALUES, or JSON with value[1]"
+    static let arrayHelp = "use IN (…), VALUES, json_array(…) or JSON '[1, 2]'"
 
     private static let precedences: [String: Precedence] = {
         let levels: [(Precedence, String)] = [

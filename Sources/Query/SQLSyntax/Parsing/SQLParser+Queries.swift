@@ -277,7 +277,9 @@ extension SQLParser {
 
     private func aliasedTable() throws(QueryError) -> FromSyntax {
         var table = try self.tablePrimary()
-        if self.isAt("with", "ordinality") { throw self.unsupported("WITH ORDINALITY", "use row_number() OVER ()") }
+        if self.isAt("with", "ordinality") {
+            throw self.unsupported("WITH ORDINALITY without UNNEST", "use row_number() OVER ()")
+        }
         if self.isAt("for", "system_time") { throw Self.streamError(at: self.current.range) }
         if self.accept("as") || self.isAtAlias {
             table.alias = try self.name()
@@ -316,11 +318,25 @@ extension SQLParser {
         return FromSyntax(source: source, range: self.range(from: start))
     }
 
+    func unnestArgument() throws(QueryError) -> ExpressionSyntax {
+        try self.expect("(")
+        let array = try self.expression()
+        try self.refuse(
+            ",",
+            "UNNEST with several arguments",
+            "unnest one array WITH ORDINALITY, and subscript the others"
+        )
+        try self.expect(")")
+        return array
+    }
+
     private func tableFunction() throws(QueryError) -> FromSyntax.Source {
         if self.isAt(anyOf: Keywords.set("tumble hop session cumulate")) {
             throw Self.streamError(at: self.current.range)
         }
-        try self.refuse("unnest", "UNNEST", Self.arrayHelp)
+        if self.accept("unnest") {
+            return .unnest(try self.unnestArgument(), hasOrdinality: self.accept("with", "ordinality"))
+        }
         let name = try self.name()
         try self.expect("(")
         var arguments: [OptionSyntax.Value] = []

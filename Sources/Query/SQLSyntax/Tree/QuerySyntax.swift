@@ -91,6 +91,7 @@ package struct FromSyntax: Sendable {
         /// A string or parameter that names files.
         case path(ExpressionSyntax)
         case function(Name, arguments: [OptionSyntax.Value], options: [OptionSyntax])
+        case unnest(ExpressionSyntax, hasOrdinality: Bool)
         case query(QuerySyntax, isLateral: Bool)
         /// Joins, which apply from left to right.
         case joined(FromSyntax, [JoinSyntax])

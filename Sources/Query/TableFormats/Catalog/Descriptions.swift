@@ -2,31 +2,93 @@ package import Columns
 package import WireFormat
 
 extension Field {
+    package func write(to writer: inout MessageWriter) {
+        writer.write(self.name)
+        writer.write(self.isNullable)
+        self.type.write(to: &writer)
+        writer.write(self.nested) { nested, writer in nested.write(to: &writer) }
+    }
+
+    package init(from reader: inout MessageReader) throws(MessageError) {
+        let (name, isNullable, type) = (try reader.readText(), try reader.readFlag(), try SQLType(from: &reader))
+        let nested = try reader.readOptional { reader throws(MessageError) in try NestedType(from: &reader, depth: 0) }
+        self.init(name, type, isNullable: isNullable, nested: nested)
+    }
+}
+
+extension SQLType {
     private static let simpleTypes: [SQLType] = [
         .null, .boolean, .integer, .bigint, .double, .text, .bytea, .json, .date, .time, .timestamp, .timestamptz,
         .interval,
     ]
 
-    package func write(to writer: inout MessageWriter) {
-        writer.write(self.name)
-        writer.write(self.isNullable)
-        writer.write(UInt8(Self.simpleTypes.firstIndex(of: self.type) ?? Self.simpleTypes.count))
-        guard case .decimal(let precision, let scale) = self.type else { return }
+    fileprivate func write(to writer: inout MessageWriter) {
+        writer.write(UInt8(Self.simpleTypes.firstIndex(of: self) ?? Self.simpleTypes.count))
+        guard case .decimal(let precision, let scale) = self else { return }
         writer.write(UInt8(precision))
         writer.write(UInt8(scale))
     }
 
-    package init(from reader: inout MessageReader) throws(MessageError) {
-        let (name, isNullable, code) = (try reader.readText(), try reader.readFlag(), Int(try reader.read(UInt8.self)))
+    fileprivate init(from reader: inout MessageReader) throws(MessageError) {
+        let code = Int(try reader.read(UInt8.self))
         guard code >= Self.simpleTypes.count else {
-            self.init(name, Self.simpleTypes[code], isNullable: isNullable)
+            self = Self.simpleTypes[code]
             return
         }
         let (precision, scale) = (Int(try reader.read(UInt8.self)), Int(try reader.read(UInt8.self)))
         guard (1...SQLType.precisionLimit).contains(precision), scale <= precision else {
             throw .invalid("a type", offset: reader.position)
         }
-        self.init(name, .decimal(precision: precision, scale: scale), isNullable: isNullable)
+        self = .decimal(precision: precision, scale: scale)
+    }
+}
+
+extension NestedType {
+    private enum Tag: UInt8 {
+        case leaf
+        case structure
+        case list
+        case map
+    }
+
+    fileprivate func write(to writer: inout MessageWriter) {
+        writer.write(self.isInferred)
+        switch self.shape {
+        case .leaf(let type):
+            writer.write(Tag.leaf.rawValue)
+            type.write(to: &writer)
+        case .structure(let members):
+            writer.write(Tag.structure.rawValue)
+            writer.write(members) { member, writer in
+                writer.write(member.name)
+                member.type.write(to: &writer)
+            }
+        case .list(let element):
+            writer.write(Tag.list.rawValue)
+            element.write(to: &writer)
+        case .map(let value):
+            writer.write(Tag.map.rawValue)
+            value.write(to: &writer)
+        }
+    }
+
+    fileprivate init(from reader: inout MessageReader, depth: Int) throws(MessageError) {
+        let isInferred = try reader.readFlag()
+        guard depth <= Self.depthLimit, let tag = Tag(rawValue: try reader.read(UInt8.self)) else {
+            throw .invalid("a nested type", offset: reader.position)
+        }
+        let shape: Shape
+        switch tag {
+        case .leaf: shape = .leaf(try SQLType(from: &reader))
+        case .list: shape = .list(try NestedType(from: &reader, depth: depth + 1))
+        case .map: shape = .map(try NestedType(from: &reader, depth: depth + 1))
+        case .structure:
+            let members = try reader.readArray { reader throws(MessageError) in
+                Member(try reader.readText(), try NestedType(from: &reader, depth: depth + 1))
+            }
+            shape = .structure(members)
+        }
+        self.init(shape, isInferred: isInferred)
     }
 }
 

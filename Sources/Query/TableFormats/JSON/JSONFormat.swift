@@ -76,6 +76,7 @@ struct JSONFormat: TableFormat {
                 let inferred = options.flag("all_varchar") == true ? SQLType.text : evidence[index].type
                 schema.columns[index].field.type = type ?? inferred
                 schema.columns[index].isInferred = type == nil
+                if type == nil, inferred == .json { schema.columns[index].field.nested = evidence[index].nestedType }
             }
             sample.rewrite { index, values in
                 schema.columns[index].field.type == .json ? values : reader.contents(of: values)
@@ -114,6 +115,9 @@ private struct JSONEvidence {
     private var (hasStrings, hasNumbers, hasBooleans, hasContainers) = (false, false, false, false)
     private var numbers = TypeCandidates.numbers
     private var times = TypeCandidates.times
+    private var nested = NestedSample()
+
+    var nestedType: NestedType? { self.hasStrings || self.hasNumbers || self.hasBooleans ? nil : self.nested.type }
 
     var type: SQLType {
         switch (self.hasStrings, self.hasNumbers, self.hasBooleans, self.hasContainers) {
@@ -134,6 +138,7 @@ private struct JSONEvidence {
             default: self.hasNumbers = true
             }
         }
+        if self.hasContainers { self.nested.add(values) }
         guard !self.hasBooleans, !self.hasContainers, self.hasStrings != self.hasNumbers else { return }
         guard self.hasStrings else { return try self.numbers.add(values, options: options) }
         try self.times.add(reader.contents(of: values), options: options)

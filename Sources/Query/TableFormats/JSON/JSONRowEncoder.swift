@@ -16,16 +16,17 @@ final class JSONRowEncoder: TableEncoder {
         self.fields = fields
         self.isArray = isArray
         // A reader would keep only one of several equal keys.
-        let names = [TextColumn](keys: fields.map(\.name)).map { Scalar.text(keepsNames ? $0.key : $0.field.name) }
-        let keys = TextConversion.json(Column(.bytes, names), .text)
+        let names = [TextColumn](keys: fields.map(\.name)).map { keepsNames ? $0.key : $0.field.name }
         self.prefixes = fields.indices.map { index in
             let opening = UInt8(ascii: index == 0 ? "{" : ",")
-            return Buffer(copying: [opening] + keys.texts.bytes(at: index).array + [UInt8(ascii: ":")])
+            return Buffer(copying: [opening] + TextConversion.json(name: names[index]) + [UInt8(ascii: ":")])
         }
     }
 
     func encode(_ batch: ColumnBatch, to output: (Bytes) throws(QueryError) -> Void) throws(QueryError) {
-        let columns = zip(batch.columns, self.fields).map { TextConversion.json($0, $1.type) }
+        let columns = try zip(batch.columns, self.fields).map { column, field throws(QueryError) in
+            try TextConversion.json(column, field.type)
+        }
         let (views, nulls) = (columns.map(\.texts), columns.map(\.nullFlags))
         let (prefixes, isJSON, null) = (
             self.prefixes.map(\.bytes), self.fields.map { $0.type == .json }, self.null.bytes

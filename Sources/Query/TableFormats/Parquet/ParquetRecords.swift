@@ -44,20 +44,20 @@ struct RecordRules: Sendable {
             return try self.instants(column, of: field)
         case .decimal(let precision, let scale):
             if self.decimals == "scaled" {
-                return TextConversion.json(column, .decimal(precision: precision, scale: 0))
+                return try TextConversion.json(column, .decimal(precision: precision, scale: 0))
             }
             let text = TextConversion.format(column, field.type)
-            if self.decimals == "text" { return TextConversion.json(text, .text) }
+            if self.decimals == "text" { return try TextConversion.json(text, .text) }
             if scale > 0, precision > Self.floatDigitLimit, self.decimals == nil {
                 try Self.checkDigits(text, of: field)
             }
             return text
         // The engine reads NaN and the infinities without quotes.
         case .double: return TextConversion.format(column, .double)
-        case .bytea: return TextConversion.json(column, .text)
+        case .bytea: return try TextConversion.json(column, .text)
         default: break
         }
-        return TextConversion.json(column, field.type)
+        return try TextConversion.json(column, field.type)
     }
 
     private func instants(_ column: Column, of field: Field) throws(QueryError) -> Column {
@@ -72,7 +72,7 @@ struct RecordRules: Sendable {
             let milliseconds = value / 1_000 - (value % 1_000 < 0 ? 1 : 0)
             to[row] = isDate ? Int128(value) * day : Int128(isExact ? value : milliseconds)
         }
-        return TextConversion.json(result, .decimal(precision: SQLType.precisionLimit, scale: 0))
+        return try TextConversion.json(result, .decimal(precision: SQLType.precisionLimit, scale: 0))
     }
 
     private static func checkDigits(_ text: Column, of field: Field) throws(QueryError) {

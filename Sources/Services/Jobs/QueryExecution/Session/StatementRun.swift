@@ -233,7 +233,7 @@ final class StatementRun {
     }
 
     func describe(_ fields: [Field]) throws(QueryError) {
-        let rows = fields.map { [$0.name, $0.type.description, $0.isNullable ? "YES" : "NO"] }
+        let rows = fields.map { [$0.name, $0.typeDescription, $0.isNullable ? "YES" : "NO"] }
         try self.show(["column_name", "column_type", "null"], rows: rows)
     }
 

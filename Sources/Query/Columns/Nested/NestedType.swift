@@ -1,0 +1,92 @@
+/// The known structure of the values in a JSON column.
+package struct NestedType: Hashable, Sendable, CustomStringConvertible {
+    package indirect enum Shape: Hashable, Sendable {
+        /// A value of one type, which is JSON if nothing is known about it.
+        case leaf(SQLType)
+        case structure([Member])
+        case list(NestedType)
+        /// An object with any keys, whose values have one type.
+        case map(NestedType)
+    }
+
+    /// A member of a structure.
+    package struct Member: Hashable, Sendable {
+        package var name: String
+        package var type: NestedType
+
+        package init(_ name: String, _ type: NestedType) {
+            self.name = name
+            self.type = type
+        }
+    }
+
+    /// The number of levels that are described, below which values are plain JSON.
+    package static let depthLimit = 32
+
+    package static let unknown = NestedType(.leaf(.json), isInferred: true)
+
+    package var shape: Shape
+
+    /// Whether a value may contradict the type or have other members, because no schema guarantees it.
+    package var isInferred: Bool
+
+    package init(_ shape: Shape, isInferred: Bool) {
+        self.shape = shape
+        self.isInferred = isInferred
+    }
+
+    /// The type of a column that holds such values.
+    package var type: SQLType { if case .leaf(let type) = self.shape { type } else { .json } }
+
+    package var isContainer: Bool { if case .leaf = self.shape { false } else { true } }
+
+    /// The same type for values that nothing guarantees to have it.
+    package var unverified: NestedType {
+        let shape: Shape =
+            switch self.shape {
+            case .leaf: self.shape
+            case .structure(let members): .structure(members.map { Member($0.name, $0.type.unverified) })
+            case .list(let element): .list(element.unverified)
+            case .map(let value): .map(value.unverified)
+            }
+        return NestedType(shape, isInferred: true)
+    }
+
+    /// Returns a type for the values of both types, given the common type of two leaves or nil if they have none.
+    package func merged(with other: NestedType, common: (SQLType, SQLType) -> SQLType?) -> NestedType {
+        guard self != other else { return self }
+        guard self.isInferred == other.isInferred else {
+            return self.unverified.merged(with: other.unverified, common: common)
+        }
+        var result = self
+        switch (self.shape, other.shape) {
+        case (_, .leaf(.null)): break
+        case (.leaf(.null), _): return other
+        case (.leaf(let first), .leaf(let second)) where first != .json && second != .json:
+            result.shape = .leaf(common(first, second) ?? .json)
+        case (.list(let first), .list(let second)): result.shape = .list(first.merged(with: second, common: common))
+        case (.map(let first), .map(let second)): result.shape = .map(first.merged(with: second, common: common))
+        case (.structure(var members), .structure(let others)):
+            let positions = Dictionary(zip(members.map(\.name), 0...)) { first, _ in first }
+            for member in others {
+                if let position = positions[member.name] {
+                    members[position].type = members[position].type.merged(with: member.type, common: common)
+                } else {
+                    members.append(member)
+                }
+            }
+            result.shape = .structure(members)
+        default: result.shape = .leaf(.json)
+        }
+        return result
+    }
+
+    package var description: String {
+        switch self.shape {
+        case .leaf(let type): type.description
+        case .structure(let members): "{\(members.map { "\($0.name): \($0.type)" }.joined(separator: ", "))}"
+        case .list(let element): "[\(element)]"
+        case .map(let value): "{*: \(value)}"
+        }
+    }
+}

@@ -1,0 +1,48 @@
+internal import Columns
+internal import Expressions
+internal import QueryPlan
+
+extension Binder {
+    /// The number of nodes up to which a condition is repeated in the join of a subquery.
+    private static let guardNodeLimit = 64
+
+    /// The number of conditions that are repeated for one subquery.
+    private static let guardLimit = 32
+
+    /// Restricts the scalar subqueries in a `CASE` or `COALESCE` to the rows that reach them.
+    ///
+    /// Otherwise a subquery with several rows would fail in a branch that is not taken. Only columns from `firstID` on
+    /// are affected, because an earlier one is also used outside the expression. Omitting a condition is always safe.
+    func guardSubqueries(in choice: Expression, from firstID: Int, _ scope: Scope) {
+        // A guard could make a subquery depend on both sides of an outer join.
+        guard scope.clause.name != "ON" else { return }
+        let arguments = choice.arguments
+        let ids = arguments.map { $0.columnIDs.filter { $0 >= firstID } }
+        var uses: [Int: Int] = [:]
+        for id in ids.joined() { uses[id, default: 0] += 1 }
+        var reached: [Expression] = []
+        for (index, argument) in arguments.enumerated() {
+            let isResult = choice.kind == .conditional && index % 2 == 1
+            let taken = isResult && Self.isRepeatable(arguments[index - 1]) ? [arguments[index - 1]] : []
+            for id in ids[index] where uses[id] == 1 { self.restrict(id, to: taken + reached, scope) }
+            guard reached.count < Self.guardLimit else { continue }
+            if choice.kind == .coalesce, Self.isRepeatable(argument) { reached.append(argument.isNullTest) }
+            reached += taken.map { Expression(.isSame, [$0, .always], type: .boolean).negated }
+        }
+    }
+
+    private static func isRepeatable(_ value: Expression) -> Bool {
+        value.fits(nodes: Self.guardNodeLimit, levels: Self.guardNodeLimit) && !value.needsGuard
+    }
+
+    private func restrict(_ id: Int, to conditions: [Expression], _ scope: Scope) {
+        guard !conditions.isEmpty, case .subquery(.single(let range), var plan, let old) = scope.attachments[id],
+            !plan.hasAtMostOneRow, old.fits(nodes: Self.guardLimit * Self.guardNodeLimit, levels: Self.guardNodeLimit)
+        else { return }
+        // A row that does not reach the subquery is still compared with all of its rows, of which two suffice.
+        if old == .always, plan.outerColumnIDs.isEmpty { plan = plan.limited(count: 2) }
+        // The conditions stay whole, because each may be a key of GROUP BY.
+        let all = ((old == .always ? [] : [old]) + conditions)
+        scope.attachments[id] = .subquery(.single(range), plan, condition: .all(all))
+    }
+}
