@@ -149,7 +149,6 @@ let cLibraries: [Target] = [
     systemLibrary("CLz4", pkgConfig: "liblz4", debian: "liblz4-dev"),
     systemLibrary("CSnappy", pkgConfig: nil, debian: "libsnappy-dev"),
     systemLibrary("CBrotli", pkgConfig: "libbrotlidec", debian: "libbrotli-dev"),
-    systemLibrary("CLz4Block", pkgConfig: "liblz4", debian: "liblz4-dev"),
     systemLibrary("CRdkafka", pkgConfig: "rdkafka", debian: "librdkafka-dev"),
     systemLibrary("CPcre2", pkgConfig: "libpcre2-8", debian: "libpcre2-dev"),
 ]
@@ -158,7 +157,7 @@ let base: [Target] = [
     target("Base/CoreTypes"),
     target("Base/WireFormat", ["CoreTypes"]),
     target("Base/RegularExpressions", ["CPcre2"]),
-    target("Base/Compression", ["CZstd", "CZlib", "CLzma", "CBzip2", "CLz4", "CBrotli", "CLz4Block", "CSnappy"]),
+    target("Base/Compression", ["CZstd", "CZlib", "CLzma", "CBzip2", "CLz4", "CBrotli", "CSnappy"]),
     target("Base/Environment", ["CoreTypes"]),
     target("Base/PathCalls"),
     target("Base/Platform", ["CoreTypes", "Environment", "PathCalls", "CPlatform"]),
@@ -290,7 +289,7 @@ let services: [Target] = [
         [
             "CoreTypes", "JobsCore", "ConnectorKit", "Engine", "WorkerService", "Columns", "Environment", "Expressions",
             "FluentSyntax", "JobExecution", "PathCalls", "Platform", "QueryEngine", "QueryPlan", "SQLBinder",
-            "SQLSyntax", "Storage", "TableFormats", "Telemetry", "WireFormat",
+            "SQLSyntax", "Storage", "TableFormats", "Telemetry", "WireFormat", "JobPlan",
         ]
     ),
     target(
@@ -312,6 +311,7 @@ let runtime: [Target] = [
             "ClusterCore", "ClusterService", "Credentials", "RaftKV", "Platform", "Storage", "SecureChannels",
             "WorkerService", "JobExecution", "Telemetry", "PathCalls", "ActorsCore", "ActorService", "ActorSimulation",
             "DataCore", "DataService", "ServingCore", "ServingService", "HTTPCore", "HTTPCalls", "EventualService",
+            "QueryExecution",
         ]
     ),
     target(
@@ -554,6 +554,7 @@ let testTargets: [Target] = [
         "JobExecutionTests",
         [
             "JobExecution", "ConnectorKit", "JobsCore", "CoreTypes", "Engine", "EngineTestKit", "Environment",
+            "WireFormat",
             "FluentSyntax", "JobPlan", "Platform", "Storage", "WorkerService",
         ]
     ),

@@ -1,5 +1,5 @@
 private import CBrotli
-private import CLz4Block
+private import CLz4
 private import CZstd
 
 /// A compression format for blocks whose size is stored elsewhere, such as the pages of a Parquet file.
