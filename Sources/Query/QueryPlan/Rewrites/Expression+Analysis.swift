@@ -42,6 +42,7 @@ extension Expression {
                 case .call(let name) where Self.tolerantFunctions.contains(name): return false
                 // A value that contradicts its nested type is invalid input, for which a scan fails in any row.
                 case .call where node.isNestedRead: return false
+                case .external: return true
                 case .cast, .call, .arithmetic(.divide), .arithmetic(.remainder):
                     var alone = node
                     alone.arguments = node.arguments.map { $0.literalValue == nil ? .column(0, $0.type) : $0 }
