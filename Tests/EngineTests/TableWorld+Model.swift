@@ -30,6 +30,7 @@ extension TableWorld {
         case .collect: return [Self.shown(values)]
         case .top(let limit): return [Self.shown(Array(Self.sorted(values).reversed().prefix(limit)))]
         case .quantile(let share): return [Self.quantile(share, of: values)]
+        case .leading: preconditionFailure("the model does not generate a top stage")
         }
     }
 

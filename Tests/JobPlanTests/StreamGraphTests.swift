@@ -7,7 +7,9 @@ import Testing
     private static let window = "(window (tumbling-window 10) (group-by :k (aggregate :n (count))))"
 
     private static func graph(_ clauses: String) throws -> StreamGraph {
-        try JobText("(define-dataflow job (source in (kafka-topic \"in\") :time :ts) \(clauses))").streamPlan().graph
+        let job = try JobText("(define-dataflow job (source in (kafka-topic \"in\") :time :ts) \(clauses))")
+        let dataflow = try DataflowDefinition(form: job.form, values: job.values, range: job.range)
+        return StreamPlan(try StreamDefinition(dataflow), options: PlanOptions(parallelism: 1)).graph
     }
 
     @Test func `a processor becomes a chain that keeps its operator IDs`() throws {

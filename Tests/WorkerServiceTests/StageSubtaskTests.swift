@@ -25,12 +25,10 @@ import Testing
             wakeup: Wakeup(),
             report: LoggedReport(calls: self.calls),
             counters: StreamCounters(parallelism: 1, stageCount: 1),
-            idleAfter: 1,
             earlyMilliseconds: nil,
             sourceAlignment: nil,
             unaligned: self.unaligned,
-            hold: nil,
-            futureLimit: 1
+            hold: nil
         )
         return StageSubtask(
             StreamSubtaskID(.window, 0),

@@ -14,7 +14,9 @@ package final class CompiledStream: Sendable {
     let program: CompiledProgram
     package let graph: StreamGraph
 
-    /// The compiled parts of ``graph``, in its order. An edge is nil if its producer applies it.
+    /// The compiled parts of ``graph``, in its order.
+    ///
+    /// An edge is nil if its producer applies it.
     private let sources: [CompiledSource]
     let stages: [CompiledStage]
     let edges: [CompiledEdge?]

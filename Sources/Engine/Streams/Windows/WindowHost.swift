@@ -37,7 +37,9 @@ struct WindowHost: ~Copyable, MachineHost {
     private var firstValue = ValueChain(address: 0)
     private var nextValue = ValueChain(address: 0)
 
-    /// Creates a host. `keepsKeys` is true if the records in `emitted` must carry the key of their group.
+    /// Creates a host.
+    ///
+    /// `keepsKeys` is true if the records in `emitted` must carry the key of their group.
     init(
         formatter: consuming StreamFormatter,
         options: MessageOptions,

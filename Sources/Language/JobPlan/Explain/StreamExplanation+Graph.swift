@@ -29,7 +29,9 @@ struct ExplainedOperator {
 }
 
 extension StreamExplanation {
-    /// Returns the sources, stages and sinks of a dataflow. Each comes after the operators that it reads.
+    /// Returns the sources, stages and sinks of a dataflow.
+    ///
+    /// Each comes after the operators that it reads.
     func operators(of graph: StreamGraph) -> [ExplainedOperator] {
         let printer = ExpressionPrinter()
         let definition = self.plan.definition

@@ -4,7 +4,7 @@ extension StreamDefinition {
     /// Validates the evaluated options of a form.
     ///
     /// - Parameters:
-    ///   - form: A streaming job, a stream processor or a dataflow, which provides the written options and their source ranges.
+    ///   - form: A streaming job or a stream processor, which provides the written options and their source ranges.
     ///   - values: The value of each option, by its name without the colon.
     ///   - range: The source range of the whole form.
     /// - Throws: An error that contains all problems found.
@@ -13,10 +13,6 @@ extension StreamDefinition {
         values: [String: Constant],
         range: SourceRange
     ) throws(JobDefinitionError) {
-        guard form.dataflow == nil else {
-            try self.init(DataflowDefinition(form: form, values: values, range: range))
-            return
-        }
         var reader = JobOptionReader(form: form, values: values, range: range)
         let definition = reader.streamDefinition()
         self = try reader.accepted(definition)

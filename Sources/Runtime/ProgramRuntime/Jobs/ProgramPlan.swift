@@ -54,6 +54,7 @@ package enum ProgramDefinition: Sendable {
     package var outputDirectories: [String] {
         switch self {
         case .job(let job): [job.output].compactMap(\.outputDirectory)
+        case .stream(let stream) where stream.dataflow != nil: stream.settings.sides.compactMap(\.sink.outputDirectory)
         case .stream(let stream): [stream.output].compactMap { $0?.outputDirectory }
         case .dataflow(let dataflow): dataflow.sinkCalls.compactMap(\.outputDirectory)
         }

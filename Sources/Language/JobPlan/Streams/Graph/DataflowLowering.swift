@@ -238,7 +238,9 @@ struct DataflowLowering {
 
     // MARK: Sinks
 
-    /// Adds a sink, and returns its position. `number` distinguishes the sinks of one flow.
+    /// Adds a sink, and returns its position.
+    ///
+    /// `number` distinguishes the sinks of one flow.
     mutating func addSink(_ name: String, number: Int = 1, _ call: ConnectorCall, _ format: RecordFormat) -> Int {
         let unique = number == 1 ? name : "\(name).\(number)"
         if !SideOutput.isName(name) {

@@ -23,7 +23,9 @@ package struct StreamGraph: Sendable {
     package struct Keyed: Sendable {
         package internal(set) var operation: StreamStage.Operation
 
-        /// Whether records are partitioned by key. Otherwise they stay in the subtask that produced them.
+        /// Whether records are partitioned by key.
+        ///
+        /// Otherwise they stay in the subtask that produced them.
         package let isKeyed: Bool
         package let shape: String
         package let nilKeys: NilKeyPolicy
@@ -47,7 +49,9 @@ package struct StreamGraph: Sendable {
             case window(Window)
         }
 
-        /// A name that is unique within the stream. It identifies the stage's state in checkpoints.
+        /// A name that is unique within the stream.
+        ///
+        /// It identifies the stage's state in checkpoints.
         package let name: String
         package internal(set) var kind: Kind
         package let range: SourceRange
@@ -64,7 +68,9 @@ package struct StreamGraph: Sendable {
         case sink(side: Int?)
     }
 
-    /// A connection that applies the steps between two operators. Each edge into a stage is one of its ports.
+    /// A connection that applies the steps between two operators.
+    ///
+    /// Each edge into a stage is one of its ports.
     package struct Edge: Sendable {
         package let producer: Producer
         package let consumer: Consumer
@@ -84,7 +90,9 @@ package struct StreamGraph: Sendable {
     /// The maximum number of stages, each of which has a channel between every pair of subtasks for each port.
     static let stageLimit = 256
 
-    /// The maximum number of edges. Nested unions could otherwise multiply them.
+    /// The maximum number of edges.
+    ///
+    /// Nested unions could otherwise multiply them.
     static let edgeLimit = 1_024
 
     /// Returns the positions of the edges into a stage or sink, in the order of its ports.
@@ -114,7 +122,9 @@ package struct StreamGraph: Sendable {
         return Set(self.sources.indices.filter { reached.contains(.source($0)) })
     }
 
-    /// Returns the only edge of a window if it leads to a sink without any step, so that the window formats its results.
+    /// Returns the only edge of a window if it leads to a sink without any step.
+    ///
+    /// The window then formats its own results.
     package func directOutput(of stage: Int) -> Int? {
         let outputs = self.outputs(of: .stage(stage))
         guard self.stages[stage].window != nil, outputs.count == 1, !self.edges[outputs[0]].hasSteps,
@@ -146,12 +156,16 @@ extension StreamGraph.Stage {
 }
 
 extension StreamPlan {
-    /// The optimised graph. For a form other than `define-dataflow`, it is a chain.
+    /// The optimised graph.
+    ///
+    /// For a form other than `define-dataflow`, it is a chain.
     package var graph: StreamGraph { self.dataflow ?? StreamGraph(chain: self) }
 }
 
 extension StreamGraph {
-    /// Lowers a streaming job or a stream processor. Edge `i` leads to stage `i`, and the last edge to the output.
+    /// Lowers a streaming job or a stream processor.
+    ///
+    /// Edge `i` leads to stage `i`, and the last edge to the output.
     fileprivate init(chain plan: StreamPlan) {
         let definition = plan.definition
         let parts = 0..<definition.sources.count

@@ -25,7 +25,9 @@ final class SourceFeed {
     private let idleAfter: Int64
     private let futureLimit: Int64
 
-    /// Creates a feed. If `isBounded` is true, the first assignment contains all of its splits.
+    /// Creates a feed.
+    ///
+    /// If `isBounded` is true, the first assignment contains all of its splits.
     init(
         _ source: StreamGraph.Source,
         isBounded: Bool,

@@ -92,7 +92,8 @@ extension StreamSources {
     /// `known` holds the split positions from the checkpoint. A source that has no splits in the checkpoint was added
     /// later, so it starts as it would in a new job, regardless of the other sources.
     ///
-    /// `framing` returns the framing of the source at a position. `notify` receives a description of anything that a source is waiting for.
+    /// `framing` returns the framing of the source at a position. `notify` receives a description of anything that a
+    /// source is waiting for.
     ///
     /// Throws if a source is unavailable or two splits have the same name.
     package func findSplits(

@@ -101,7 +101,9 @@ extension StreamWorker {
         return forms.contains(.messages) ? .messages : .lines
     }
 
-    /// Adds the writer of an edge to a sink. Several edges can lead to one sink, and each has its own writer numbers.
+    /// Adds the writer of an edge to a sink.
+    ///
+    /// Several edges can lead to one sink, and each has its own writer numbers.
     func addWriter(
         of edge: Int,
         _ index: Int,

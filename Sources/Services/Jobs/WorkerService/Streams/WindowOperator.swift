@@ -15,7 +15,9 @@ struct WindowOperator: StageOperator, ~Copyable {
     /// Whether ``output`` is processing the records in ``emitted``.
     private var hasOpenRecords = false
 
-    /// Whether a watermark is waiting to be forwarded. `isIdle` records whether all ports were idle when it arrived.
+    /// Whether a watermark is waiting to be forwarded.
+    ///
+    /// `isIdle` records whether all ports were idle when it arrived.
     private var isTimePending = false
     private var isIdle = false
 

@@ -35,7 +35,9 @@ struct StreamChannels: Sendable {
     /// The inboxes, indexed by downstream stage and then by local subtask.
     private let inboxes: [[StreamInbox]]
 
-    /// The stage and port that each edge leads to. Edges to sinks have no channels.
+    /// The stage and port that each edge leads to.
+    ///
+    /// Edges to sinks have no channels.
     private let ports: [Int: (stage: Int, port: Int)]
 
     /// The outlets to subtasks in other processes, keyed by ``StreamShare/channel(_:to:from:)``.
