@@ -1,4 +1,5 @@
 """Batch dataflows and lambdas as SQL functions, through the binary."""
+
 import json
 import random
 import subprocess
@@ -38,7 +39,12 @@ class Shop:
         generator = random.Random(1)
         self.directory = case.directory
         self.orders = [
-            {"order": number, "user": generator.choice([None, generator.randrange(220)]), "sku": generator.randrange(33), "quantity": generator.randrange(1, 9)}
+            {
+                "order": number,
+                "user": generator.choice([None, generator.randrange(220)]),
+                "sku": generator.randrange(33),
+                "quantity": generator.randrange(1, 9),
+            }
             for number in range(6000)
         ]
         countries = {user: generator.choice(["DE", "FR", "JP"]) for user in range(200)}
@@ -46,15 +52,21 @@ class Shop:
         for part in range(3):
             case.write(f"orders/{part}.jsonl", lines_of(self.orders[part::3]))
         case.write("users.jsonl", lines_of({"id": user, "country": country} for user, country in countries.items()))
-        case.write("products.csv", "sku,category,price\n" + "".join("{sku},{category},{price}\n".format(**row) for row in products.values()))
+        case.write(
+            "products.csv", "sku,category,price\n" + "".join("{sku},{category},{price}\n".format(**row) for row in products.values())
+        )
         groups, categories = defaultdict(list), defaultdict(list)
         for order in (order | products[order["sku"]] for order in self.orders if order["sku"] in products):
             groups[countries.get(order["user"]), order["category"]].append(order)
             categories[order["category"]].append(order)
         self.report = [
             {
-                "country": country, "category": category, "orders": len(rows), "buyers": len({row["user"] for row in rows} - {None}),
-                "largest": max(row["quantity"] for row in rows), "cents": sum(row["quantity"] * row["price"] for row in rows),
+                "country": country,
+                "category": category,
+                "orders": len(rows),
+                "buyers": len({row["user"] for row in rows} - {None}),
+                "largest": max(row["quantity"] for row in rows),
+                "cents": sum(row["quantity"] * row["price"] for row in rows),
             }
             for (country, category), rows in groups.items()
         ]
@@ -91,7 +103,9 @@ class WithPrograms(WithDirectory):
 
     def flows(self, flows, *options, **sources):
         """Runs each of the named flows into its own sink, and returns their records."""
-        clauses = "\n".join(f"(flow {name} {text}) (sink {name} (distributed-path \"out/{name}\" :format 'json))" for name, text in flows.items())
+        clauses = "\n".join(
+            f'(flow {name} {text}) (sink {name} (distributed-path "out/{name}" :format \'json))' for name, text in flows.items()
+        )
         self.weir("run", self.program(clauses, **sources), "--overwrite", "--quiet", *options)
         return {name: records_in(self.directory / "out" / name) for name in flows}
 
@@ -135,18 +149,64 @@ class Operators(WithPrograms):
         right = [{"k": 1.0, "b": 1, "v": "x"}, {"k": 1, "b": 2, "v": "y"}, {"b": 3}, {"k": 5, "b": 4}]
         inner, only_left, only_right = [[1, 1], [1, 2], [4, 4]], [[2, None], [3, None]], [[None, 3]]
         expected = {
-            "join": inner, "left-join": inner + only_left, "right-join": inner + only_right, "full-join": inner + only_left + only_right,
-            "semi": [left[0], left[3]], "anti": left[1:3], "both": left[1:], "some": left[:1],
+            "join": inner,
+            "left-join": inner + only_left,
+            "right-join": inner + only_right,
+            "full-join": inner + only_left + only_right,
+            "semi": [left[0], left[3]],
+            "anti": left[1:3],
+            "both": left[1:],
+            "some": left[:1],
             "merged": [left[0] | {"b": 1}, left[0] | {"b": 2}, left[1], left[2], right[2], left[3] | {"b": 4}],
         }
         for name, records in self.flows(flows, l=left, r=right).items():
             self.assertEqual(canonical(records), canonical(expected[name]), name)
 
     def test_sort_has_the_order_of_the_builtin(self):
-        numbers = [0, -1, 1.5, -0.25, 2**53, 2**53 + 1, 2**63 - 1, 2**63, 2**63 + 1, -(2**63), -(2**63) - 1, -(2**53) - 1, 10**30, 10**30 - 1, 1e300, -1e300]
-        others = [None, True, False, "", "a", "a\0", "a\0b", "ab", "é", [], [1], [1, None], ["a"], [[]], {}, {"b": 1}, {"b": 0, "a": 2}, {"a": 2}]
+        numbers = [
+            0,
+            -1,
+            1.5,
+            -0.25,
+            2**53,
+            2**53 + 1,
+            2**63 - 1,
+            2**63,
+            2**63 + 1,
+            -(2**63),
+            -(2**63) - 1,
+            -(2**53) - 1,
+            10**30,
+            10**30 - 1,
+            1e300,
+            -1e300,
+        ]
+        others = [
+            None,
+            True,
+            False,
+            "",
+            "a",
+            "a\0",
+            "a\0b",
+            "ab",
+            "é",
+            [],
+            [1],
+            [1, None],
+            ["a"],
+            [[]],
+            {},
+            {"b": 1},
+            {"b": 0, "a": 2},
+            {"a": 2},
+        ]
         values = numbers + others
-        flows = {"up": "v (sort :v) (map :v)", "down": "v (sort (descending :v)) (map :v)", "builtin": "whole (flat-map (lambda (r) (sort (get r :all))))"}
+        flows = {
+            "up": "v (sort :v) (map :v)",
+            "down": "v (sort (descending :v)) (map :v)",
+            "builtin": "whole (flat-map (lambda (r) (sort (get r :all))))",
+        }
         found = self.flows(flows, v=[{"v": value} for value in values], whole=[{"all": values}])
         self.assertEqual(len(found["up"]), len(values))
         self.assertEqual(found["up"], found["builtin"])
@@ -155,48 +215,74 @@ class Operators(WithPrograms):
     def test_top_limit_distinct_and_union(self):
         rows = [{"g": "x", "n": 2, "id": "c"}, {"g": "x", "n": 2, "id": "b"}, {"g": None, "n": 1, "id": "d"}, {"g": "x", "n": 0, "id": "a"}]
         flows = {
-            "best": "t (top 1 :by (descending :n)) (map :id)", "per": "t (top 1 :by (descending :n) :per :g) (map :id) (sort (lambda (id) id))",
-            "page": "t (sort :n :id) (limit 3) (map :id)", "none": "t (limit 0)", "twice": "(union t t) (group-by [] (aggregate :n (count)))",
-            "once": "(union t t) (distinct) (sort :id) (map :id)", "keyed": "t (distinct :n) (sort :id) (map :id)",
+            "best": "t (top 1 :by (descending :n)) (map :id)",
+            "per": "t (top 1 :by (descending :n) :per :g) (map :id) (sort (lambda (id) id))",
+            "page": "t (sort :n :id) (limit 3) (map :id)",
+            "none": "t (limit 0)",
+            "twice": "(union t t) (group-by [] (aggregate :n (count)))",
+            "once": "(union t t) (distinct) (sort :id) (map :id)",
+            "keyed": "t (distinct :n) (sort :id) (map :id)",
         }
-        expected = {"best": ["b"], "per": ["b", "d"], "page": ["a", "d", "b"], "none": [], "twice": [{"n": 8}], "once": list("abcd"), "keyed": list("abd")}
+        expected = {
+            "best": ["b"],
+            "per": ["b", "d"],
+            "page": ["a", "d", "b"],
+            "none": [],
+            "twice": [{"n": 8}],
+            "once": list("abcd"),
+            "keyed": list("abd"),
+        }
         self.assertEqual(self.flows(flows, t=rows), expected)
 
     def test_aggregates(self):
-        aggregates = """(aggregate :n (count) :some (count :v) :big (count (lambda (r) (> (or (get r :v) 0) 1))) :sum (sum :v) :mean (mean :v)
+        aggregates = """(aggregate :n (count) :some (count :v) :big (count (lambda (r) (> (or (get r :v) 0) 1)))
+            :sum (sum :v) :mean (mean :v)
             :min (min :v) :max (max :v) :all (collect :v) :top (top 2 :v) :half (quantile 0.5 :v) :about (count-distinct-approx :v))"""
         rows = [{"g": 1, "v": 3}, {"g": 1.0, "v": 1.5}, {"g": 1, "v": 0}, {"g": 1}, {"g": None}]
         names = ["g", "n", "some", "big", "sum", "mean", "min", "max", "all", "top", "half", "about"]
         expected = [[None, 1, 0, 0, 0, None, None, None, [], [], None, 0], [1, 4, 3, 2, 4.5, 1.5, 0, 3, [0, 1.5, 3], [3, 1.5], 1.5, 3]]
         found = self.flows({"groups": f"t (group-by :g {aggregates}) (sort :g)"}, t=rows)["groups"]
-        self.assertEqual(found, [dict(zip(names, row)) for row in expected])
+        self.assertEqual(found, [dict(zip(names, row, strict=False)) for row in expected])
 
     def test_sql_reads_columns_and_gives_records(self):
         rows = [{"id": 1, "total": "1.10", "day": "1970-01-02", "tags": ["a"]}, {"id": "2", "total": 2.2, "day": 0}, {"id": 3, "total": ""}]
         flows = {
             "typed": """t (columns :id 'bigint :total "decimal(12,2)" :day 'date :tags 'json)""",
-            "running": """(sql "SELECT id, sum(total) OVER (ORDER BY id) AS total, day::text AS day, tags FROM Typed WHERE id < $n::bigint ORDER BY id DESC")
+            "running": """(sql "SELECT id, sum(total) OVER (ORDER BY id) AS total, day::text AS day, tags
+                FROM Typed WHERE id < $n::bigint ORDER BY id DESC")
                 (map (lambda (row) (assoc row :next (+ (get row :id) 1))))""",
         }
         for options in [[], ["--processes", "2"]]:
             found = self.flows(flows, "-D", "n=3", *options, t=rows)
             self.assertIn({"id": 1, "total": 1.1, "day": 86_400_000, "tags": ["a"]}, found["typed"])
-            self.assertEqual(found["running"], [
-                {"id": 2, "total": 3.3, "day": "1970-01-01", "tags": None, "next": 3}, {"id": 1, "total": 1.1, "day": "1970-01-02", "tags": ["a"], "next": 2},
-            ])
+            self.assertEqual(
+                found["running"],
+                [
+                    {"id": 2, "total": 3.3, "day": "1970-01-01", "tags": None, "next": 3},
+                    {"id": 1, "total": 1.1, "day": "1970-01-02", "tags": ["a"], "next": 2},
+                ],
+            )
 
     def test_enrich_side_and_csv(self):
         self.write("names.jsonl", lines_of([{"id": 1, "name": "Ada"}]))
-        program = self.program("""(flow f t (side :odd (distributed-path "odd") (lambda (r) (not (= (get r :id) 2))))
+        program = self.program(
+            """(flow f t (side :odd (distributed-path "odd") (lambda (r) (not (= (get r :id) 2))))
             (enrich (table (distributed-files "names.jsonl") :key :id) :on :id :missing 'drop) (flat-map (lambda (r) [r r])))
-            (sink f (stdout :format 'csv :header true))""", t=[{"id": 1}, {"id": 2}, {"id": 3}])
+            (sink f (stdout :format 'csv :header true))""",
+            t=[{"id": 1}, {"id": 2}, {"id": 3}],
+        )
         self.assertEqual(self.weir("run", program, "--quiet").stdout.splitlines(), ["id,name", "1,Ada", "1,Ada"])
         self.assertEqual(records_in(self.directory / "odd"), [{"id": 1}, {"id": 3}])
 
     def test_parquet_is_written_and_read(self):
         rows = [{"id": number, "name": f"n{number}"} for number in range(3)]
-        self.weir("run", self.program("""(sink t (distributed-path "table" :format 'parquet :columns [[:id 'integer] [:name 'string]]))""", t=rows))
-        program = self.program("""(source p (distributed-files "table/*.parquet" :format 'parquet)) (flow f p (sort :id)) (sink f (stdout))""")
+        self.weir(
+            "run",
+            self.program("""(sink t (distributed-path "table" :format 'parquet :columns [[:id 'integer] [:name 'string]]))""", t=rows),
+        )
+        program = self.program(
+            """(source p (distributed-files "table/*.parquet" :format 'parquet)) (flow f p (sort :id)) (sink f (stdout))"""
+        )
         self.assertEqual([json.loads(line) for line in self.weir("run", program, "--quiet").stdout.splitlines()], rows)
 
 
@@ -208,10 +294,14 @@ class Errors(WithPrograms):
 
     def test_a_failure_shows_its_line_and_commits_no_sink(self):
         for options in [[], ["--processes", "2"]]:
-            error = self.weir("run", self.program(self.CLAUSES.replace("kept", "lost").replace("copy", "other"), t=[{"n": 0}]), *options, code=1).stderr
+            error = self.weir(
+                "run", self.program(self.CLAUSES.replace("kept", "lost").replace("copy", "other"), t=[{"n": 0}]), *options, code=1
+            ).stderr
             self.assertRegex(error, r'(?s)flow\.fl:3:36.*division-by-zero.*the record \{"n":0\}')
             self.assertEqual([*self.directory.glob("lost/*"), *self.directory.glob("other/*")], [])
-        error = self.weir("run", self.program("(flow f t (group-by [] (aggregate :n (sum :n)))) (sink f (stdout))", t=[{"n": 1}, {"n": "x"}]), code=1).stderr
+        error = self.weir(
+            "run", self.program("(flow f t (group-by [] (aggregate :n (sum :n)))) (sink f (stdout))", t=[{"n": 1}, {"n": "x"}]), code=1
+        ).stderr
         self.assertRegex(error, r"(?s)flow\.fl:2:43.*sum.*line 2 of .*t\.jsonl")
 
     def test_failed_records_are_skipped_or_kept(self):
@@ -244,21 +334,36 @@ class Functions(WithPrograms):
         return self.weir("sql", "--format", "csv", text, *options).stdout.splitlines()[1:]
 
     def test_a_lambda_is_called_in_any_clause_and_on_workers(self):
-        query = "SELECT plus(i % 2, NULL) AS k, sum(plus(i, 1)), plus(NULL, 1) FROM range(5000) t(i) WHERE plus(i, i) >= 2 GROUP BY 1 ORDER BY plus(k, 0)"
+        query = "SELECT plus(i % 2, NULL) AS k, sum(plus(i, 1)), plus(NULL, 1) FROM range(5000) t(i)"
+        query += " WHERE plus(i, i) >= 2 GROUP BY 1 ORDER BY plus(k, 0)"
         for options in [[], ["--processes", "2"]]:
             self.assertEqual(self.rows(self.ADD + query, *options), [f"100,{sum(range(3, 5000, 2))},", f"101,{sum(range(2, 5001, 2))},"])
 
     def test_values_of_every_type_pass_through(self):
         values = {
-            "BOOLEAN": "true", "INTEGER": "-7", "DOUBLE": "NaN", "DECIMAL(12,2)": "-1.10", "DECIMAL(38,0)": "1" + "0" * 30, "TEXT": "a text that is not inline",
-            "JSON": "[1]", "DATE": "1969-12-31", "TIME": "01:02:03", "TIMESTAMP": "2024-02-29 01:02:03.004", "INTERVAL": "01:00:00",
+            "BOOLEAN": "true",
+            "INTEGER": "-7",
+            "DOUBLE": "NaN",
+            "DECIMAL(12,2)": "-1.10",
+            "DECIMAL(38,0)": "1" + "0" * 30,
+            "TEXT": "a text that is not inline",
+            "JSON": "[1]",
+            "DATE": "1969-12-31",
+            "TIME": "01:02:03",
+            "TIMESTAMP": "2024-02-29 01:02:03.004",
+            "INTERVAL": "01:00:00",
         }
-        text = "".join(f"CREATE FUNCTION f{n}(x {name}) RETURNS {name} AS $$(lambda (x) x)$$ LANGUAGE fluent;" for n, name in enumerate(values))
-        calls = ", ".join(f"f{n}('{value}'::{name}) = '{value}'::{name}" if name != "JSON" else f"f{n}('{value}')::text = '{value}'" for n, (name, value) in enumerate(values.items()))
+        text = "".join(
+            f"CREATE FUNCTION f{n}(x {name}) RETURNS {name} AS $$(lambda (x) x)$$ LANGUAGE fluent;" for n, name in enumerate(values)
+        )
+        calls = ", ".join(
+            f"f{n}('{value}'::{name}) = '{value}'::{name}" if name != "JSON" else f"f{n}('{value}')::text = '{value}'"
+            for n, (name, value) in enumerate(values.items())
+        )
         self.assertEqual(self.rows(f"{text} SELECT {calls}"), [",".join(["true"] * len(values))])
 
     def test_a_function_is_replaced_and_dropped(self):
-        replace = "CREATE OR REPLACE FUNCTION plus() RETURNS TEXT LANGUAGE fluent AS $$(lambda () \"new\")$$;"
+        replace = 'CREATE OR REPLACE FUNCTION plus() RETURNS TEXT LANGUAGE fluent AS $$(lambda () "new")$$;'
         self.assertEqual(self.rows(f"{self.ADD} {replace} DROP FUNCTION IF EXISTS other; SELECT plus() FROM range(2)"), ["new", "new"])
         self.assertIn("unknown-function", self.weir("sql", f"{self.ADD} DROP FUNCTION plus; SELECT plus(1, 2)", code=2).stderr)
 

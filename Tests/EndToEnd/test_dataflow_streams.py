@@ -2,6 +2,7 @@
 
 Running this file as a program recorded Tests/Released/stream-graphs.
 """
+
 import collections
 import json
 import pathlib
@@ -22,7 +23,8 @@ SHOP = """(define (out name) (distributed-path (str "out/" name) :format 'json))
 (define (minutes) (tumbling-window "1 min"))
 (define-dataflow shop
   (source orders (distributed-files "orders*.jsonl" FOLLOW) :time :ts)
-  (source refunds (distributed-files "refunds*.csv" :format (csv :header true :types {:second 'integer :amount 'integer}) FOLLOW) :time (lambda (r) (* 1000 (get r :second))))
+  (source refunds (distributed-files "refunds*.csv" :format (csv :header true :types {:second 'integer :amount 'integer}) FOLLOW)
+    :time (lambda (r) (* 1000 (get r :second))))
   (flow sums orders (window (minutes) (group-by :shop (aggregate :cents (sum :cents)))))
   (flow best sums (top 3 :by (descending :cents) :per :window-end))
   (flow totals sums (window (tumbling-window "10 min") (group-by :shop (aggregate :peak (max :cents) :n (count)))))
@@ -44,10 +46,18 @@ SHOP = """(define (out name) (distributed-path (str "out/" name) :format 'json))
 def events(count):
     """Returns orders, and refunds that are an hour behind them. Few amounts occur, so that rankings have ties."""
     chance = random.Random(38)
-    orders = [{"id": n, "ts": START + n * 20 * MINUTE // count, "shop": f"s{chance.randrange(60):02}", "cents": chance.randrange(1, 5)}
-              for n in range(count)]
-    refunds = [{"second": (START - HOUR) // 1000 + n * 4800 // (count // 4), "shop": f"s{chance.randrange(60):02}",
-                "amount": chance.randrange(1, 5)} for n in range(count // 4)]
+    orders = [
+        {"id": n, "ts": START + n * 20 * MINUTE // count, "shop": f"s{chance.randrange(60):02}", "cents": chance.randrange(1, 5)}
+        for n in range(count)
+    ]
+    refunds = [
+        {
+            "second": (START - HOUR) // 1000 + n * 4800 // (count // 4),
+            "shop": f"s{chance.randrange(60):02}",
+            "amount": chance.randrange(1, 5),
+        }
+        for n in range(count // 4)
+    ]
     return orders, refunds
 
 
@@ -55,8 +65,10 @@ def windows(timed, size, key, **aggregates):
     groups = collections.defaultdict(list)
     for time, row in timed:
         groups[time // size * size, row[key]].append(row)
-    return [{key: value, **{name: compute(rows) for name, compute in aggregates.items()}, "window-start": start, "window-end": start + size}
-            for (start, value), rows in sorted(groups.items())]
+    return [
+        {key: value, **{name: compute(rows) for name, compute in aggregates.items()}, "window-start": start, "window-end": start + size}
+        for (start, value), rows in sorted(groups.items())
+    ]
 
 
 def recomputed(orders, refunds):
@@ -69,14 +81,20 @@ def recomputed(orders, refunds):
     timed = [(order["ts"], order) for order in orders]
     sums = windows(timed, MINUTE, "shop", cents=cents)
     returned = windows([(r["second"] * 1000, {"shop": r["shop"], "cents": -r["amount"]}) for r in refunds], MINUTE, "shop", cents=cents)
-    best = [row for end in {row["window-end"] for row in sums}
-            for row in sorted((row for row in sums if row["window-end"] == end), key=lambda row: (-row["cents"], row["shop"]))[:3]]
+    best = [
+        row
+        for end in {row["window-end"] for row in sums}
+        for row in sorted((row for row in sums if row["window-end"] == end), key=lambda row: (-row["cents"], row["shop"]))[:3]
+    ]
     balance, running = collections.Counter(), []
     for row in returned:
         balance[row["shop"]] += row["cents"]
         running.append({**row, "cents": balance[row["shop"]]})
     return {
-        "best": best, "running": running, "both": best + returned, "refunds": refunds,
+        "best": best,
+        "running": running,
+        "both": best + returned,
+        "refunds": refunds,
         "totals": windows(results(sums), 10 * MINUTE, "shop", peak=lambda rows: max(row["cents"] for row in rows), n=len),
         "net": windows(results(sums + returned), 5 * MINUTE, "shop", cents=cents),
         "counts": windows(timed, MINUTE, "cents", n=len),
@@ -139,7 +157,11 @@ class DataflowStreams(harness.WithDirectory):
         self.program(SHOP)
         for part in range(3):
             append(self.folder, self.orders[part::3], self.refunds[part::3], suffix=str(part))
-        for options in [["--parallelism", "1"], ["--parallelism", "3", "--table-memory", "64B"], ["--parallelism", "3", "--processes", "2"]]:
+        for options in [
+            ["--parallelism", "1"],
+            ["--parallelism", "3", "--table-memory", "64B"],
+            ["--parallelism", "3", "--processes", "2"],
+        ]:
             with self.subTest(options):
                 self.succeed("--overwrite", *options)
                 self.assert_complete()
@@ -153,7 +175,7 @@ class DataflowStreams(harness.WithDirectory):
     def test_a_killed_stream_resumes_with_branches_an_hour_apart(self):
         self.program(SHOP, follows=True)
         for step, options in enumerate([["--parallelism", "2"], ["--parallelism", "2"], ["--parallelism", "3", "--processes", "2"]]):
-            append(self.folder, self.orders[step * 1000:][:1000], self.refunds[step * 100:][:100])
+            append(self.folder, self.orders[step * 1000 :][:1000], self.refunds[step * 100 :][:100])
             self.kill_after(step * 100 + 100, *options)
         append(self.folder, self.orders[3000:], self.refunds[300:])
         self.succeed(*STATE, *TO_THE_END, "--parallelism", "1")
@@ -185,7 +207,8 @@ class DataflowStreams(harness.WithDirectory):
         self.assertEqual(len(written(self.folder, "new")), 60)
 
     def test_a_diamond_with_full_channels_takes_checkpoints(self):
-        self.program("""(define-dataflow diamond (source orders (distributed-files "orders.jsonl") :time :ts :watermark (bounded-out-of-orderness 0))
+        self.program("""(define-dataflow diamond
+          (source orders (distributed-files "orders.jsonl") :time :ts :watermark (bounded-out-of-orderness 0))
           (flow wide orders (map (lambda (o) (assoc o :text (join (map (fn (_) "0123456789abcdef") (range 256)) "")))))
           (flow fast wide (key-by :id))
           (flow slow wide (key-by :shop) (filter (lambda (_) (> (sum (map inc (range 300))) 0))) (key-by :id))
@@ -198,7 +221,8 @@ class DataflowStreams(harness.WithDirectory):
     def test_a_late_record_does_not_change_a_ranking(self):
         self.program("""(define-dataflow late
           (source sales (distributed-files "orders.jsonl" :follow true) :time :ts :watermark (bounded-out-of-orderness 0))
-          (flow best sales (window (tumbling-window "1 s") :late (distributed-path "out/late") (group-by :shop (aggregate :cents (sum :cents))))
+          (flow best sales (window (tumbling-window "1 s") :late (distributed-path "out/late")
+            (group-by :shop (aggregate :cents (sum :cents))))
             (top 2 :by [:cents (descending :shop)] :per :window-end))
           (sink best (distributed-path "out/best")))""")
         sales = [(0, "a", 5), (1, "b", 5), (2, "c", 5), (3, "d", 9), (5000, "e", 1)]
@@ -211,9 +235,14 @@ class DataflowStreams(harness.WithDirectory):
 
     def test_session_count_and_global_windows_feed_other_windows(self):
         append(self.folder, self.orders, [])
-        for window, total in [('(session-window "20 s")', 4000), ("(global-window)", 4000), ("(count-window 1)", 4000),
-                              ('(sliding-window "2 min" "1 min")', 8000)]:
-            self.program(f"""(define-dataflow kinds (source orders (distributed-files "orders.jsonl") :time :ts :watermark (bounded-out-of-orderness 0))
+        for window, total in [
+            ('(session-window "20 s")', 4000),
+            ("(global-window)", 4000),
+            ("(count-window 1)", 4000),
+            ('(sliding-window "2 min" "1 min")', 8000),
+        ]:
+            self.program(f"""(define-dataflow kinds
+              (source orders (distributed-files "orders.jsonl") :time :ts :watermark (bounded-out-of-orderness 0))
               (flow counts orders (window {window} (group-by :shop (aggregate :n (count))))
                 (window (tumbling-window "1 s") (group-by :shop (aggregate :n (sum :n)))))
               (sink counts (distributed-path "out/counts")))""")

@@ -1,4 +1,5 @@
 """SQL through the binary: the command, the prompt, SQL files, worker processes and clusters."""
+
 import contextlib
 import fcntl
 import json
@@ -59,13 +60,16 @@ class Command(WithShop):
     def test_a_table_is_aligned_and_escaped(self):
         done = self.weir("sql", "SELECT * FROM (VALUES (1, '日本', true), (-250, E'a\\n\\x1b', NULL)) AS t(n, text, flag)")
 
-        self.assertEqual(done.stdout.splitlines(), [
-            "    n | text      | flag",
-            "------+-----------+------",
-            "    1 | 日本      | true",
-            " -250 | a\\n\\u{1b} | NULL",
-            "(2 rows)",
-        ])
+        self.assertEqual(
+            done.stdout.splitlines(),
+            [
+                "    n | text      | flag",
+                "------+-----------+------",
+                "    1 | 日本      | true",
+                " -250 | a\\n\\u{1b} | NULL",
+                "(2 rows)",
+            ],
+        )
 
     def test_csv_and_json_tell_null_from_empty_text(self):
         query = "SELECT 1.50 AS a, '' AS b, NULL AS c"
@@ -154,8 +158,11 @@ class Command(WithShop):
 
 class Files(WithShop):
     def test_the_writes_of_a_file_are_one_job(self):
-        self.write("two.sql", """CREATE TABLE t (a INT) WITH (path = 'two/t.csv'); INSERT INTO t VALUES (1); INSERT INTO t VALUES (2);
-            COPY (SELECT 10 / (id - $zero::INT) AS n FROM 'users.jsonl') TO 'two/b.csv'""")
+        self.write(
+            "two.sql",
+            """CREATE TABLE t (a INT) WITH (path = 'two/t.csv'); INSERT INTO t VALUES (1); INSERT INTO t VALUES (2);
+            COPY (SELECT 10 / (id - $zero::INT) AS n FROM 'users.jsonl') TO 'two/b.csv'""",
+        )
         (self.directory / "two").mkdir()
 
         self.weir("run", "two.sql", "-D", "zero=5", code=1)
@@ -180,7 +187,9 @@ class Files(WithShop):
         self.write("wrong.sql", "SELECT 1;\nSELECT nothing FROM 'users.jsonl'")
 
         self.assertEqual(self.weir("check", "plan.sql").stderr, "plan.sql: ok\n")
-        self.assertEqual([(found["line"], found["column"]) for found in json.loads(self.weir("check", "wrong.sql", "--json", code=2).stdout)], [(2, 8)])
+        self.assertEqual(
+            [(found["line"], found["column"]) for found in json.loads(self.weir("check", "wrong.sql", "--json", code=2).stdout)], [(2, 8)]
+        )
         self.assertIn("users.jsonl", self.weir("explain", "plan.sql").stdout)
         self.assertIn("stage1 -> ", self.weir("explain", "plan.sql", "--dot").stdout)
         self.assertTrue(json.loads(self.weir("explain", "plan.sql", "--json").stdout)[0]["stages"][-1]["inputs"])
@@ -194,8 +203,14 @@ class Terminal:
         self.descriptor, child = pty.openpty()
         fcntl.ioctl(child, termios.TIOCSWINSZ, struct.pack("HHHH", 24, 60, 0, 0))
         self.process = subprocess.Popen(
-            [WEIR, "sql"], stdin=child, stdout=child, stderr=child, env=os.environ | {"HOME": str(home), "TERM": "xterm", "LC_ALL": "C"},
-            start_new_session=True, preexec_fn=lambda: fcntl.ioctl(0, termios.TIOCSCTTY, 0))
+            [WEIR, "sql"],
+            stdin=child,
+            stdout=child,
+            stderr=child,
+            env=os.environ | {"HOME": str(home), "TERM": "xterm", "LC_ALL": "C"},
+            start_new_session=True,
+            preexec_fn=lambda: fcntl.ioctl(0, termios.TIOCSCTTY, 0),
+        )
         os.close(child)
         self.type("", until="weir> ")
 
@@ -311,7 +326,9 @@ class Cluster(WithCluster):
         self.assertIn("differ from those on node", done.stdout)
 
     def test_a_query_cannot_read_the_files_of_a_node(self):
-        done = self.weir("submit", self.write("private.sql", f"FROM read_json('{self.nodes[0].directory}/identity.json')"), "--wait", check=False)
+        done = self.weir(
+            "submit", self.write("private.sql", f"FROM read_json('{self.nodes[0].directory}/identity.json')"), "--wait", check=False
+        )
 
         self.assertNotEqual(done.returncode, 0, done.stdout)
         self.assertIn("identity.json", done.stdout + done.stderr)
