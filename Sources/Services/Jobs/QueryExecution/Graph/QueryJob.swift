@@ -196,8 +196,9 @@ extension JobFailure {
 extension QueryStage {
     private static let titleLimit = 60
 
-    var scan: ScanStep? { if case .scan(let step) = self.source { step } else { nil } }
-    var destination: Int? { if case .sink(let index) = self.output { index } else { nil } }
+    // The optimiser of Swift 6.3 crashes on some callers if it inlines these.
+    @inline(never) var scan: ScanStep? { if case .scan(let step) = self.source { step } else { nil } }
+    @inline(never) var destination: Int? { if case .sink(let index) = self.output { index } else { nil } }
 
     /// The number of partitions of the output, which is 1 for a destination.
     var partitionCount: Int {
