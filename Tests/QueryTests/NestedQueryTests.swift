@@ -101,6 +101,7 @@ import WorkerService
 
     private static let typeCases: [(String, String)] = [
         ("SELECT d.city, docs.d.day + 1, d.any, d.other FROM docs", #"A"|NULL|"x"|NULL| Bath|2024-02-01|1|NULL|"#),
+        ("SELECT length(d.items) FROM docs", "0| 2|"),
         ("SELECT d.geo IS NULL, d.geo.x * 2, d.items[-1].price FROM docs", "false|3.0|10| true|NULL|NULL|"),
         ("SELECT d -> 'City' FROM docs WHERE id = 1", #""Bath"|"#),
         ("WITH v AS (SELECT DISTINCT * FROM docs) SELECT a.d.city FROM v a JOIN v b ON a.d.day = b.d.day", "Bath|"),
@@ -125,6 +126,17 @@ import WorkerService
     @Test(arguments: Self.unnestCases + Self.typeCases + Self.branchCases)
     func `every plan of a query returns the expected rows`(query: String, expected: String) throws {
         #expect(try Self.outcomes(query) == [expected])
+    }
+
+    @Test(arguments: [
+        "SELECT max(d.any) FROM docs", "FROM docs ORDER BY d.any", "SELECT contains(d.items, '9') FROM docs",
+    ])
+    func `the text of a JSON value is not ordered or searched by accident`(query: String) throws {
+        let recorded = RecordedQuery(text: query, catalog: try Self.catalog(), expected: [])
+
+        let error = #expect(throws: QueryError.self) { try recorded.bound() }
+
+        #expect(error?.code == "type-mismatch")
     }
 
     @Test(arguments: Self.unnestCases)

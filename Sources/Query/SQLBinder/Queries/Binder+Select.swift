@@ -103,6 +103,7 @@ extension Binder {
             let value =
                 position < outputs.count
                 ? outputs[position].expression : try self.distinctKey(late.values[position], values, outputs, syntax)
+            if let written = syntax.expression { try self.checkOrderable(value, at: self.range(of: written)) }
             keys.append(SortKey(value, isDescending: syntax.isDescending, areNullsFirst: syntax.areNullsFirst))
         }
         if !late.distinctOn.isEmpty {

@@ -58,6 +58,7 @@ extension Binder {
             return try self.call(function, arguments, at: range)
         }
         if !name.key.split(separator: "_").contains("json"), name.key != "typeof" {
+            if let length = try self.containerCall(name, arguments, at: range) { return length }
             arguments = try self.readingFields(arguments, syntax.operands, as: .text)
         }
         if name.key == "nullif", !arguments.isEmpty { arguments[0] = try self.reusable(arguments[0], scope) }
@@ -114,6 +115,9 @@ extension Binder {
         scope.clause = Clause(name: "the arguments of an aggregate function")
         let bound = try self.aggregateCall(call, syntax, scope)
         scope.clause = clause
+        if ["min", "max", "arg_min", "arg_max"].contains(bound.function), let key = bound.arguments.last {
+            try self.checkOrderable(key, at: self.range(of: syntax))
+        }
         let owner = self.owner(of: bound.expressions, scope)
         try self.useAggregate(at: syntax.range, owner)
         if let column = owner.aggregateColumns[bound] { return column.expression }
@@ -207,6 +211,7 @@ extension Binder {
                 throw .unsupportedSyntax("ORDER BY ALL in a call", "list the keys", at: range)
             }
             let value = try self.clauseExpression(syntax, scope)
+            try self.checkOrderable(value, at: self.range(of: syntax))
             keys.append(SortKey(value, isDescending: key.isDescending, areNullsFirst: key.areNullsFirst))
         }
         return keys

@@ -30,4 +30,32 @@ extension Binder {
         }
         return results
     }
+
+    /// Throws if a value is JSON, whose text does not sort as its value does: 10 would precede 9.
+    func checkOrderable(_ value: Expression, at range: Range<Int>) throws(QueryError) {
+        guard value.type == .json else { return }
+        throw QueryError(
+            "type-mismatch",
+            "JSON values have no order",
+            help: "cast the value, as in price::DOUBLE or name::TEXT",
+            at: range
+        )
+    }
+
+    /// The functions that pass on a list or a structure, or join its text, without examining it.
+    private static let containerFunctions: Set = ["coalesce", "nullif", "ifnull", "if", "concat", "concat_ws"]
+
+    /// Returns the length of a list, and refuses any other function that would examine a list or structure as text.
+    func containerCall(_ name: Name, _ arguments: [Expression], at range: Range<Int>?) throws(QueryError) -> Expression?
+    {
+        guard let nested = arguments.lazy.compactMap(self.nestedType).first, !Self.containerFunctions.contains(name.key)
+        else {
+            return nil
+        }
+        if case .list = nested.shape, ["length", "len", "array_length", "cardinality"].contains(name.key) {
+            return try .makeCall("json_array_length", arguments, at: range)
+        }
+        let help = "use unnest for the elements of a list, or cast the value to TEXT"
+        throw QueryError("type-mismatch", "\(name.text) does not take a list or a structure", help: help, at: range)
+    }
 }

@@ -41,6 +41,7 @@ extension FormatCatalog {
         }
         let named = reference.isOfFiles ? reference.paths.first.flatMap(Self.formatName(ofPath:)) : nil
         let formatName = reference.format == "csv" && named == "tsv" ? "tsv" : reference.format ?? named
+        if formatName == nil, reference.isOfFiles { try Self.checkDirectoryName(reference.paths.first ?? "") }
         let format = try Self.format(named: formatName ?? (reference.isOfFiles ? "csv" : "json"))
         let known = format.writeOptions + (reference.isOfFiles ? Self.destinationOptions : [])
         var options = try FormatOptions(
@@ -70,6 +71,19 @@ extension FormatCatalog {
             isSingleOutput: named != nil || reference.connector == "stdout",
             content: compression == nil ? format.content : .bytes,
             makeEncoder: makeEncoder
+        )
+    }
+
+    /// Throws if a path that would become a directory of CSV parts looks like a file of another format.
+    private static func checkDirectoryName(_ path: String) throws(QueryError) {
+        let parts = path.split(separator: "/").last?.split(separator: ".") ?? []
+        guard !path.hasSuffix("/"), parts.count > 1, let suffix = parts.last, suffix.allSatisfy(\.isLetter) else {
+            return
+        }
+        throw QueryError(
+            "unknown-format",
+            "cannot write '\(path)': Weir has no format with the extension '.\(suffix)'",
+            help: "name a .csv, .json or .parquet file, or give the option format to write a directory of parts"
         )
     }
 
