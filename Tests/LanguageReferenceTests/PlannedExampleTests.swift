@@ -15,7 +15,7 @@ struct PlannedExampleTests {
         for block in try ReferenceDocument().blocks("fluent-job") {
             for plan in try Self.plans(of: block) {
                 switch plan {
-                case .job: jobCount += 1
+                case .job, .dataflow: jobCount += 1
                 case .stream: streamCount += 1
                 }
             }
