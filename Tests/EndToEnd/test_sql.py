@@ -326,9 +326,9 @@ class Cluster(WithCluster):
         self.assertIn("differ from those on node", done.stdout)
 
     def test_a_query_cannot_read_the_files_of_a_node(self):
-        done = self.weir(
-            "submit", self.write("private.sql", f"FROM read_json('{self.nodes[0].directory}/identity.json')"), "--wait", check=False
-        )
+        # A node guards only its own directory, and any of them may run the query.
+        paths = [f"{node.directory}/identity.json" for node in self.nodes]
+        done = self.weir("submit", self.write("private.sql", f"FROM read_json({paths})"), "--wait", check=False)
 
         self.assertNotEqual(done.returncode, 0, done.stdout)
         self.assertIn("identity.json", done.stdout + done.stderr)
