@@ -155,9 +155,10 @@ verify-full: lint layers test verify-binary chaos-sql $(PARTS:%=verify-part-%) #
 	scripts/test-replacement $(WEIR)
 	@FUZZ_BUILD=debug FUZZ_SKIP='$(NIGHT_FUZZ)' $(MAKE) --no-print-directory fuzz
 
-verify-binary: build test-broker check-sql
+verify-binary: build test-broker sql-tools
 	scripts/test-jobs $(WEIR)
 	scripts/test-end-to-end $(WEIR)
+	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) --only 'generated|tpch|tpcds' --seeds 6-7
 	scripts/check-released $(WEIR)
 	scripts/check-offers $(WEIR)
 	$(if $(WEIR_RELEASED),scripts/upgrade-cluster $(WEIR_RELEASED) $(WEIR))
@@ -189,7 +190,7 @@ verify-part-4: build test-broker
 	scripts/test-service-pages $(WEIR)
 	scripts/soak $(WEIR) --seconds 60
 
-verify-part-5: build
+verify-part-5: build check-sql
 	scripts/chaos-store $(WEIR)
 	scripts/chaos-data $(WEIR) --faults 8
 	scripts/chaos-eventual $(WEIR) --faults 3
