@@ -60,7 +60,6 @@ package final class CompiledStream: Sendable {
         self.memoryBytes = memoryBytes
         self.tableBytes = tableBytes
         self.limits = limits
-
         let graph = plan.graph
         self.graph = graph
         self.sources = try graph.sources.indices.map { index throws(CompilationError) in
