@@ -58,7 +58,7 @@ package protocol TableReader: AnyObject {
     /// Returns where a current row is stored, such as `orders.csv, line 7`, for an error message.
     func location(ofRow row: Int) -> String?
 
-    /// The total weight of the input that this reader has consumed, in the unit of ``TableSplit/weightBytes``.
+    /// The number of input bytes that this reader has consumed, measured as in ``TableSplit/weightBytes``.
     var consumedBytes: Int64 { get }
 
     /// The total number of malformed records that this reader has skipped.

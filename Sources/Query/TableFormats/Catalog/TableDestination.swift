@@ -97,7 +97,8 @@ extension FormatCatalog {
             return nil
         }
         if format.content != .bytes, let compression = FileCompression(rawValue: name) { return compression }
-        let help = format.content == .bytes ? "remove the extension, and set the option compression" : "use .gz or .zst"
+        let help =
+            format.content == .bytes ? "remove the file extension and set the 'compression' option" : "use .gz or .zst"
         throw QueryError("unsupported", "cannot write '\(path)': \(name) is not supported for this output", help: help)
     }
 

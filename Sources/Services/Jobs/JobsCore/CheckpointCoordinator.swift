@@ -61,7 +61,7 @@ package struct CheckpointCoordinator: Sendable {
         case abandon(Int64, AbandonReason)
         /// Remove the checkpoint, since enough newer ones exist.
         case remove(Int64)
-        /// End every reading subtask, since the final checkpoint is complete.
+        /// Stop all source subtasks, because the final checkpoint is complete.
         ///
         /// Emitted once.
         case stop

@@ -1,6 +1,6 @@
 /// The schedule for renewing the markers that record what has been delivered to each sink.
 ///
-/// It is a pure value whose times are in milliseconds of a monotonic clock.
+/// Times are in milliseconds on a monotonic clock.
 ///
 /// External systems expire a marker and its owner if nothing is delivered for a long time. It would then be impossible
 /// to determine what was delivered.

@@ -122,7 +122,7 @@ package struct StreamGraph: Sendable {
         return Set(self.sources.indices.filter { reached.contains(.source($0)) })
     }
 
-    /// Returns the only edge of a window if it leads to a sink without any step.
+    /// Returns a window's only outgoing edge if it connects directly to a sink.
     ///
     /// The window then formats its own results.
     package func directOutput(of stage: Int) -> Int? {

@@ -23,7 +23,7 @@ package final class OutputHold: Sendable {
 
     /// Records that a subtask has finished reading.
     ///
-    /// The last such call releases the output.
+    /// When all subtasks have finished, the held output is written.
     func endReading() {
         let wakes = self.state.withLock { state -> [@Sendable () -> Void] in
             state.readingCount -= 1
