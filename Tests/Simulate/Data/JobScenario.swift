@@ -105,7 +105,10 @@ struct JobScenario: DataScenario {
         for other in self.loans where other.job == loan.job {
             let (first, second) = other.attempt < loan.attempt ? (other, loan) : (loan, other)
             guard other.attempt == loan.attempt || second.from < first.until else { continue }
-            self.report("client \(second.client) leased job \(loan.job) while client \(first.client) held it")
+            self.report(
+                "client \(second.client) leased job \(loan.job) while client \(first.client) held it (attempt "
+                    + "\(second.attempt) from \(second.from), attempt \(first.attempt) from \(first.from) to \(first.until))"
+            )
         }
     }
 
