@@ -126,6 +126,13 @@ class Command(WithShop):
 
             self.assertEqual((process.wait(30), process.stderr.read()), (141, b""))
 
+    def test_a_copy_to_an_unknown_extension_is_refused(self):
+        done = subprocess.run([WEIR, "sql", "COPY (SELECT 1) TO 'a.xlsx'"], cwd=self.directory, capture_output=True, text=True)
+
+        self.assertNotEqual(done.returncode, 0)
+        self.assertIn("no format with the extension '.xlsx'", done.stderr)
+        self.assertFalse((self.directory / "a.xlsx").exists())
+
     def test_a_failed_or_cancelled_copy_leaves_no_files(self):
         (self.directory / "left").mkdir()
         for target in ["left/a.parquet", "left/parts"]:
