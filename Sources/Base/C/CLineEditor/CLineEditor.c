@@ -156,6 +156,8 @@ int weir_line_editor_read(const char *prompt, const char **line) {
     was_interrupted = 0;
     current_prompt = prompt;
     int count;
+    /* libedit prints the prompt before it enters raw mode, and would lose a Ctrl-D that is typed in between. */
+    if (editor) library.el_set(editor, EL_PREP_TERM, 1);
     *line = editor ? library.el_gets(editor, &count) : read_plain_line();
     current_prompt = "";
     return was_interrupted ? WEIR_LINE_INTERRUPTED : *line ? WEIR_LINE_READ : WEIR_LINE_END;
