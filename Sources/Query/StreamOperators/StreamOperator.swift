@@ -1,0 +1,54 @@
+package import RowState
+package import StreamQuery
+package import Columns
+
+/// The instance of a ``StreamOperation`` in one subtask.
+///
+/// ## Order of calls
+/// After each `take`, `advance`, `flush` or `expire`, call `next` until it returns nil. The caller may pause between
+/// those calls, so a slow consumer never makes output accumulate. `freeze` follows a completed `flush`. `restore` and
+/// `finishRestoring` precede all other calls.
+///
+/// Isolation: one thread.
+package protocol StreamOperator: AnyObject {
+    /// Accepts 1 to `ColumnBatch.rowLimit` rows for an input.
+    func take(_ batch: ChangeBatch, input: Int) throws(QueryError)
+    /// Accepts the combined watermark of all inputs, in milliseconds, which never decreases and is `.max` at their end.
+    func advance(to watermark: Int64) throws(QueryError)
+    /// Requests the changes that have been held back so that they could be combined.
+    ///
+    /// It is called before each barrier and at the end of the input, and once a second if there are no checkpoints.
+    func flush() throws(QueryError)
+    /// Accepts the wall-clock time in milliseconds, from which the expiry of state is measured.
+    func expire(now: Int64) throws(QueryError)
+    /// Performs a bounded amount of work and returns its output, which may have no rows, or returns nil if none is left.
+    func next() throws(QueryError) -> ChangeBatch?
+    /// The watermark of the output, which is valid when `next` has returned nil.
+    var watermark: Int64 { get }
+
+    /// Returns the pieces of the state, in the order in which they are restored.
+    func freeze(_ checkpoint: Int64) throws(QueryError) -> [RowStatePiece]
+    /// Releases the pieces of a checkpoint, which are no longer being read.
+    func settle(_ checkpoint: Int64, isStored: Bool)
+    /// Restores the keys of a chunk that this subtask owns, whichever subtask wrote it.
+    func restore(_ chunk: [UInt8], piece: String) throws(QueryError)
+    /// Ends a restore, with the stored pieces that later checkpoints may refer to, which are none after rescaling.
+    func finishRestoring(keeping pieces: [RowStatePiece]) throws(QueryError)
+
+    var metrics: OperatorMetrics { get }
+}
+
+/// The cumulative counters and the current state size of a ``StreamOperator``.
+package struct OperatorMetrics: Hashable, Sendable {
+    package var lateCount = 0
+    /// The number of retractions that were dropped because their row was not stored.
+    package var unknownRetractionCount = 0
+    package var expiredKeyCount = 0
+    /// The number of window results.
+    package var firingCount = 0
+    package var keyCount = 0
+    package var memoryBytes = 0
+    package var diskBytes: Int64 = 0
+
+    package init() {}
+}
