@@ -160,6 +160,7 @@ let base: [Target] = [
     target("Base/Compression", ["CZstd", "CZlib", "CLzma", "CBzip2", "CLz4", "CBrotli", "CSnappy"]),
     target("Base/Environment", ["CoreTypes"]),
     target("Base/PathCalls"),
+    target("Base/RowState"),
     target("Base/Platform", ["CoreTypes", "Environment", "PathCalls", "CPlatform"]),
     target("Base/Telemetry", ["CoreTypes", "WireFormat", "Environment", tracing]),
 ]
