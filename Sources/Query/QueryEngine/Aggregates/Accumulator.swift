@@ -1,8 +1,8 @@
-internal import Columns
-internal import Expressions
+package import Columns
+package import Expressions
 
 /// The values of one ``AggregateState`` for every group of a table.
-protocol Accumulator: AnyObject {
+package protocol Accumulator: AnyObject {
     var byteCount: Int { get }
 
     /// Merges each row of states into its group, or into group 0 if `groups` is nil.
@@ -24,7 +24,7 @@ protocol ScanningAccumulator: Accumulator {
 
 extension AggregateState {
     /// Returns an empty accumulator, or nil if the state is holistic.
-    func makeAccumulator() -> (any Accumulator)? {
+    package func makeAccumulator() -> (any Accumulator)? {
         let storages = self.types.map(\.storage)
         return switch self.kind {
         case .count: FoldAccumulator<CountFold>(self)

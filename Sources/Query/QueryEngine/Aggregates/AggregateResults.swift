@@ -1,9 +1,9 @@
-internal import Columns
-internal import Expressions
+package import Columns
+package import Expressions
 
 extension AggregateCall {
     /// Computes the results of a function that is not holistic from the columns of its merged states.
-    func result(from states: [Column]) throws(QueryError) -> Column {
+    package func result(from states: [Column]) throws(QueryError) -> Column {
         defer { extendLifetime(states) }
         let count = states[0].count
         switch self.function {

@@ -1,5 +1,5 @@
-internal import Columns
-internal import Expressions
+package import Columns
+package import Expressions
 
 /// A state of fixed size with a commutative merge, whose identity has only zero bytes.
 ///
@@ -286,7 +286,7 @@ extension AggregateState {
 }
 
 extension QueryError {
-    static func aggregateOverflow(_ function: String, _ type: SQLType, _ arguments: [Expression]) -> QueryError {
+    package static func aggregateOverflow(_ function: String, _ type: SQLType, _ arguments: [Expression]) -> QueryError {
         QueryError(
             "overflow",
             "cannot compute \(function): the result is out of range for \(type)",

@@ -1,15 +1,15 @@
-internal import Columns
-internal import Expressions
+package import Columns
+package import Expressions
 
 /// All states of a layout for every group of a table.
-final class GroupStates {
+package final class GroupStates {
     private let layout: AggregateLayout
 
     /// The accumulator of each state, or nil for a holistic state, which has a collector instead.
     private let accumulators: [(any Accumulator)?]
     private var collectors: [Int: ValueCollector] = [:]
 
-    init(_ layout: AggregateLayout, context: OperatorContext) {
+    package init(_ layout: AggregateLayout, context: OperatorContext) {
         self.layout = layout
         self.accumulators = layout.states.map { $0.makeAccumulator() }
         let holistic = layout.states.indices.filter { layout.states[$0].isHolistic }
@@ -20,13 +20,13 @@ final class GroupStates {
     }
 
     /// The memory that grows with the number of groups.
-    var byteCount: Int {
+    package var byteCount: Int {
         self.accumulators.reduce(0) { $0 + ($1?.byteCount ?? 0) }
             + self.collectors.values.reduce(0) { $0 + $1.byteCount }
     }
 
     /// Merges each row of states into its group, as ``Accumulator/merge(_:into:groupCount:)`` does.
-    func merge(_ states: [Column], into groups: Selection?, groupCount: Int) throws(QueryError) {
+    package func merge(_ states: [Column], into groups: Selection?, groupCount: Int) throws(QueryError) {
         for (index, accumulator) in self.accumulators.enumerated() {
             let columns = Array(states[self.layout.columns[index]])
             if let accumulator {
@@ -38,10 +38,10 @@ final class GroupStates {
     }
 
     /// Returns the merged states of consecutive groups, for a layout without holistic states.
-    func states(of groups: Range<Int>) -> [Column] { self.accumulators.flatMap { $0?.states(of: groups) ?? [] } }
+    package func states(of groups: Range<Int>) -> [Column] { self.accumulators.flatMap { $0?.states(of: groups) ?? [] } }
 
     /// Ends the input, and returns the results of the calls for the groups in order.
-    func results(groupCount: Int) throws(QueryError) -> BatchSequence {
+    package func results(groupCount: Int) throws(QueryError) -> BatchSequence {
         var readers: [Int: HolisticReader] = [:]
         for (index, call) in self.layout.calls.enumerated() {
             readers[index] = try self.collectors[self.layout.inputs[index][0]]?.makeReader(for: call)

@@ -1,4 +1,4 @@
-internal import Columns
+package import Columns
 
 /// A growing array of trivial values that are updated in place.
 struct GrowingCells<Element: BitwiseCopyable> {
@@ -104,7 +104,7 @@ extension Column {
     }
 
     /// The column without its null flags if none is set, which allows faster loops.
-    var droppingUnusedNulls: Column {
+    package var droppingUnusedNulls: Column {
         guard let nulls = self.nulls, !Column(.byte, count: self.count, values: nulls).isAnyTrue else { return self }
         var copy = self
         copy.nulls = nil
@@ -112,7 +112,7 @@ extension Column {
     }
 
     /// Returns the column with 128-bit storage if that is required and it has 64-bit storage.
-    func extended(to storage: Storage) -> Column {
+    package func extended(to storage: Storage) -> Column {
         guard self.storage == .int64, storage == .int128 else { return self }
         let narrow = self.int64s
         return .computed(.int128, count: self.count, nulls: self.nulls) { Int128(narrow[$0]) }

@@ -1,8 +1,8 @@
-internal import Columns
-internal import Expressions
+package import Columns
+package import Expressions
 
 /// An evaluator of the states that each single row contributes to a list of aggregate calls.
-final class StateEvaluator {
+package final class StateEvaluator {
     /// The states that share a filter, whose arguments are evaluated only for the rows that pass it.
     private struct FilteredStates {
         let filter: RowFilter?
@@ -21,7 +21,7 @@ final class StateEvaluator {
     private let truths = Column(.byte, repeating: .boolean(true), count: ColumnBatch.rowLimit)
     private let jsonNull = Column(.bytes, [.text("null")])
 
-    init(_ layout: AggregateLayout) throws(QueryError) {
+    package init(_ layout: AggregateLayout) throws(QueryError) {
         self.layout = layout
         for (call, inputs) in zip(layout.calls, layout.inputs) where inputs.isEmpty || call.isDistinct {
             throw QueryError(
@@ -55,7 +55,7 @@ final class StateEvaluator {
     }
 
     /// Returns the columns of the layout, in which an exact sum may have 64-bit storage.
-    func evaluateNarrow(_ batch: ColumnBatch) throws(QueryError) -> ColumnBatch {
+    package func evaluateNarrow(_ batch: ColumnBatch) throws(QueryError) -> ColumnBatch {
         var states = [[Column]](repeating: [], count: self.layout.states.count)
         for set in self.sets {
             let selection = try set.filter?.select(batch)
@@ -85,7 +85,7 @@ final class StateEvaluator {
     }
 
     /// Returns the columns of the layout, with the storages of their types.
-    func evaluate(_ batch: ColumnBatch) throws(QueryError) -> ColumnBatch {
+    package func evaluate(_ batch: ColumnBatch) throws(QueryError) -> ColumnBatch {
         let columns = zip(try self.evaluateNarrow(batch).columns, self.layout.types).map { $0.extended(to: $1.storage) }
         return ColumnBatch(columns, count: batch.count)
     }

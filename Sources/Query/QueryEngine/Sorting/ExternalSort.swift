@@ -1,10 +1,10 @@
-internal import Columns
+package import Columns
 
 /// A function that returns the next batch of a sequence, or nil at its end.
-typealias BatchSequence = () throws(QueryError) -> ColumnBatch?
+package typealias BatchSequence = () throws(QueryError) -> ColumnBatch?
 
 /// A stable sort of any number of rows, which spills sorted runs if they exceed its allowance.
-final class ExternalSort {
+package final class ExternalSort {
     /// The number of runs that are merged at once, which depends on the allowance.
     private static let fanInRange = 4...64
 
@@ -22,7 +22,7 @@ final class ExternalSort {
     private var runs: [(run: any BatchRun, level: Int)] = []
     private var recordRowLimit = ColumnBatch.rowLimit
 
-    init(_ schema: SortSchema, limit: Int? = nil, allowanceBytes: Int, expectedCount: Int = 0, context: OperatorContext)
+    package init(_ schema: SortSchema, limit: Int? = nil, allowanceBytes: Int, expectedCount: Int = 0, context: OperatorContext)
     {
         self.schema = schema
         self.limit = limit ?? .max
@@ -32,13 +32,13 @@ final class ExternalSort {
         self.buffer = SortBuffer(schema, limit: limit, allowanceBytes: allowanceBytes, expectedCount: expectedCount)
     }
 
-    func append(_ batch: ColumnBatch) throws(QueryError) {
+    package func append(_ batch: ColumnBatch) throws(QueryError) {
         if self.buffer.isFull { try self.spill() }
         self.buffer.append(batch)
     }
 
     /// Ends the input.
-    func finish() throws(QueryError) -> SortedRows {
+    package func finish() throws(QueryError) -> SortedRows {
         guard !self.runs.isEmpty else {
             let sorted = self.buffer.removeSorted()
             return .memory(sorted.rows, order: sorted.order)
@@ -88,12 +88,12 @@ final class ExternalSort {
 }
 
 /// The result of a sort, which can be read any number of times.
-enum SortedRows {
+package enum SortedRows {
     case memory(ColumnBatch, order: Selection)
     case runs([any BatchRun], SortSchema, limit: Int)
 
     /// Starts reading the columns at the given positions.
-    func read(_ columns: [Int], batchRowLimit: Int = ColumnBatch.rowLimit) throws(QueryError) -> BatchSequence {
+    package func read(_ columns: [Int], batchRowLimit: Int = ColumnBatch.rowLimit) throws(QueryError) -> BatchSequence {
         var position = 0
         switch self {
         case .memory(let rows, let order):

@@ -1,10 +1,15 @@
-internal import Columns
-internal import Expressions
+package import Columns
+package import Expressions
 
 /// The direction of one key of an ordering.
-struct KeyOrder: Hashable {
-    var isDescending = false
-    var areNullsFirst = false
+package struct KeyOrder: Hashable {
+    package var isDescending = false
+    package var areNullsFirst = false
+
+    package init(isDescending: Bool = false, areNullsFirst: Bool = false) {
+        self.isDescending = isDescending
+        self.areNullsFirst = areNullsFirst
+    }
 
     /// The bits by which a value's encoding differs from its ascending encoding.
     var mask: UInt64 { self.isDescending ? .max : 0 }
@@ -14,12 +19,12 @@ struct KeyOrder: Hashable {
 }
 
 extension SortKey {
-    var keyOrder: KeyOrder { KeyOrder(isDescending: self.isDescending, areNullsFirst: self.areNullsFirst) }
+    package var keyOrder: KeyOrder { KeyOrder(isDescending: self.isDescending, areNullsFirst: self.areNullsFirst) }
 }
 
 extension Column {
     /// Returns values of a type in a form in which equal values are stored alike, which only intervals require.
-    func asKey(of type: SQLType) -> Column {
+    package func asKey(of type: SQLType) -> Column {
         guard type == .interval else { return self }
         let intervals = self.int128s
         return .computed(.int128, count: self.count, nulls: self.nulls) { (intervals[$0] >> 64) << 64 }
@@ -31,7 +36,7 @@ extension Column {
 /// Each key has a marker byte, which places NULL, followed by its value, which is inverted in a descending key. A number
 /// is big-endian and unsigned, with one zero and one NaN, which is the greatest double. Text ends with a zero byte, and
 /// its bytes 0 and 1 are written as `01 01` and `01 02`. No encoding is a prefix of another.
-enum KeyEncoding {
+package enum KeyEncoding {
     @inline(__always) static func word(_ value: Int64) -> UInt64 { UInt64(bitPattern: value) ^ (1 << 63) }
 
     @inline(__always) static func word(_ value: Double) -> UInt64 {
@@ -40,7 +45,7 @@ enum KeyEncoding {
     }
 
     /// Returns a binary column with the encoded keys of each row.
-    static func encode(_ keys: [Column], _ orders: [KeyOrder], count: Int) -> Column {
+    package static func encode(_ keys: [Column], _ orders: [KeyOrder], count: Int) -> Column {
         let fixedBytes = keys.reduce(0) { $0 + 1 + ($1.storage == .bytes ? 1 : $1.storage.width) }
         let positions = Buffer(byteCount: count * 8, isZeroed: true)
         defer { extendLifetime(positions) }

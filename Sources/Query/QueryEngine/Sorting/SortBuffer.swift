@@ -1,12 +1,18 @@
-internal import Columns
+package import Columns
 
 /// The columns of rows that are sorted, and which of them are the keys.
-struct SortSchema {
+package struct SortSchema {
     var storages: [Storage]
 
     /// The positions of the keys, from the most significant to the least.
     var keys: [Int]
     var orders: [KeyOrder]
+
+    package init(storages: [Storage], keys: [Int], orders: [KeyOrder]) {
+        self.storages = storages
+        self.keys = keys
+        self.orders = orders
+    }
 
     func encodedKeys(of batch: ColumnBatch) -> Column {
         KeyEncoding.encode(self.keys.map { batch.columns[$0] }, self.orders, count: batch.count)
