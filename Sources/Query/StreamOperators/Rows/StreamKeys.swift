@@ -1,0 +1,44 @@
+internal import Columns
+internal import QueryEngine
+
+/// The keys of the rows of a batch, as the bytes and hashes by which state is stored and rows are routed.
+///
+/// Equal keys have equal bytes, and NULL equals NULL. One value is reused for batch after batch.
+struct StreamKeys {
+    /// The positions of the key's columns in a batch.
+    let positions: [Int]
+
+    /// The codec that decodes ``exact(_:)``.
+    let codec: RowCodec
+    private var rows = ByteRows()
+    private(set) var hashes = RowHashes(of: [], count: 0)
+
+    /// Prepares for keys at some positions in batches with the given column types.
+    init(_ positions: [Int], of types: [SQLType]) {
+        self.positions = positions
+        self.codec = RowCodec(positions.map { types[$0] })
+    }
+
+    /// Returns the hashes of key columns, without encoding them.
+    static func hashes(of keys: ColumnBatch, types: [SQLType]) -> RowHashes {
+        RowHashes(of: zip(keys.columns, types).map { $0.asKey(of: $1) }, count: keys.count)
+    }
+
+    var count: Int { self.rows.count }
+
+    /// Replaces the keys with those of a batch.
+    mutating func load(_ batch: ColumnBatch) {
+        let keys = batch.selecting(columns: self.positions)
+        self.rows.removeAll()
+        self.codec.append(keys, to: &self.rows)
+        self.hashes = Self.hashes(of: keys, types: self.codec.types)
+    }
+
+    /// The bytes that identify the key of a row, which `RowCodec(types, keepsForms: false)` decodes.
+    @inline(__always) subscript(row: Int) -> Bytes { self.rows[row].dropLast(self.codec.formBytes) }
+
+    /// Returns the bytes of a row's key followed by its forms, which distinguish `-0.0` from `0.0`, for example.
+    @inline(__always) func exact(_ row: Int) -> Bytes { self.rows[row] }
+
+    @inline(__always) func hash(_ row: Int) -> UInt64 { self.hashes.values[row] }
+}
