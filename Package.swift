@@ -183,7 +183,8 @@ let query: [Target] = [
     target("Query/Expressions", ["CColumnKernels", "Columns", "CoreTypes", "RegularExpressions"]),
     target("Query/SQLSyntax", ["Columns", "CoreTypes"], isCold: true),
     target("Query/QueryPlan", ["Columns", "Expressions"]),
-    target("Query/SQLBinder", ["Columns", "Expressions", "QueryPlan", "SQLSyntax"], isCold: true),
+    target("Query/StreamQuery", ["Columns", "Expressions", "QueryPlan"]),
+    target("Query/SQLBinder", ["Columns", "Expressions", "QueryPlan", "SQLSyntax", "StreamQuery"], isCold: true),
     target("Query/QueryEngine", ["Columns", "Expressions", "QueryPlan"]),
     target("Query/Parquet", ["Columns", "Compression"]),
     target(

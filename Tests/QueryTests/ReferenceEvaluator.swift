@@ -56,6 +56,7 @@ final class ReferenceEvaluator {
         case .project(let values): return try input().map { output(try self.values(values, $0)) }
         case .extend: preconditionFailure("only the optimiser creates this operator")
         case .transform: preconditionFailure("only a dataflow creates this operator")
+        case .timeWindow: preconditionFailure("the generated queries have no time windows")
         case .expand(let copies):
             return try input().flatMap { row in try copies.map { output(try self.values($0, row)) } }
         case .join(let kind, let condition): return try self.join(plan, kind, condition, outer)

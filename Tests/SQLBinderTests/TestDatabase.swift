@@ -144,6 +144,7 @@ final class PlanChecker {
         case .join(.mark(_, let test), let condition): ([test, condition], [])
         case .filter(let condition), .join(_, let condition): ([condition], [])
         case .unnest(let array, _): ([array], [])
+        case .timeWindow(let windowing): ([windowing.time] + windowing.partition, [])
         case .aggregate(let keys, let calls):
             (keys + calls.flatMap(\.expressions), [keys.map(\.type) + calls.map(\.type)])
         case .window(let specification): (specification.expressions, [])

@@ -16,6 +16,9 @@ package struct PlannerOptions: Hashable, Sendable {
     /// A factor for all estimates, with which tests get the plans of large inputs for small ones.
     package var estimateScale = 1.0
 
+    /// Whether the other columns break the ties of a top-N query, as they do in a stream.
+    package var breaksTies = false
+
     package init(parallelism: Int, memoryBytes: Int) {
         self.parallelism = parallelism
         self.memoryBytes = memoryBytes

@@ -18,6 +18,8 @@ package enum BoundStatement: Sendable {
     case copy(BoundQuery, to: TableReference)
     case describe([Field])
     case showTables
+    /// Sets an option, whose name is in lower case, for the later statements.
+    case set(name: String, value: String)
     /// The plan of a statement that has a ``query``.
     indirect case explain(BoundStatement, isAnalysed: Bool)
     /// A statement without effect, such as `CREATE INDEX`, or `DROP TABLE IF EXISTS` of a missing table.
@@ -29,7 +31,7 @@ package enum BoundStatement: Sendable {
         case .query(let query), .insert(_, let query), .copy(let query, _): query
         case .createTable(_, let contents): contents
         case .explain(let statement, _): statement.query
-        case .createView, .createFunction, .dropFunction, .drop, .describe, .showTables, .nothing: nil
+        case .createView, .createFunction, .dropFunction, .drop, .describe, .showTables, .set, .nothing: nil
         }
     }
 }

@@ -1,4 +1,5 @@
 package import Columns
+package import StreamQuery
 
 /// The source of the external tables that a statement reads.
 package protocol TableResolver {
@@ -27,6 +28,18 @@ package struct TableReference: Hashable, Sendable {
 
     /// The types of some of the inferred columns, from the `types` option.
     package var fieldTypes: [Field]
+
+    /// The name of the table in the catalog, if it was declared with `CREATE TABLE`.
+    package var tableName: String?
+
+    /// The event time, which refers to ``fields``.
+    package var watermark: StreamProperties.Watermark?
+
+    /// The indexes of the ``fields`` that form the primary key.
+    package var primaryKey: [Int] = []
+
+    /// The metadata key of each of the ``fields`` that is declared with `METADATA`, by the index of the field.
+    package var metadata: [Int: String] = [:]
 
     package init(
         paths: [String] = [],

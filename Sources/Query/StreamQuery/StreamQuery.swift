@@ -21,7 +21,7 @@ package struct StreamQuery: Sendable {
         package var table: any StreamTable
         /// The indexes of the fields to decode.
         ///
-        /// They include the field of the watermark and, unless the table only appends, those of its key.
+        /// They include the fields of the watermark and, unless the table only appends, those of its key.
         package var fields: [Int]
 
         package init(name: String, table: any StreamTable, fields: [Int]) {

@@ -1,4 +1,5 @@
 package import Columns
+package import Expressions
 
 /// A table that can be read as a stream.
 ///
@@ -23,10 +24,17 @@ package struct StreamProperties: Hashable, Sendable {
         package var field: Int
         package var delay: Int64
 
-        package init(field: Int, delay: Int64) {
+        /// The event time of a computed column, whose columns are indexes of fields, and of which `field` is the first.
+        package var expression: Expression?
+
+        package init(field: Int, delay: Int64, expression: Expression? = nil) {
             self.field = field
             self.delay = delay
+            self.expression = expression
         }
+
+        /// The indexes of all fields that the event time needs, in ascending order.
+        package var fields: [Int] { self.expression?.columnIDs.sorted() ?? [self.field] }
     }
 
     /// The name of the table in the catalog, or else its summary.

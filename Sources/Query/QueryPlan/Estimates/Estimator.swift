@@ -40,7 +40,7 @@ struct Estimator {
         case .extend(let values): return self.define(plan.addedColumns, as: values, rows: input)
         case .expand(let rows): return self.define(plan.columns, as: rows[0], rows: input * Double(rows.count))
         case .transform: return self.define(plan.columns, rows: input)
-        case .window: return self.define(plan.addedColumns, rows: input)
+        case .window, .timeWindow: return self.define(plan.addedColumns, rows: input)
         case .sort: return input
         case .limit(let count, _): return min(input, count.map(Double.init) ?? input)
         case .unnest: return self.define(plan.addedColumns, rows: min(input * Self.arrayLength, Self.rowLimit))

@@ -36,6 +36,7 @@ extension LogicalPlan {
         case .project(let values), .aggregate(let values, _): return Set(defined(self.columns, by: values))
         case .extend(let values): return known[0].union(defined(self.addedColumns, by: values))
         case .unnest: return known[0]
+        case .timeWindow: return known[0].union(self.addedColumns.map(\.id))
         case .join(.inner, _): return known[0].union(known[1])
         case .join(.right, _): return known[1]
         case .join(.full, _), .values, .expand, .transform, .unionAll, .shared: return []

@@ -20,15 +20,16 @@ extension LogicalPlan {
         case .window(let specification): specification.expressions
         case .sort(let keys): keys.map(\.expression)
         case .unnest(let array, _): [array]
+        case .timeWindow(let windowing): [windowing.time] + windowing.partition
         }
     }
 
-    /// The columns that an `extend`, a `window` or an `unnest` adds to those of its input.
+    /// The columns that an `extend`, a `window`, a `timeWindow` or an `unnest` adds to those of its input.
     var addedColumns: [PlanColumn] {
         switch self.operation {
         case .extend(let values): self.columns.suffix(values.count)
         case .window(let specification): self.columns.suffix(specification.calls.count)
-        case .unnest: self.columns.suffix(2)
+        case .unnest, .timeWindow: self.columns.suffix(2)
         default: []
         }
     }
@@ -50,6 +51,7 @@ extension LogicalPlan {
         case .window(let specification): copy.operation = .window(specification.mapExpressions(transform))
         case .sort(let keys): copy.operation = .sort(keys.map { $0.mapExpression(transform) })
         case .unnest(let array, let keepsEmpty): copy.operation = .unnest(transform(array), keepsEmpty: keepsEmpty)
+        case .timeWindow(let windowing): copy.operation = .timeWindow(windowing.mapExpressions(transform))
         }
         return copy
     }
@@ -61,8 +63,8 @@ extension LogicalPlan {
         switch self.operation {
         case .scan, .values, .shared, .project, .expand, .transform, .aggregate, .unionAll: break
         case .filter, .sort, .limit: copy.columns = inputs[0].columns
-        case .extend, .window, .unnest: copy.columns = inputs[0].columns + self.addedColumns
-        case .join(let kind, let condition): return inputs[0].joined(kind, inputs[1], on: condition)
+        case .extend, .window, .unnest, .timeWindow: copy.columns = inputs[0].columns + self.addedColumns
+        case .join(let kind, let condition): copy.columns = inputs[0].joined(kind, inputs[1], on: condition).columns
         }
         return copy
     }

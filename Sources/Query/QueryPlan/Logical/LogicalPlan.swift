@@ -16,6 +16,9 @@ package final class PlanIdentifiers {
     package private(set) var names: [String] = []
     private var sharedCount = 0
 
+    /// The declaration of each external table, which is equal for the tables that several statements open from it.
+    package var declarations: [ObjectIdentifier: (table: any Table, key: AnyHashable)] = [:]
+
     package init() {}
 
     package func makeColumn(_ name: String, _ type: SQLType) -> PlanColumn {
@@ -65,6 +68,10 @@ package struct LogicalPlan: Sendable {
         ///
         /// If `keepsEmpty` is set, a row without elements is kept, with NULL in both columns.
         case unnest(Expression, keepsEmpty: Bool)
+        /// The input's columns followed by the start and the end of a window, once for each window that contains the row.
+        ///
+        /// In a batch query, the first pass of the optimiser replaces it with other operators.
+        case timeWindow(TimeWindowing)
         /// An ordering, which lasts through the projections, filters and limits directly above it.
         case sort([SortKey])
         case limit(count: Int?, offset: Int)
@@ -79,6 +86,15 @@ package struct LogicalPlan: Sendable {
 
     /// The output columns.
     package var columns: [PlanColumn]
+
+    /// The bytes of the SQL text that the operator comes from, if they are known.
+    package var range: Range<Int>?
+
+    /// The view that the operator is defined in, after which a streaming query names its state.
+    package var view: String?
+
+    /// The number of keys at the end of a `sort` or `window` ordering that were added only to break ties.
+    package var tieKeyCount = 0
 
     /// The estimated number of output rows, which the last pass of the optimiser sets.
     var estimatedRows = 1.0

@@ -24,7 +24,7 @@ extension LogicalPlan {
                     $1.addColumnIDs(to: &$0)
                 }
             ]
-        case .unnest: return [needed.union(self.readColumnIDs)]
+        case .unnest, .timeWindow: return [needed.union(self.readColumnIDs)]
         case .unionAll:
             return self.inputs.map {
                 Set(zip(self.columns, $0.columns).filter { needed.contains($0.0.id) }.map(\.1.id))

@@ -210,6 +210,7 @@ final class StagePlanner {
             )
         case .window(let specification): return self.window(plan, specification, needed: below[0])
         case .unnest(let array, let keeps): return self.unnest(plan, array, keepsEmpty: keeps, needed: needed)
+        case .timeWindow: preconditionFailure("the normaliser replaces time windows in a batch query")
         case .sort(let keys): return self.sort(plan, keys, limit: nil, needed: needed)
         case .limit(let count, let offset): return self.limit(plan, count: count, offset: offset, needed: needed)
         case .unionAll:

@@ -36,6 +36,7 @@ extension LogicalPlan {
         case .window(let specification): .window(specification.mapExpressions(transform))
         case .sort(let keys): .sort(keys.map { $0.mapExpression(transform) })
         case .unnest(let array, let keepsEmpty): .unnest(transform(array), keepsEmpty: keepsEmpty)
+        case .timeWindow(let windowing): .timeWindow(windowing.mapExpressions(transform))
         default: self.operation
         }
     }

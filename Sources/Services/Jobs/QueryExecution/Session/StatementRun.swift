@@ -153,6 +153,7 @@ final class StatementRun {
         case .drop(let names): for name in names { self.remove(name) }
         case .describe(let fields): try self.describe(fields)
         case .showTables: try self.show(["name"], rows: self.session.catalog.entries.map { [$0.name] })
+        case .set(let name, _): throw QueryError("unknown-option", "there is no setting named '\(name)'")
         case .nothing: break
         case .explain(let inner, let isAnalysed):
             guard self.output != nil else { return }

@@ -1,0 +1,29 @@
+package import Expressions
+
+/// The assignment of rows to windows of time, whose lengths are in microseconds.
+///
+/// A row whose time is NULL is in no window.
+package struct TimeWindowing: Hashable, Sendable {
+    package enum Kind: Hashable, Sendable {
+        /// Windows that start at `offset` plus each multiple of `slide`, where the offset is less than the slide.
+        case fixed(size: Int64, slide: Int64, offset: Int64)
+        /// Windows that end `gap` after their last row, so that a row at that time starts the next one.
+        case session(gap: Int64)
+    }
+
+    package var kind: Kind
+    package var time: Expression
+
+    /// The values whose rows form sessions of their own.
+    package var partition: [Expression]
+
+    package init(_ kind: Kind, time: Expression, partition: [Expression] = []) {
+        self.kind = kind
+        self.time = time
+        self.partition = partition
+    }
+
+    package func mapExpressions(_ transform: (Expression) -> Expression) -> TimeWindowing {
+        TimeWindowing(self.kind, time: transform(self.time), partition: self.partition.map(transform))
+    }
+}
