@@ -1,7 +1,7 @@
-internal import Columns
+package import Columns
 
 /// A table that numbers distinct keys from zero.
-protocol GroupTable: AnyObject {
+package protocol GroupTable: AnyObject {
     var count: Int { get }
     var byteCount: Int { get }
 
@@ -15,7 +15,7 @@ protocol GroupTable: AnyObject {
 }
 
 /// Returns an empty table of the kind that suits the keys.
-func makeGroupTable(_ storages: [Storage]) -> any GroupTable {
+package func makeGroupTable(_ storages: [Storage]) -> any GroupTable {
     guard !storages.isEmpty else { return SingleGroupTable() }
     return storages == [.int64] ? IntegerGroupTable() : HashGroupTable(storages)
 }

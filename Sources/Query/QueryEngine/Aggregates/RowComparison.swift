@@ -1,4 +1,4 @@
-internal import Columns
+package import Columns
 
 /// Comparisons of keys as grouping makes them: NULL equals only NULL, both zeros are equal, and so are all NaNs.
 enum RowComparison {
@@ -32,11 +32,13 @@ enum RowComparison {
 }
 
 /// A detector of the rows of a sequence whose keys differ from those of the row before.
-struct KeyChanges {
+package struct KeyChanges {
     private var last: [Column]?
 
+    package init() {}
+
     /// Returns a boolean column that is true for each such row, and for the first row of the sequence.
-    mutating func next(_ keys: ColumnBatch) -> Column {
+    package mutating func next(_ keys: ColumnBatch) -> Column {
         let changes = Column(.byte, count: keys.count, values: Buffer(byteCount: keys.count, isZeroed: true))
         let (first, rows, earlier) = (
             Selection(range: 0..<1), Selection(range: 0..<keys.count), Selection(range: -1..<keys.count - 1)

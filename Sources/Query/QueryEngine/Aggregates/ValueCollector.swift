@@ -1,4 +1,4 @@
-internal import Columns
+package import Columns
 internal import Expressions
 
 /// The values of a holistic state, which are sorted by group and can spill.
@@ -177,7 +177,7 @@ final class HolisticReader {
 
 extension Selection {
     /// Creates a selection of the rows in which a column is not NULL.
-    init(whereNotNull column: Column) {
+    package init(whereNotNull column: Column) {
         let nulls = column.nullFlags
         self.init(whereTrue: .computed(.byte, count: column.count) { (nulls?[$0] ?? 0) ^ 1 })
     }

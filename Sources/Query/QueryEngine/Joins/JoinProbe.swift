@@ -1,8 +1,8 @@
-internal import Columns
-internal import QueryPlan
+package import Columns
+package import QueryPlan
 
 /// The join of probe batches with one table at a time, which produces the output of every kind of join.
-final class JoinProbe {
+package final class JoinProbe {
     private let step: JoinStep
     private let matcher: JoinMatcher
     private let context: OperatorContext
@@ -13,7 +13,7 @@ final class JoinProbe {
     private var matchedBuildRows: Buffer?
     private var remainingLinks: Buffer?
 
-    init(
+    package init(
         _ step: JoinStep,
         buildStorages: [Storage],
         _ context: OperatorContext,
@@ -29,7 +29,7 @@ final class JoinProbe {
     }
 
     /// Starts to join with a table.
-    func begin(_ table: JoinTable) {
+    package func begin(_ table: JoinTable) {
         self.table = table
         guard self.step.kind.tracksBuildRows else { return }
         self.matchedBuildRows = Buffer(byteCount: table.rows.count, isZeroed: true)
@@ -39,7 +39,7 @@ final class JoinProbe {
     }
 
     /// Emits the build rows that depend on all probe rows, and releases the table.
-    func end() throws(QueryError) {
+    package func end() throws(QueryError) {
         if let matched = self.matchedBuildRows {
             let count = self.table.rows.count
             for start in stride(from: 0, to: count, by: ColumnBatch.rowLimit) where !self.next.isSatisfied {
@@ -54,7 +54,7 @@ final class JoinProbe {
     }
 
     /// Joins a batch with a table that has all build rows that it can match.
-    func join(_ batch: ColumnBatch) throws(QueryError) {
+    package func join(_ batch: ColumnBatch) throws(QueryError) {
         switch self.step.kind {
         case .inner, .buildOuter: try self.emitMatches(batch, flagging: nil)
         case .single: try self.emitEachRowOnce(batch)

@@ -1,10 +1,10 @@
-internal import Columns
-internal import QueryPlan
+package import Columns
+package import QueryPlan
 
 /// The build rows of a join, with an index from each distinct key to the chain of its rows.
 ///
 /// A chain has only equal keys, so following it needs no comparison. The table is immutable, and threads may share it.
-final class JoinTable: Sendable {
+package final class JoinTable: Sendable {
     /// The most memory that the index and the match flags need for each row.
     static let indexBytesPerRow = 26
 
@@ -20,7 +20,7 @@ final class JoinTable: Sendable {
     private let reservation: Reservation?
 
     /// Returns the memory that a table of the rows needs.
-    static func byteCount(of rows: HeldRows) -> Int {
+    package static func byteCount(of rows: HeldRows) -> Int {
         rows.rowCount > self.rowLimit ? .max / 2 : rows.byteCount + rows.rowCount * self.indexBytesPerRow
     }
 
@@ -40,6 +40,8 @@ final class JoinTable: Sendable {
         self.next = chains.next
         self.reservation = reservation
     }
+
+    package convenience init(_ rows: ColumnBatch, _ step: JoinStep) { self.init(rows, keys: step.keys) }
 
     convenience init(
         loading rows: HeldRows,

@@ -1,11 +1,11 @@
-internal import Columns
-internal import QueryPlan
+package import Columns
+package import QueryPlan
 
 /// The join of pairs of held partitions, of any size, within the allowance of one operator.
 ///
 /// A build side that is too large is split again together with its probe side. If that does not make it smaller, because
 /// most of its rows share a key or the join has no keys, it is joined in blocks.
-final class PartitionedJoin {
+package final class PartitionedJoin {
     struct Pair {
         var probe: HeldRows
         var build: HeldRows
@@ -27,7 +27,7 @@ final class PartitionedJoin {
     private let next: any BatchConsumer
     private var pending: [Pair] = []
 
-    init(
+    package init(
         _ step: JoinStep,
         buildStorages: [Storage],
         _ context: OperatorContext,
@@ -43,8 +43,10 @@ final class PartitionedJoin {
 
     func add(_ pair: Pair) { self.pending.append(pair) }
 
+    package func add(probe: HeldRows, build: HeldRows) { self.add(Pair(probe: probe, build: build)) }
+
     /// Joins or splits one pair, or returns false if none is left.
-    func advance() throws(QueryError) -> Bool {
+    package func advance() throws(QueryError) -> Bool {
         guard var pair = self.pending.popLast() else { return false }
         let kind = self.step.kind
         guard

@@ -5,7 +5,7 @@ package import Columns
 /// Any number of threads may read the rows at once. Their memory and disk space are freed with the last reference.
 package final class HeldRows: Sendable {
     enum Segment: Sendable {
-        case memory([ColumnBatch], Reservation)
+        case memory([ColumnBatch], Reservation?)
         case disk(any BatchRun)
     }
 
@@ -31,6 +31,28 @@ package final class HeldRows: Sendable {
             rowCount: parts.reduce(0) { $0 + $1.rowCount },
             byteCount: parts.reduce(0) { $0 + $1.byteCount }
         )
+    }
+
+    /// Holds batches of 1 to `ColumnBatch.rowLimit` rows, whose memory the caller accounts for.
+    package convenience init(_ storages: [Storage], batches: [ColumnBatch]) {
+        self.init(
+            storages,
+            segments: [.memory(batches, nil)],
+            rowCount: batches.reduce(0) { $0 + $1.count },
+            byteCount: batches.reduce(0) { $0 + $1.byteCount }
+        )
+    }
+
+    /// Returns a copy of the rows that is on disk.
+    package func spilled(_ context: OperatorContext) throws(QueryError) -> HeldRows {
+        let (run, cursor) = (try context.spill.makeRun(), self.makeCursor())
+        while let batch = try cursor.next() {
+            let record = BatchCodec.encode(batch)
+            defer { extendLifetime(record) }
+            try run.append(record.bytes)
+        }
+        let segment = Segment.disk(try run.finish())
+        return HeldRows(self.storages, segments: [segment], rowCount: self.rowCount, byteCount: self.byteCount)
     }
 
     /// Whether any of the rows are on disk.

@@ -1,9 +1,9 @@
-internal import Columns
+package import Columns
 
 /// A stable sort of rows in memory, whose time is linear in the size of their keys.
 ///
 /// The rows are sorted by the first 64 bits of their keys. Each run of ties is then sorted by the next 64 bits.
-struct RadixSort {
+package struct RadixSort {
     /// The working memory for each row, including its entry in the result.
     static let rowBytes = 2 * MemoryLayout<SortEntry>.stride
 
@@ -26,7 +26,7 @@ struct RadixSort {
     private let histograms: Cells<UInt32>
 
     /// Returns the first `limit` rows in the order of the keys.
-    static func order(_ keys: [Column], _ orders: [KeyOrder], count: Int, limit: Int = .max) -> Selection {
+    package static func order(_ keys: [Column], _ orders: [KeyOrder], count: Int, limit: Int = .max) -> Selection {
         guard !keys.isEmpty, count > 1 else { return Selection(range: 0..<min(count, limit)) }
         let byteCount = count * MemoryLayout<SortEntry>.stride
         let (entries, scratch) = (Buffer(byteCount: byteCount), Buffer(byteCount: byteCount))

@@ -1,22 +1,22 @@
-internal import Columns
-internal import Expressions
-internal import QueryPlan
+package import Columns
+package import Expressions
+package import QueryPlan
 
 /// An operator that passes on some columns of the rows that meet its conditions.
-final class FilterOperator: BatchConsumer {
+package final class FilterOperator: BatchConsumer {
     private let filter: RowFilter?
     private let output: [Int]
     private let next: any BatchConsumer
 
-    init(_ conditions: [Expression], output: [Int], next: any BatchConsumer) throws(QueryError) {
+    package init(_ conditions: [Expression], output: [Int], next: any BatchConsumer) throws(QueryError) {
         self.filter = conditions.isEmpty ? nil : try RowFilter(conditions)
         self.output = output
         self.next = next
     }
 
-    var isSatisfied: Bool { self.next.isSatisfied }
+    package var isSatisfied: Bool { self.next.isSatisfied }
 
-    func consume(_ batch: ColumnBatch) throws(QueryError) {
+    package func consume(_ batch: ColumnBatch) throws(QueryError) {
         let output = batch.selecting(columns: self.output)
         guard let rows = try self.filter?.select(batch), rows.count < batch.count else {
             return try self.next.consume(output)
@@ -24,37 +24,37 @@ final class FilterOperator: BatchConsumer {
         if rows.count > 0 { try self.next.consume(output.gathered(rows)) }
     }
 
-    func flush() throws(QueryError) { try self.next.flush() }
+    package func flush() throws(QueryError) { try self.next.flush() }
 }
 
 /// An operator that passes on one batch for each of its lists of expressions, of which a projection has one.
-final class ProjectOperator: BatchConsumer {
+package final class ProjectOperator: BatchConsumer {
     private let evaluators: [Evaluator]
     private let next: any BatchConsumer
 
-    init(_ lists: [[Expression]], next: any BatchConsumer) throws(QueryError) {
+    package init(_ lists: [[Expression]], next: any BatchConsumer) throws(QueryError) {
         self.evaluators = try lists.map { list throws(QueryError) in try Evaluator(list) }
         self.next = next
     }
 
-    var isSatisfied: Bool { self.next.isSatisfied }
+    package var isSatisfied: Bool { self.next.isSatisfied }
 
-    func consume(_ batch: ColumnBatch) throws(QueryError) {
+    package func consume(_ batch: ColumnBatch) throws(QueryError) {
         for evaluator in self.evaluators {
             try self.next.consume(ColumnBatch(try evaluator.evaluate(batch), count: batch.count))
         }
     }
 
-    func flush() throws(QueryError) { try self.next.flush() }
+    package func flush() throws(QueryError) { try self.next.flush() }
 }
 
 /// An operator that passes on the rows that an external operator computes.
-final class TransformOperator: BatchConsumer {
-    let kernel: any RowTransformKernel
+package final class TransformOperator: BatchConsumer {
+    package let kernel: any RowTransformKernel
     private let arguments: Evaluator
     private let next: any BatchConsumer
 
-    init(
+    package init(
         _ code: any RowTransform,
         _ arguments: [Expression],
         _ context: OperatorContext,
@@ -65,14 +65,14 @@ final class TransformOperator: BatchConsumer {
         self.next = next
     }
 
-    var isSatisfied: Bool { self.next.isSatisfied }
+    package var isSatisfied: Bool { self.next.isSatisfied }
 
-    func consume(_ batch: ColumnBatch) throws(QueryError) {
+    package func consume(_ batch: ColumnBatch) throws(QueryError) {
         let input = ColumnBatch(try self.arguments.evaluate(batch), count: batch.count)
         try self.kernel.transform(input) { output throws(QueryError) in try self.next.consume(all: output) }
     }
 
-    func flush() throws(QueryError) { try self.next.flush() }
+    package func flush() throws(QueryError) { try self.next.flush() }
 }
 
 /// An operator that skips `offset` rows, and then passes on at most `count`.

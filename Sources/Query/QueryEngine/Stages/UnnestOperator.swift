@@ -1,8 +1,8 @@
-internal import Columns
-internal import Expressions
+package import Columns
+package import Expressions
 
 /// An operator that passes on some columns of a row for each element of its array, with the element and its position.
-final class UnnestOperator: BatchConsumer {
+package final class UnnestOperator: BatchConsumer {
     /// The size of the repeated text from which an output batch is passed on, because a consumer may copy that text.
     private static let repeatedBytesLimit = 4 << 20
 
@@ -45,7 +45,7 @@ final class UnnestOperator: BatchConsumer {
     private let context: OperatorContext
     private let next: any BatchConsumer
 
-    init(
+    package init(
         _ array: Expression,
         keepsEmpty: Bool,
         output: [Int],
@@ -60,9 +60,9 @@ final class UnnestOperator: BatchConsumer {
         self.next = next
     }
 
-    var isSatisfied: Bool { self.next.isSatisfied }
+    package var isSatisfied: Bool { self.next.isSatisfied }
 
-    func consume(_ batch: ColumnBatch) throws(QueryError) {
+    package func consume(_ batch: ColumnBatch) throws(QueryError) {
         let (arrays, kept) = (try self.array.evaluate(batch)[0], batch.selecting(columns: self.output))
         defer { withExtendedLifetime(arrays) {} }
         let repeated = kept.columns.filter { $0.storage == .bytes }.map(\.texts)
@@ -107,5 +107,5 @@ final class UnnestOperator: BatchConsumer {
         )
     }
 
-    func flush() throws(QueryError) { try self.next.flush() }
+    package func flush() throws(QueryError) { try self.next.flush() }
 }

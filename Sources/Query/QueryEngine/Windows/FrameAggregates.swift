@@ -1,19 +1,20 @@
-internal import Columns
-internal import Expressions
+package import Columns
+package import Expressions
 
 /// The operations on the states of one call, if they all support running merges.
-struct StateScanner {
+package struct StateScanner {
     let layout: AggregateLayout
     private let accumulators: [any ScanningAccumulator]
 
-    init?(_ layout: AggregateLayout) {
+    package init?(_ layout: AggregateLayout) {
         self.layout = layout
         self.accumulators = layout.states.compactMap { $0.makeAccumulator() as? any ScanningAccumulator }
         guard self.accumulators.count == layout.states.count else { return nil }
     }
 
     /// Returns running states, as ``ScanningAccumulator/scan(_:starts:isBackward:)`` does.
-    func scan(_ states: ColumnBatch, starts: Column, isBackward: Bool = false) throws(QueryError) -> ColumnBatch {
+    package func scan(_ states: ColumnBatch, starts: Column, isBackward: Bool = false) throws(QueryError) -> ColumnBatch
+    {
         var result: [Column] = []
         for (accumulator, columns) in zip(self.accumulators, self.layout.columns) {
             result += try accumulator.scan(Array(states.columns[columns]), starts: starts, isBackward: isBackward)

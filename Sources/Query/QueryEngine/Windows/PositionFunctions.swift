@@ -1,4 +1,4 @@
-internal import Columns
+package import Columns
 internal import Expressions
 
 /// A function of a row's place in its partition, such as `rank` and `ntile`.
@@ -177,7 +177,7 @@ extension AggregateCall {
 
 extension Selection {
     /// Creates a selection that has ``Selection/noRow`` for each negative number.
-    init(rows: [Int]) {
+    package init(rows: [Int]) {
         self.init(capacity: rows.count)
         let entries = self.rows
         for index in rows.indices { entries[index] = rows[index] < 0 ? Self.noRow : UInt32(rows[index]) }

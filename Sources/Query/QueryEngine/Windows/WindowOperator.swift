@@ -79,12 +79,12 @@ protocol WindowFunction: AnyObject {
 }
 
 extension WindowCall {
-    var isAggregate: Bool { AggregateFunctions.isAggregate(self.call.function) }
+    package var isAggregate: Bool { AggregateFunctions.isAggregate(self.call.function) }
 
     var isRanking: Bool { !self.isAggregate && (self.call.arguments.isEmpty || self.call.function == "ntile") }
 
     /// Refuses what is not supported, and removes the options that others can express.
-    fileprivate mutating func normalise(order: [SortKey]) throws(QueryError) {
+    package mutating func normalise(order: [SortKey]) throws(QueryError) {
         let (name, range) = (self.call.function, self.call.arguments.first?.range)
         if ["min", "max", "bool_and", "bool_or", "bit_and", "bit_or"].contains(name) { self.call.isDistinct = false }
         guard !self.call.isDistinct else {
