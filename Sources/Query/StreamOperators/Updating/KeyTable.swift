@@ -1,0 +1,136 @@
+internal import Columns
+
+/// A hash table that numbers byte strings in the order in which they first appear.
+///
+/// Two strings are the same if their hashes and their bytes are, apart from a suffix of fixed length.
+struct KeyTable {
+    private static let slotMinimum = 64
+
+    /// The strings, each with the suffix that it first had.
+    private(set) var rows = ByteRows()
+    private(set) var hashes: [UInt64] = []
+    private let suffixBytes: Int
+
+    /// The low half of a hash followed by the string's number plus 1, or zero for a free slot.
+    private var slots = [UInt64](repeating: 0, count: Self.slotMinimum)
+
+    /// The sum of the prefetched slots, which keeps the compiler from removing their loads.
+    private var prefetched: UInt64 = 0
+
+    init(suffixBytes: Int = 0) { self.suffixBytes = suffixBytes }
+
+    var count: Int { self.hashes.count }
+
+    /// The memory that the strings need, without spare capacity.
+    var contentBytes: Int { self.rows.contentBytes + 32 * self.count }
+
+    /// Returns a string without its suffix.
+    @inline(__always) subscript(number: Int) -> Bytes { self.rows[number].dropLast(self.suffixBytes) }
+
+    /// Returns the number of a string, which is the previous ``count`` if it is new.
+    @inline(__always) mutating func number(of row: Bytes, hash: UInt64) -> Int {
+        let mask = self.slots.count &- 1
+        var position = Self.position(of: hash) & mask
+        while self.slots[position] != 0 {
+            let slot = self.slots[position]
+            let number = Int(UInt32(truncatingIfNeeded: slot)) &- 1
+            if slot >> 32 == hash & 0xFFFF_FFFF, self.hashes[number] == hash,
+                self[number].isSame(as: row.dropLast(self.suffixBytes))
+            {
+                return number
+            }
+            position = (position &+ 1) & mask
+        }
+        self.insert(row, hash: hash, at: position)
+        return self.count &- 1
+    }
+
+    /// Loads the slots of some hashes into the cache, in a loop whose loads the processor can overlap.
+    mutating func prefetch(_ hashes: Cells<UInt64>, count: Int) {
+        let mask = self.slots.count &- 1
+        var sum: UInt64 = 0
+        for row in 0..<count { sum &+= self.slots[Self.position(of: hashes[row]) & mask] }
+        self.prefetched = sum
+    }
+
+    /// Removes all strings, and keeps as much memory as they needed.
+    mutating func removeAll() {
+        guard 16 * self.count >= self.slots.count else { return self = KeyTable(suffixBytes: self.suffixBytes) }
+        for position in self.slots.indices { self.slots[position] = 0 }
+        self.rows.removeAll()
+        self.hashes.removeAll(keepingCapacity: true)
+    }
+
+    // The highest bits are the key group, which varies little within a subtask.
+    @inline(__always) private static func position(of hash: UInt64) -> Int { Int(truncatingIfNeeded: hash >> 28) }
+
+    private mutating func insert(_ row: Bytes, hash: UInt64, at position: Int) {
+        self.rows.append(row)
+        self.hashes.append(hash)
+        self.slots[position] = hash << 32 | UInt64(self.count)
+        guard 2 * self.count > self.slots.count else { return }
+        var slots = [UInt64](repeating: 0, count: 2 * self.slots.count)
+        for (number, hash) in self.hashes.enumerated() {
+            var position = Self.position(of: hash) & (slots.count &- 1)
+            while slots[position] != 0 { position = (position &+ 1) & (slots.count &- 1) }
+            slots[position] = hash << 32 | UInt64(number &+ 1)
+        }
+        self.slots = slots
+    }
+}
+
+extension Bytes {
+    /// Returns the bytes from an offset to the end, of which there are fewer than 8, for bytes with padding.
+    @inline(__always) private func tail(at offset: Int) -> UInt64 {
+        self.word(at: offset) & ((1 &<< UInt64(truncatingIfNeeded: 8 &* (self.count &- offset))) &- 1)
+    }
+
+    /// Returns whether these bytes equal others, if both are followed by padding.
+    @inline(__always) func isSame(as other: Bytes) -> Bool {
+        guard self.count == other.count else { return false }
+        var offset = 0
+        while offset &+ 8 <= self.count {
+            guard self.word(at: offset) == other.word(at: offset) else { return false }
+            offset &+= 8
+        }
+        return self.tail(at: offset) == other.tail(at: offset)
+    }
+
+    /// A hash of bytes that are followed by padding, which is never stored.
+    @inline(__always) var transientHash: UInt64 {
+        var (hash, offset) = (UInt64(truncatingIfNeeded: self.count) &* 0x243F_6A88_85A3_08D3, 0)
+        while offset &+ 8 <= self.count {
+            hash = RowHashes.mix(hash, self.word(at: offset))
+            offset &+= 8
+        }
+        return RowHashes.mix(hash, self.tail(at: offset))
+    }
+}
+
+extension ByteRows {
+    /// Appends one row that consists of two parts.
+    @inline(__always) mutating func append(_ first: Bytes, _ second: Bytes) {
+        let space = unsafe self.reserve(first.count &+ second.count)
+        unsafe space.copyMemory(from: first.base, byteCount: first.count)
+        unsafe (space + first.count).copyMemory(from: second.base, byteCount: second.count)
+        self.commit(first.count &+ second.count)
+    }
+}
+
+/// A reusable copy of one byte string, which is followed by padding.
+struct ByteString {
+    private var buffer = Buffer(byteCount: 0)
+    private var count = 0
+
+    @inline(__always) var bytes: Bytes { unsafe Bytes(self.buffer.base, count: self.count) }
+
+    /// Replaces the string with the concatenation of two others.
+    @inline(__always) mutating func assign(_ first: Bytes, _ second: Bytes) {
+        self.count = first.count &+ second.count
+        if self.count > self.buffer.byteCount { self.buffer = Buffer(byteCount: 2 * self.count) }
+        for index in 0..<first.count { self.buffer.cells(UInt8.self)[index] = first[index] }
+        unsafe (self.buffer.base + first.count).copyMemory(from: second.base, byteCount: second.count)
+    }
+
+    @inline(__always) mutating func assign(_ bytes: Bytes) { self.assign(bytes[0..<0], bytes) }
+}

@@ -1,0 +1,100 @@
+internal import Columns
+internal import RowState
+internal import StreamQuery
+
+/// An operator that turns the upserts or unchecked retractions of a source into valid changes.
+///
+/// A key has one entry, whose entry key is empty. Its value is the row if rows replace each other, and otherwise the
+/// multiplicity followed by the forms of the first row.
+final class NormaliseOperator: ExpiringOperator {
+    let state: OperatorState
+    private let types: [SQLType]
+    private let stored: StoredColumns?
+    private var keys: StreamKeys
+    private var encoded = ByteRows()
+    private var pending = PendingChanges()
+
+    init(_ stage: StreamQuery.Stage, keys: [Int], replaces: Bool, _ context: StreamContext) {
+        let (types, all) = (stage.inputTypes[0], Array(stage.inputTypes[0].indices))
+        self.state = OperatorState(context, timeToLive: stage.timeToLive)
+        self.types = types
+        self.keys = StreamKeys(keys, of: types)
+        self.stored = replaces ? StoredColumns(types, keys: keys, needed: all) : nil
+    }
+
+    func take(_ batch: ChangeBatch, input: Int) throws(QueryError) {
+        self.keys.load(batch.rows)
+        guard let stored = self.stored else { return self.pending.assign(try self.count(batch)) }
+        stored.encode(batch.rows, into: &self.encoded)
+        self.pending.assign(try self.replace(batch, stored))
+    }
+
+    func flush() {}
+
+    func next() throws(QueryError) -> ChangeBatch? {
+        if let batch = self.pending.next() { return batch }
+        return try self.state.expiryStep(self.types)
+    }
+
+    private func replace(_ batch: ChangeBatch, _ stored: StoredColumns) throws(QueryError) -> ChangeBatch {
+        let (keys, encoded, state, signs) = (self.keys, self.encoded, self.state, batch.weights?.int64s)
+        defer { extendLifetime((keys, encoded)) }
+        var (rows, sources, weights) = (ByteRows(), [UInt32](), [Int64]())
+        _ = unsafe rows.reserve(2 * encoded.contentBytes)
+        for row in 0..<batch.count {
+            state.prefetch(keys.hashes.values, at: row, count: batch.count)
+            let (key, isDeletion) = (keys.key(row), signs?[row] ?? 1 < 0)
+            if let old = try state.get(key, .empty) {
+                let isUnchanged = !isDeletion && old.equals(encoded[row])
+                if !isUnchanged {
+                    rows.append(old)
+                    sources.append(UInt32(row))
+                    weights.append(-1)
+                }
+                // An unchanged row is stored again so that it does not expire.
+                if isDeletion { try state.remove(key, .empty) } else { try state.put(key, .empty, encoded[row]) }
+                if isDeletion || isUnchanged { continue }
+            } else if isDeletion {
+                state.counters.unknownRetractionCount += 1
+                continue
+            } else {
+                try state.put(key, .empty, encoded[row])
+            }
+            rows.append(encoded[row])
+            sources.append(UInt32(row))
+            weights.append(1)
+        }
+        let (decoded, selection) = (try stored.codec.decode(rows), Selection(numbers: sources))
+        let columns = self.types.indices.map {
+            stored.column($0, of: decoded) ?? batch.rows.columns[$0].gathered(selection)
+        }
+        return ChangeBatch(columns, weights: weights)
+    }
+
+    private func count(_ batch: ChangeBatch) throws(QueryError) -> ChangeBatch {
+        let (keys, state, changes) = (self.keys, self.state, batch.weights?.int64s)
+        defer { extendLifetime(keys) }
+        let formBytes = keys.codec.formBytes
+        var (rows, weights) = (ByteRows(), [Int64]())
+        for row in 0..<batch.count {
+            state.prefetch(keys.hashes.values, at: row, count: batch.count)
+            let key = keys.key(row)
+            let value = try unsafe state.update(key, .empty, byteCount: 8 + formBytes).value
+            let (integers, form) = unsafe (StoredIntegers(value), UnsafeMutableRawBufferPointer(rebasing: value[8...]))
+            let old = integers[0]
+            if old == 0 { unsafe form.copyMemory(from: keys.exact(row).dropFirst(keys[row].count).raw) }
+            let new = state.limited(try old.plus(changes?[row] ?? 1))
+            integers[0] = new
+            if new != old {
+                unsafe rows.append(keys[row], Bytes(UnsafeRawBufferPointer(form)))
+                weights.append(new - old)
+            }
+            if new == 0 { try state.remove(key, .empty) }
+        }
+        var columns = batch.rows.columns
+        for (position, column) in zip(keys.positions, try keys.codec.decode(rows).columns) {
+            columns[position] = column
+        }
+        return ChangeBatch(columns, weights: weights)
+    }
+}

@@ -1,0 +1,186 @@
+internal import Columns
+internal import QueryEngine
+internal import RowState
+internal import StreamQuery
+
+/// Any number of changes, which are handed out in batches of the permitted size.
+struct PendingChanges {
+    /// The size of the encoded rows from which an operator ends a step.
+    static var stepBytesLimit: Int { 1 << 20 }
+
+    private var changes: ChangeBatch?
+    private var position = 0
+
+    /// The number of copies of the row at `position` that have been handed out.
+    private var copyCount: Int64 = 0
+    private var repeatsRows = false
+
+    /// Replaces the changes, and with `repeatsRows` hands out a row as often as its positive weight says.
+    mutating func assign(_ changes: ChangeBatch, repeatsRows: Bool = false) {
+        self = PendingChanges()
+        self.changes = changes
+        self.repeatsRows = repeatsRows
+    }
+
+    mutating func next() -> ChangeBatch? {
+        guard let changes = self.changes else { return nil }
+        defer { if self.position == changes.count { self.changes = nil } }
+        if self.repeatsRows, let weights = changes.weights?.int64s {
+            var rows = Selection(capacity: ColumnBatch.rowLimit)
+            while rows.count < ColumnBatch.rowLimit, self.position < changes.count {
+                rows.rows[rows.count] = UInt32(self.position)
+                rows.count += 1
+                self.copyCount += 1
+                if self.copyCount >= weights[self.position] { (self.position, self.copyCount) = (self.position + 1, 0) }
+            }
+            return ChangeBatch(changes.rows.gathered(rows))
+        }
+        let range = self.position..<min(self.position + ColumnBatch.rowLimit, changes.count)
+        self.position = range.upperBound
+        return range.count == changes.count
+            ? changes : ChangeBatch(changes.rows[range], weights: changes.weights?[range])
+    }
+}
+
+/// The columns of rows that are stored under their key, which omit the columns that the key determines.
+struct StoredColumns {
+    /// The positions of the stored columns in a row.
+    let positions: [Int]
+    let codec: RowCodec
+
+    /// Chooses those of the `needed` columns that do not follow from the key, after the columns of an ordering.
+    init(_ types: [SQLType], keys: [Int], needed: [Int], ordering: [(column: Int, order: KeyOrder)] = []) {
+        let leading = ordering.map(\.column)
+        // Equal doubles and intervals can differ in their form.
+        self.positions =
+            leading
+            + needed.filter { !leading.contains($0) && (!keys.contains($0) || RowCodec([types[$0]]).formBytes > 0) }
+        self.codec = RowCodec(self.positions.map { types[$0] }, orders: ordering.map(\.order))
+    }
+
+    /// Replaces a list with the encoded rows of a batch.
+    func encode(_ batch: ColumnBatch, into rows: inout ByteRows) {
+        rows.removeAll()
+        self.codec.append(batch.selecting(columns: self.positions), to: &rows)
+    }
+
+    /// Returns the column at a position of the row from the decoded columns, or nil if it is not stored.
+    func column(_ position: Int, of decoded: ColumnBatch) -> Column? {
+        self.positions.firstIndex(of: position).map { decoded.columns[$0] }
+    }
+}
+
+extension StreamContext {
+    /// The size at which an operator applies the changes that it has held back.
+    var bufferBytes: Int { min(self.memoryBytes / 8, 8 << 20) }
+
+    /// The memory of a buffer of ``bufferBytes``, with its spare capacity.
+    var reservedBytes: Int { 2 * self.bufferBytes }
+}
+
+extension OperatorState {
+    /// Removes some expired keys and returns an empty batch, or returns nil if no key can have expired.
+    func expiryStep(_ types: [SQLType]) throws(QueryError) -> ChangeBatch? {
+        guard self.isExpiryDue else { return nil }
+        try self.removeExpired()
+        return .empty(types)
+    }
+
+    /// Returns a value of `byteCount` bytes for modification in place, which are zero if the entry is new.
+    @inline(__always) func update(
+        _ key: RowKey,
+        _ entry: Bytes,
+        byteCount: Int
+    ) throws(QueryError) -> (value: UnsafeMutableRawBufferPointer, isNew: Bool) {
+        do { return try unsafe self.store.update(key, entry.raw, byteCount: byteCount) } catch { throw .init(error) }
+    }
+
+    /// Adds a weight to the multiplicity that is the first of an entry's `count` integers.
+    ///
+    /// An entry is removed when it reaches zero. A retraction of more rows than are stored is counted and limited.
+    @inline(__always) func add(
+        _ weight: Int64,
+        to key: RowKey,
+        _ entry: Bytes,
+        count: Int = 1
+    ) throws(QueryError) -> (old: Int64, new: Int64) {
+        let value = try self.update(key, entry, count: count)
+        let old = value[0]
+        let new = try self.limited(old.plus(weight))
+        if new == 0 { try self.remove(key, entry) } else { value[0] = new }
+        return (old, new)
+    }
+
+    /// Returns a multiplicity, or counts the unknown retractions and returns zero if it is negative.
+    @inline(__always) func limited(_ multiplicity: Int64) -> Int64 {
+        guard multiplicity < 0 else { return multiplicity }
+        self.counters.unknownRetractionCount &-= Int(multiplicity)
+        return 0
+    }
+}
+
+extension Bytes {
+    /// Returns the positive multiplicity with which a stored value starts.
+    @inline(__always) func multiplicity() throws(QueryError) -> Int64 {
+        guard self.count >= 8, Int64(bitPattern: self.word(at: 0)) > 0 else { throw .damagedState }
+        return Int64(bitPattern: self.word(at: 0))
+    }
+}
+
+extension Int64 {
+    /// Returns the sum of two numbers of rows.
+    @inline(__always) func plus(_ other: Int64) throws(QueryError) -> Int64 {
+        let result = self.addingReportingOverflow(other)
+        guard !result.overflow else { throw .tooManyRows }
+        return result.partialValue
+    }
+
+    /// Returns the product of two numbers of rows.
+    @inline(__always) func times(_ other: Int64) throws(QueryError) -> Int64 {
+        let result = self.multipliedReportingOverflow(by: other)
+        guard !result.overflow, result.partialValue != .min else { throw .tooManyRows }
+        return result.partialValue
+    }
+}
+
+extension QueryError {
+    static let tooManyRows = QueryError(
+        "overflow",
+        "cannot update the result: the number of rows is out of range for BIGINT",
+        help: "remove duplicates before a join, or join on more columns"
+    )
+}
+
+extension Column {
+    init(integers: [Int64]) {
+        self.init(.int64, count: integers.count)
+        let cells = self.int64s
+        for row in integers.indices { cells[row] = integers[row] }
+    }
+}
+
+extension Selection {
+    init(numbers: [UInt32]) {
+        self.init(capacity: numbers.count)
+        let rows = self.rows
+        for index in numbers.indices { rows[index] = numbers[index] }
+        self.count = numbers.count
+    }
+}
+
+extension ChangeBatch {
+    init(_ columns: [Column], weights: [Int64]) {
+        let rows = ColumnBatch(columns, count: weights.count)
+        self.init(rows, weights: weights.allSatisfy { $0 == 1 } ? nil : Column(integers: weights))
+    }
+
+    /// Fails unless every weight is 1, which the plan guarantees for an edge that does not update.
+    func requireAppends() throws(QueryError) {
+        guard let weights = self.weights?.int64s, (0..<self.count).contains(where: { weights[$0] != 1 }) else { return }
+        throw QueryError(
+            "internal",
+            "cannot process a weighted row on an input that only appends",
+            help: "this is a bug in Weir, so please report it"
+        )
+    }
+}
