@@ -1,0 +1,94 @@
+internal import Columns
+internal import QueryEngine
+
+/// A queue that takes the output of a batch operator, which cannot be paused, and spills what exceeds its memory.
+///
+/// It must be emptied before it is filled again.
+final class BatchQueue: BatchConsumer {
+    /// The memory that a queue may always use, so that the output for an ordinary batch is never spilled.
+    private static let minimumBytes = 4 << 20
+
+    private let storages: [Storage]
+    private let context: OperatorContext
+    private let limitBytes: Int
+    private var spilled: [HeldRows] = []
+    private var cursor: HeldRows.Cursor?
+    private var batches: [ColumnBatch] = []
+    private var byteCount = 0
+    private var isReading = false
+
+    /// The number of rows that have ever been added.
+    private(set) var totalRowCount = 0
+
+    init(_ storages: [Storage], _ context: StreamContext) {
+        self.storages = storages
+        self.context = context.batch
+        self.limitBytes = max(context.memoryBytes / 8, Self.minimumBytes)
+    }
+
+    var isSatisfied: Bool { false }
+
+    func consume(_ batch: ColumnBatch) throws(QueryError) {
+        guard batch.count > 0 else { return }
+        if self.byteCount > self.limitBytes {
+            self.spilled.append(try HeldRows(self.storages, batches: self.batches).spilled(self.context))
+            (self.batches, self.byteCount) = ([], 0)
+        }
+        self.batches.append(batch)
+        // The text usually belongs to the input or to a table, so it is not counted.
+        self.byteCount += batch.columns.reduce(64) { $0 + $1.values.byteCount }
+        self.totalRowCount += batch.count
+        self.isReading = false
+    }
+
+    func flush() {}
+
+    func next() throws(QueryError) -> ColumnBatch? {
+        if !self.isReading {
+            if !self.spilled.isEmpty { self.cursor = HeldRows(self.storages, joining: self.spilled).makeCursor() }
+            self.batches.reverse()
+            (self.spilled, self.byteCount, self.isReading) = ([], 0, true)
+        }
+        if let batch = try self.cursor?.next() { return batch }
+        self.cursor = nil
+        return self.batches.popLast()
+    }
+}
+
+/// A batch that is passed to an operator in parts, which shrink if each row yields many.
+struct PacedInput {
+    /// The number of output rows that one part should yield at most.
+    private static let outputRowLimit = 8 * ColumnBatch.rowLimit
+
+    private let isExpanding: Bool
+    private var batch: ColumnBatch?
+    private var position = 0
+    private var partRowCount: Int
+
+    init(isExpanding: Bool) {
+        self.isExpanding = isExpanding
+        self.partRowCount = isExpanding ? 16 : ColumnBatch.rowLimit
+    }
+
+    var hasRows: Bool { self.batch != nil }
+
+    mutating func begin(_ batch: ColumnBatch) { (self.batch, self.position) = (batch.count > 0 ? batch : nil, 0) }
+
+    /// Passes the next part to `body`, which adds its output to the queue.
+    mutating func feed(_ queue: BatchQueue, _ body: (ColumnBatch) throws(QueryError) -> Void) throws(QueryError) {
+        guard let batch = self.batch else { return }
+        let (part, before) = (self.position..<min(self.position + self.partRowCount, batch.count), queue.totalRowCount)
+        self.position = part.upperBound
+        if part.upperBound == batch.count { self.batch = nil }
+        do {
+            try body(part.count == batch.count ? batch : batch[part])
+        } catch {
+            var error = error
+            error.row = error.row.map { $0 + part.lowerBound }
+            throw error
+        }
+        guard self.isExpanding else { return }
+        let fitting = Self.outputRowLimit * part.count / max(queue.totalRowCount - before, 1)
+        self.partRowCount = max(min(fitting, 4 * self.partRowCount, ColumnBatch.rowLimit), 1)
+    }
+}

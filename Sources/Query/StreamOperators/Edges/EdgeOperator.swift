@@ -1,0 +1,189 @@
+package import Columns
+internal import Expressions
+internal import QueryEngine
+internal import QueryPlan
+package import StreamQuery
+
+/// The steps and the routing of one edge in one producing subtask.
+///
+/// ## Order of calls
+/// After each `take`, `advance` or `flush`, call `next` until it returns nil. Rows are held back until they fill a batch,
+/// so call `advance` before a watermark is sent. Call `flush` before a barrier, before the channels are marked as idle,
+/// at the end of the input, and when the input pauses.
+///
+/// Isolation: one thread.
+package final class EdgeOperator {
+    /// The column types that travel on the channels, which are partial states if the stage aggregates windows.
+    package let types: [SQLType]
+
+    private let carriesWeights: Bool
+    private let steps: any BatchConsumer
+    private let results: BatchQueue
+    private let aggregator: SliceAggregator?
+    private let router: EdgeRouter
+    private var kernels: [any RowTransformKernel] = []
+    private var input: PacedInput
+
+    /// Whether the router must send its incomplete batches once it has received all rows.
+    private var isDraining = false
+
+    /// Creates the operator, which uses the memory of the context for partial states and for the output of its steps.
+    package init(
+        _ edge: StreamQuery.Edge,
+        into stage: StreamQuery.Stage,
+        _ context: StreamContext,
+        _ lookups: StreamLookups = StreamLookups()
+    ) throws(QueryError) {
+        let inputTypes = stage.inputTypes[edge.input]
+        let weight: [Storage] = edge.updates ? [.int64] : []
+        var routing = edge.routing
+        if case .windowAggregate(let keys, let time, let window, let calls) = stage.operation {
+            guard !edge.updates else { throw .updatesNotAllowed("a window") }
+            let layout = WindowLayout(keys: keys, calls: calls, of: inputTypes)
+            self.aggregator = try SliceAggregator(layout, time: time, SliceGrid(window), context)
+            self.types = layout.types
+            if routing != .forward { routing = .hash(Array(keys.indices)) }
+        } else {
+            self.aggregator = nil
+            self.types = inputTypes
+        }
+        self.carriesWeights = edge.updates
+        self.results = BatchQueue(weight + inputTypes.map(\.storage), context)
+        self.router = EdgeRouter(routing, self.types, carriesWeights: edge.updates, context)
+        self.input = PacedInput(isExpanding: edge.steps.contains(where: \.canMultiplyRows))
+        var next: any BatchConsumer = self.results
+        let located = edge.steps.firstIndex { if case .project = $0 { false } else { true } }
+        for (index, step) in edge.steps.enumerated().reversed() {
+            if index == located { next = RenumberedRows(next) }
+            next = try (edge.updates ? step.carryingWeights() : step).makeOperator(context.batch, lookups, next: next)
+            if let transform = next as? TransformOperator { self.kernels.append(transform.kernel) }
+        }
+        self.steps = next
+    }
+
+    /// The total number of rows that external operators have skipped because of errors.
+    package var rejectedCount: Int64 { self.kernels.reduce(0) { $0 + $1.rejectedCount } }
+
+    /// The memory of the rows and states that are held back, in bytes.
+    package var memoryBytes: Int { self.router.byteCount + (self.aggregator?.byteCount ?? 0) }
+
+    /// Accepts at most `ColumnBatch.rowLimit` rows.
+    package func take(_ batch: ChangeBatch) throws(QueryError) {
+        guard self.carriesWeights else {
+            guard batch.weights == nil else { throw .updatesNotAllowed("an edge that only appends") }
+            return self.input.begin(batch.rows)
+        }
+        let weights = batch.weights ?? .generated(count: batch.count) { _ in 1 }
+        self.input.begin(ColumnBatch([weights] + batch.rows.columns, count: batch.count))
+    }
+
+    /// Requests the rows that must precede a watermark.
+    package func advance(to watermark: Int64) throws(QueryError) {
+        self.aggregator?.advance(to: watermark)
+        self.isDraining = true
+    }
+
+    /// Requests all rows that are held back.
+    package func flush() throws(QueryError) {
+        self.aggregator?.flush()
+        self.isDraining = true
+    }
+
+    /// Performs a bounded amount of work and returns a batch, which may have no rows, or returns nil if none is left.
+    ///
+    /// The `row` of an error is a row of the last batch that was taken, or nil if a step has renumbered the rows.
+    package func next() throws(QueryError) -> (subtask: Int, changes: ChangeBatch)? {
+        var hasWorked = false
+        while true {
+            if let routed = self.router.next() { return routed }
+            if let states = self.aggregator?.next() {
+                self.router.append(states)
+            } else if let rows = try self.results.next() {
+                try self.accept(rows)
+            } else if self.input.hasRows {
+                guard !hasWorked else { return (0, .empty(self.types)) }
+                try self.input.feed(self.results) { rows throws(QueryError) in try self.steps.consume(rows) }
+                hasWorked = true
+            } else if self.isDraining {
+                self.router.drain()
+                self.isDraining = false
+            } else {
+                return nil
+            }
+        }
+    }
+
+    private func accept(_ rows: ColumnBatch) throws(QueryError) {
+        guard let aggregator = self.aggregator else { return self.router.append(rows) }
+        do { try aggregator.take(rows) } catch { throw error.withoutRow }
+    }
+}
+
+/// A connection after which the rows are no longer those of the edge's input.
+private final class RenumberedRows: BatchConsumer {
+    private let next: any BatchConsumer
+
+    init(_ next: any BatchConsumer) { self.next = next }
+
+    var isSatisfied: Bool { false }
+
+    func consume(_ batch: ColumnBatch) throws(QueryError) {
+        do { try self.next.consume(batch) } catch { throw error.withoutRow }
+    }
+
+    func flush() {}
+}
+
+extension StreamQuery.Step {
+    fileprivate var canMultiplyRows: Bool {
+        switch self {
+        case .filter, .project, .expand: false
+        case .unnest, .transform, .lookup: true
+        }
+    }
+
+    /// Returns the step for rows that have their weight as an additional first column.
+    fileprivate func carryingWeights() throws(QueryError) -> Self {
+        func shifted(_ expression: Expression) -> Expression { expression.replacingColumns { .column($0 + 1, $1) } }
+        let weight = [Expression.column(0, .bigint)]
+        switch self {
+        case .filter(let conditions, let output):
+            return .filter(conditions.map(shifted), output: [0] + output.map { $0 + 1 })
+        case .project(let expressions): return .project(weight + expressions.map(shifted))
+        case .expand(let lists): return .expand(lists.map { weight + $0.map(shifted) })
+        case .unnest(let array, let keepsEmpty, let output):
+            return .unnest(shifted(array), keepsEmpty: keepsEmpty, output: [0] + output.map { $0 + 1 })
+        case .transform(let code, _): throw .updatesNotAllowed(code.label)
+        case .lookup: throw .updatesNotAllowed("a lookup join")
+        }
+    }
+
+    fileprivate func makeOperator(
+        _ context: OperatorContext,
+        _ lookups: StreamLookups,
+        next: any BatchConsumer
+    ) throws(QueryError) -> any BatchConsumer {
+        switch self {
+        case .filter(let conditions, let output): try FilterOperator(conditions, output: output, next: next)
+        case .project(let expressions): try ProjectOperator([expressions], next: next)
+        case .expand(let lists): try ProjectOperator(lists, next: next)
+        case .unnest(let array, let keepsEmpty, let output):
+            try UnnestOperator(array, keepsEmpty: keepsEmpty, output: output, context, next: next)
+        case .transform(let code, let arguments): try TransformOperator(code, arguments, context, next: next)
+        case .lookup(let index, let join): try lookups.makeOperator(index, join, context, next: next)
+        }
+    }
+}
+
+extension QueryError {
+    /// The error for retractions in a place for which the planner should have refused them.
+    static func updatesNotAllowed(_ place: String) -> QueryError {
+        QueryError("unsupported", "cannot pass updated rows to \(place)", help: "use an input that only appends rows")
+    }
+
+    fileprivate var withoutRow: QueryError {
+        var error = self
+        error.row = nil
+        return error
+    }
+}

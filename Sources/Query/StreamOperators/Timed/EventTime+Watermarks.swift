@@ -1,0 +1,57 @@
+internal import Columns
+internal import StreamQuery
+
+extension Int64 {
+    /// Returns the sum, or the nearest limit if it overflows.
+    @inline(__always) func clampedSum(_ other: Int64) -> Int64 {
+        let (sum, overflows) = self.addingReportingOverflow(other)
+        return overflows ? (other < 0 ? .min : .max) : sum
+    }
+
+    /// Returns the quotient by a positive divisor, rounded down.
+    @inline(__always) func flooredQuotient(_ divisor: Int64) -> Int64 {
+        let (quotient, remainder) = self.quotientAndRemainder(dividingBy: divisor)
+        return quotient &+ (remainder &>> 63)
+    }
+
+    /// The last microsecond that this watermark has passed.
+    var passedMicrosecond: Int64 { Int64(clamping: Int128(self) * 1_000 + 999) }
+}
+
+extension EventTime {
+    /// Returns the greatest value of the column that a watermark has passed.
+    func passedValue(at watermark: Int64) -> Int64 {
+        Int64(clamping: Int128(watermark) * 1_000 + 999 - Int128(self.shift))
+    }
+
+    /// Returns the rows that are not late, and counts the others, which include those without a time.
+    func timelyRows(of batch: ChangeBatch, at watermark: Int64, lateCount: inout Int) throws(QueryError) -> ColumnBatch
+    {
+        let (rows, passed) = (try batch.appendedRows, self.passedValue(at: watermark))
+        let (times, nulls) = (rows.columns[self.column].int64s, rows.columns[self.column].nullFlags)
+        let timely = Selection(rows.count) { times[$0] > passed && nulls?[$0] != 1 }
+        lateCount += rows.count - timely.count
+        return rows.keeping(timely)
+    }
+}
+
+extension ChangeBatch {
+    /// The rows of a batch that must have no retractions or repetitions.
+    var appendedRows: ColumnBatch {
+        get throws(QueryError) {
+            guard self.weights == nil || self.weights?.bounds == 1...1 else {
+                throw .updatesNotAllowed("an operator that depends on event time")
+            }
+            return self.rows
+        }
+    }
+}
+
+extension QueryError {
+    /// The error for an event time from which the bounds of a window cannot be computed.
+    static let eventTimeOutOfRange = QueryError(
+        "overflow",
+        "cannot assign a row to a window: its event time is more than 70,000 years from 1970",
+        help: "check the unit of the time column, or filter such rows out"
+    )
+}

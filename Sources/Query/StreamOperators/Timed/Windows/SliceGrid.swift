@@ -1,0 +1,89 @@
+internal import Columns
+internal import StreamQuery
+
+/// The numbering of windows and of slices, which are the intervals between consecutive window boundaries.
+///
+/// Window `k` starts at the offset plus `k` slides. A slide is one slice, or two if windows end within it.
+struct SliceGrid {
+    /// The slice of a row without a time, which precedes all others, so that the row is late.
+    static let unknownSlice = Int64.min
+
+    /// The limits in microseconds within which no computation of a boundary overflows.
+    private static let timeLimit: Int64 = 1 << 61
+    private static let lengthLimit: Int64 = 1 << 59
+
+    private let size: Int64
+    private let slide: Int64
+    private let offset: Int64
+
+    /// The part of the size that is not a whole number of slides.
+    private let rest: Int64
+    let slicesPerSlide: Int64
+    let slicesPerWindow: Int64
+
+    init(_ window: TimeWindow) throws(QueryError) {
+        guard (1...Self.lengthLimit).contains(window.size), (1...Self.lengthLimit).contains(window.slide) else {
+            throw QueryError(
+                "invalid-argument",
+                "the size and the slide of a window must be positive and at most 18,000 years"
+            )
+        }
+        (self.size, self.slide) = (window.size, window.slide)
+        self.offset = (window.offset % window.slide + window.slide) % window.slide
+        self.rest = window.size % window.slide
+        self.slicesPerSlide = self.rest == 0 ? 1 : 2
+        self.slicesPerWindow = window.size / window.slide * self.slicesPerSlide + (self.rest == 0 ? 0 : 1)
+    }
+
+    /// The greatest number of windows that contain one slice.
+    var overlap: Int64 { (self.size + self.slide - 1) / self.slide }
+
+    /// Returns the slice of each time.
+    func slices(of column: Column) throws(QueryError) -> Column {
+        let (times, bounds) = (column.int64s, column.bounds)
+        guard bounds.lowerBound > -Self.timeLimit, bounds.upperBound < Self.timeLimit else {
+            throw .eventTimeOutOfRange
+        }
+        let first = self.slice(of: bounds.lowerBound)
+        let result: Column =
+            first == self.slice(of: bounds.upperBound)
+            ? .generated(count: column.count) { _ in first }
+            : .generated(count: column.count) { self.slice(of: times[$0]) }
+        if let nulls = column.nullFlags {
+            for row in 0..<column.count where nulls[row] == 1 { result.int64s[row] = Self.unknownSlice }
+        }
+        return result
+    }
+
+    @inline(__always) private func slice(of time: Int64) -> Int64 {
+        let slides = (time &- self.offset).flooredQuotient(self.slide)
+        guard self.rest != 0 else { return slides }
+        return 2 &* slides &+ (time &- self.offset &- slides &* self.slide >= self.rest ? 1 : 0)
+    }
+
+    /// Returns the rows that are not in a gap between windows, or nil if there are no gaps.
+    func rowsInWindows(_ slices: Column) -> Selection? {
+        guard self.size < self.slide else { return nil }
+        let values = slices.int64s
+        return Selection(slices.count) { values[$0] & 1 == 0 }
+    }
+
+    /// Returns the first window whose last microsecond a watermark has not passed.
+    func firstOpenWindow(at watermark: Int64) -> Int64 {
+        let passed = min(max(watermark.passedMicrosecond, -2 * Self.timeLimit), 2 * Self.timeLimit)
+        return (passed + 1 - self.size - self.offset).flooredQuotient(self.slide) + 1
+    }
+
+    func slices(ofWindow window: Int64) -> ClosedRange<Int64> {
+        window * self.slicesPerSlide...window * self.slicesPerSlide + self.slicesPerWindow - 1
+    }
+
+    @inline(__always) func firstWindow(of slice: Int64) -> Int64 {
+        ((slice &- self.slicesPerWindow) &>> (self.slicesPerSlide &- 1)) &+ 1
+    }
+
+    @inline(__always) func lastWindow(of slice: Int64) -> Int64 { slice &>> (self.slicesPerSlide &- 1) }
+
+    @inline(__always) func start(ofWindow window: Int64) -> Int64 { self.offset &+ window &* self.slide }
+    @inline(__always) func end(ofWindow window: Int64) -> Int64 { self.start(ofWindow: window) &+ self.size }
+}

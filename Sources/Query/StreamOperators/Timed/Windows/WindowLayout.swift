@@ -1,0 +1,174 @@
+internal import Columns
+internal import Expressions
+internal import QueryEngine
+internal import QueryPlan
+
+/// The columns in which the partial states of a window aggregate are sent and stored.
+///
+/// They are the keys, the distinct columns, the states of the calls without `DISTINCT`, and the slice. The distinct
+/// columns exist only if a call has `DISTINCT`: they are the number of a set of such calls, followed by the arguments of
+/// every set. A row with number 0 has only states, and any other row has only the arguments of its set.
+struct WindowLayout {
+    /// The expressions whose distinct values some calls need, from the rows that pass a filter.
+    struct DistinctSet: Equatable {
+        let values: [Expression]
+        let filter: Expression?
+    }
+
+    let keys: [Expression]
+    let sets: [DistinctSet]
+
+    /// The calls without `DISTINCT`, followed by a form of each interval key and by the number of rows.
+    let plain: AggregateLayout
+
+    /// The calls with `DISTINCT`, as ordinary calls over the distinct columns.
+    let distinct: AggregateLayout
+    let types: [SQLType]
+
+    /// The number of columns before the states, by which rows are merged.
+    let groupWidth: Int
+
+    /// For each key and call, its position among the keys, the results of ``plain`` and those of ``distinct``.
+    let output: [Int]
+
+    init(keys positions: [Int], calls: [AggregateCall], of inputTypes: [SQLType]) {
+        let keys = positions.map { Expression.column($0, inputTypes[$0]) }
+        let step = AggregateStep(keys: keys, calls: calls.filter { !$0.isDistinct })
+        let plain = AggregateLayout(step.layout.calls + [AggregateCall("count", [], type: .bigint)])
+        var (sets, distinct, output) = ([DistinctSet](), [AggregateCall](), Array(keys.indices))
+        for (index, key) in step.intervalKeys.enumerated() { output[key] = keys.count + step.calls.count + index }
+        for (index, call) in calls.enumerated() {
+            output.append(keys.count + (call.isDistinct ? plain.calls.count + distinct.count : index - distinct.count))
+            if call.isDistinct { distinct.append(Self.lowering(call, sets: &sets)) }
+        }
+        let grouping = keys.map(\.type) + (sets.isEmpty ? [] : [.bigint]) + sets.flatMap(\.values).map(\.type)
+        (self.keys, self.sets, self.plain, self.output) = (keys, sets, plain, output)
+        self.distinct = AggregateLayout(distinct)
+        self.types = grouping + plain.types + [.bigint]
+        self.groupWidth = grouping.count
+    }
+
+    private static func lowering(_ call: AggregateCall, sets: inout [DistinctSet]) -> AggregateCall {
+        var values: [Expression] = []
+        for value in call.arguments + call.order.map(\.expression) where value.literalValue == nil {
+            if !values.contains(value) { values.append(value) }
+        }
+        let set = DistinctSet(values: values, filter: call.filter)
+        let index = sets.firstIndex(of: set) ?? sets.count
+        if index == sets.count { sets.append(set) }
+        let first = sets[..<index].reduce(1) { $0 + $1.values.count }
+        var lowered = call.mapExpressions { value in
+            values.firstIndex(of: value).map { .column(first + $0, value.type) } ?? value
+        }
+        let number = Expression.literal(.int64(Int64(index + 1)), .bigint)
+        lowered.isDistinct = false
+        lowered.filter = Expression(.compare(.equal), [.column(0, .bigint), number], type: .boolean)
+        return lowered
+    }
+
+    var storages: [Storage] { self.types.map(\.storage) }
+    var sliceColumn: Int { self.types.count - 1 }
+    var stateColumns: Range<Int> { self.groupWidth..<self.sliceColumn }
+
+    /// The column with the number of input rows that a row of states represents.
+    var countColumn: Int {
+        self.groupWidth + self.plain.columns[self.plain.inputs[self.plain.calls.count - 1][0]].lowerBound
+    }
+
+    /// Whether rows of states can be merged before their window fires.
+    var isMergeable: Bool { !self.plain.states.contains(where: \.isHolistic) }
+
+    /// Returns evaluated rows with the storages of ``types``.
+    func widened(_ rows: ColumnBatch) -> ColumnBatch {
+        ColumnBatch(zip(rows.columns, self.types).map { $0.extended(to: $1.storage) }, count: rows.count)
+    }
+}
+
+/// An evaluator of the rows of a ``WindowLayout`` that single input rows contribute.
+final class WindowEvaluator {
+    private let layout: WindowLayout
+    private let keys: Evaluator
+    private let states: StateEvaluator
+    private var sets: [(filter: RowFilter?, values: Evaluator)] = []
+
+    /// NULL for each column between the keys and the slice.
+    private let blanks: [Column]
+
+    init(_ layout: WindowLayout) throws(QueryError) {
+        self.layout = layout
+        self.keys = try Evaluator(layout.keys)
+        self.states = try StateEvaluator(layout.plain)
+        let others = layout.sets.isEmpty ? [] : layout.types[layout.keys.count..<layout.sliceColumn]
+        self.blanks = others.map { .missing($0.storage, count: ColumnBatch.rowLimit) }
+        for set in layout.sets {
+            let filter = try set.filter.map { condition throws(QueryError) in try RowFilter([condition]) }
+            self.sets.append((filter, try Evaluator(set.values)))
+        }
+    }
+
+    /// Returns the states, in which a sum may have 64-bit storage, and then the values of each distinct set.
+    func evaluate(_ batch: ColumnBatch, slices: Column) throws(QueryError) -> [ColumnBatch] {
+        let keys = zip(try self.keys.evaluate(batch), self.layout.keys).map { $0.asKey(of: $1.type) }
+        let states = try self.states.evaluateNarrow(batch).columns
+        guard !self.sets.isEmpty else { return [ColumnBatch(keys + states + [slices], count: batch.count)] }
+        let distinct = self.columns(ofSet: 0, count: batch.count).dropLast(states.count)
+        var results = [ColumnBatch(keys + distinct + states + [slices], count: batch.count)]
+        var first = 1
+        for (index, set) in self.sets.enumerated() {
+            let expressions = self.layout.sets[index].values
+            defer { first += expressions.count }
+            let rows = try set.filter?.select(batch) ?? Selection(range: 0..<batch.count)
+            guard rows.count > 0 else { continue }
+            var columns = self.columns(ofSet: index + 1, count: rows.count)
+            for (offset, value) in try set.values.evaluate(batch.keeping(rows)).enumerated() {
+                columns[first + offset] = value.asKey(of: expressions[offset].type)
+            }
+            var result = ColumnBatch(keys + [slices], count: batch.count).keeping(rows)
+            result.columns.insert(contentsOf: columns, at: keys.count)
+            results.append(result)
+        }
+        return results
+    }
+
+    private func columns(ofSet number: Int, count: Int) -> [Column] {
+        [.generated(count: count) { _ in Int64(number) }] + self.blanks.dropFirst().map { $0[0..<count] }
+    }
+}
+
+/// A table that merges rows of a mergeable ``WindowLayout``, regardless of their slices.
+final class StateMerger {
+    /// The approximate memory of the objects of an empty table.
+    private static let emptyBytes = 1 << 10
+
+    private let groupColumns: Range<Int>
+    private let stateColumns: Range<Int>
+    private let table: any GroupTable
+    private let states: GroupStates
+    private var outputCount = 0
+    private(set) var rowCount = 0
+
+    init(_ layout: WindowLayout, _ context: OperatorContext) {
+        self.groupColumns = 0..<layout.groupWidth
+        self.stateColumns = layout.stateColumns
+        self.table = makeGroupTable(Array(layout.storages.prefix(layout.groupWidth)))
+        self.states = GroupStates(layout.plain, context: context)
+    }
+
+    var groupCount: Int { self.table.count }
+    var byteCount: Int { Self.emptyBytes + self.table.byteCount + self.states.byteCount }
+
+    func add(_ rows: ColumnBatch) throws(QueryError) {
+        let groups = self.table.groups(of: rows.selecting(self.groupColumns))
+        try self.states.merge(Array(rows.columns[self.stateColumns]), into: groups, groupCount: self.table.count)
+        self.rowCount += rows.count
+    }
+
+    /// Returns the next merged rows, after the last `add`, or nil at their end.
+    func next(slice: Int64) -> ColumnBatch? {
+        let groups = self.outputCount..<min(self.outputCount + ColumnBatch.rowLimit, self.table.count)
+        guard !groups.isEmpty else { return nil }
+        self.outputCount = groups.upperBound
+        let slices = Column.generated(count: groups.count) { _ in slice }
+        return self.table.keys[groups].adding(self.states.states(of: groups) + [slices])
+    }
+}
