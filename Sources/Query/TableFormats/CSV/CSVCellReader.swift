@@ -306,3 +306,60 @@ extension CSVCellReader {
         if self.settings.nulls.contains(text) { column.setNull(row) } else { column.set(row, TextView(padded: text)) }
     }
 }
+
+// MARK: - Individual records
+
+extension CSVCellReader: RecordCellReader {
+    /// Detects the layout of a split's file, and returns the position of its first record.
+    func adoptLayout(of split: Split) throws(QueryError) -> Int64 {
+        defer { self.window.close() }
+        let whole = Split(id: split.id, resource: split.resource, start: 0, end: nil, weightBytes: split.weightBytes)
+        try self.window.open(whole, of: self.input.source, framing: .stream)
+        let file = try CSVFile(self.window, resource: split.resource, settings: self.settings)
+        try self.begin(file)
+        return Int64(file.firstRecord)
+    }
+
+    /// Sets the header of the records that follow, or nil if they have the table's columns in order.
+    func adoptHeader(_ header: Columns.Bytes?, of resource: String) throws(QueryError) {
+        var settings = self.settings
+        let separator = settings.dialect.separator ?? CSVDialect.standardSeparator
+        settings.hasHeader = header != nil
+        settings.dialect.separator = separator
+        settings.dialect.quotes = settings.dialect.quotes ?? true
+        settings.dialect.skippedLines = 0
+        let sample = Buffer(copying: Array(self.keys.map { _ in [UInt8(ascii: "1")] }.joined(separator: [separator])))
+        var text = RecordText(expectedBytes: 0)
+        withExtendedLifetime(sample) { text.append(header ?? sample.bytes) }
+        self.window.load(text)
+        try self.begin(CSVFile(self.window, resource: resource, settings: settings))
+    }
+
+    func read(_ text: RecordText, next: inout Int, malformed: inout [MalformedRecord]) throws(QueryError) -> Selection {
+        guard let file = self.file else { preconditionFailure("the layout is adopted before records are read") }
+        self.window.load(text)
+        var parser = CSVRecordParser(file.layout.syntax, empty: self.window.bytes)
+        var columns = self.places.map { _ in CellColumn(capacity: text.count) }
+        var records: [Int] = []
+        for record in next..<text.count {
+            let line = self.window.bytes[text.start(of: record)..<text.ends[record]]
+            let end = parser.parse(line, from: 0, isAtEnd: true) ?? line.count
+            if parser.scanner.fault != nil, parser.scanner.fault?.kind != .textAfterQuote {
+                let reason = "a quoted field is not closed; a stream reads one record from each line of a file"
+                malformed.append(MalformedRecord(record, reason))
+            } else if let (problem, _) = self.problem(with: parser, file) {
+                malformed.append(MalformedRecord(record, problem))
+            } else if (end..<line.count).contains(where: { line[$0] > UInt8(ascii: " ") }) {
+                malformed.append(MalformedRecord(record, "the message contains several CSV records"))
+            } else if self.isRecord(parser, file) {
+                for position in columns.indices {
+                    self.set(&columns[position], row: records.count, to: self.places[position], of: parser, file)
+                }
+                records.append(record)
+            }
+        }
+        next = text.count
+        self.parsed = (columns.map { $0.finish(count: records.count, owners: [text.buffer]) }, [])
+        return Selection(records)
+    }
+}

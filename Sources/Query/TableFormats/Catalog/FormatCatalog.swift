@@ -243,7 +243,7 @@ extension TableReference {
         var options = ["format": SettingValue.string(format.content.rawValue)]
         let own = self.options(in: known)
         for (name, option) in self.options where own[name] == nil {
-            options[name.replacing("_", with: "-")] = Self.setting(option.value)
+            options[name.replacing("_", with: "-")] = option.value.setting
         }
         return ConnectorSettings(
             name: self.connector ?? "",
@@ -251,13 +251,16 @@ extension TableReference {
             options: options
         )
     }
+}
 
-    private static func setting(_ value: TableOption.Value) -> SettingValue {
-        switch value {
+extension TableOption.Value {
+    /// The value as an option of a connector.
+    package var setting: SettingValue {
+        switch self {
         case .text(let text): Bool(text).map { .boolean($0) } ?? Int64(text).map { .integer($0) } ?? .string(text)
-        case .list(let values): .list(values.map(self.setting))
+        case .list(let values): .list(values.map(\.setting))
         case .structure(let names, let values):
-            .map(Dictionary(zip(names, values.map(self.setting))) { _, last in last })
+            .map(Dictionary(zip(names, values.map(\.setting))) { _, last in last })
         }
     }
 }

@@ -1,5 +1,5 @@
-internal import Columns
-internal import ConnectorKit
+package import Columns
+package import ConnectorKit
 internal import Synchronization
 
 /// A destination for the warnings about one table, which delivers one warning for each subject.
@@ -22,7 +22,7 @@ final class TableWarnings: Sendable {
 
 extension QueryError {
     /// Converts the error of a connector, and rewrites its advice for SQL.
-    init(_ error: ConnectorError) {
+    package init(_ error: ConnectorError) {
         let cause: Cause =
             switch (error.domain, error.retry) {
             case (.reader, _): .readerGone

@@ -93,13 +93,19 @@ final class JSONCellReader: CellReader {
         return 0
     }
 
-    private func error(in line: Columns.Bytes) -> QueryError {
+    private func problem(in line: Columns.Bytes) -> String {
+        defer { self.unescaped.reset() }
         var problem = "'\(line.excerpt)' is not a JSON object"
         do throws(JSONError) {
             _ = try JSONReader.read(line.engineBytes, in: &self.unescaped)
         } catch {
             problem = "\(JSONRecordError(error, in: line.engineBytes, isLine: true))"
         }
+        return problem
+    }
+
+    private func error(in line: Columns.Bytes) -> QueryError {
+        let problem = self.problem(in: line)
         let message = "cannot read \(self.input.location(of: self.window.offset, in: self.resource)): \(problem)"
         return QueryError("invalid-record", message, help: "set on_error => 'skip' to skip such records")
     }
@@ -238,4 +244,37 @@ final class JSONCellReader: CellReader {
     }
 
     func offset(ofRow row: Int) -> Int64 { self.window.position + Int64(self.index.records[row].start) }
+}
+
+extension JSONCellReader: RecordCellReader {
+    func read(_ text: RecordText, next: inout Int, malformed: inout [MalformedRecord]) throws(QueryError) -> Selection {
+        let window = self.window
+        window.load(text)
+        window.index = text.start(of: next)
+        if window.bytes.word(at: window.index) & 0xFF_FFFF == 0xBF_BBEF { window.index += 3 }
+        self.index.build(window.bytes.engineBytes, from: window.index, recordLimit: ColumnBatch.rowLimit)
+        self.rowCount = self.index.records.count
+        try self.assignMembers()
+        let (objects, ends) = (self.index.records, text.ends)
+        var records = Selection(capacity: self.rowCount)
+        let (numbers, first) = (records.rows, next)
+        records.count = self.rowCount
+        for row in 0..<self.rowCount {
+            while ends[next] <= objects[row].start { next &+= 1 }
+            numbers[row] = UInt32(truncatingIfNeeded: next)
+            if row > 0, numbers[row &- 1] == numbers[row] {
+                malformed.append(MalformedRecord(next, "the record contains several JSON objects"))
+            }
+        }
+        while next < ends.count, ends[next] <= self.index.end { next += 1 }
+        guard next < ends.count else { return records }
+        // A record that starts with a byte order mark, or after the row limit, is read by the next call.
+        let isUnread =
+            self.index.end == text.start(of: next) && window.bytes.word(at: self.index.end) & 0xFF_FFFF == 0xBF_BBEF
+        if next == first || self.index.invalidLineEnd != nil && !isUnread {
+            malformed.append(MalformedRecord(next, self.problem(in: text[next])))
+            next += 1
+        }
+        return records
+    }
 }

@@ -1,6 +1,6 @@
 internal import CKernels
-internal import Columns
-internal import Engine
+package import Columns
+package import Engine
 
 /// A column of a text format, with the rules for converting its cells.
 struct TextColumn: Sendable {
@@ -26,6 +26,8 @@ struct CellOptions: Sendable {
     var decimalSeparator: UInt8?
     var dateFormat: TimeFormat?
     var timestampFormat: TimeFormat?
+    /// Whether a date may be a number of days since 1970, as Debezium writes it.
+    var hasEpochDates = false
 }
 
 /// A converter from the text cells of one column to its type.
@@ -58,6 +60,25 @@ struct CellConverter {
 
     /// Converts cells, and returns the ascending rows whose cells are invalid, for which the values are undefined.
     mutating func convert(_ cells: Column) throws(QueryError) -> (values: Column, invalidRows: [Int]) {
+        let type = self.field.type
+        let takesNumbers = type == .date ? self.options.hasEpochDates : type == .timestamp || type == .timestamptz
+        guard takesNumbers, !self.isInferred, !self.options.isLoose, self.format == nil,
+            let (converted, others) = EpochTimes.convert(cells, isDate: type == .date)
+        else { return try self.convertText(cells) }
+        var values = converted
+        guard others.count > 0 else { return (values, self.addingNulls(of: values, to: [])) }
+        let (parsed, invalidRows) = try self.convertText(cells.gathered(others))
+        let nulls = Buffer(byteCount: cells.count)
+        for row in 0..<cells.count { nulls.cells(UInt8.self)[row] = cells.isNull(row) ? 1 : 0 }
+        for index in 0..<others.count {
+            values.int64s[Int(others.rows[index])] = parsed.int64s[index]
+            nulls.cells(UInt8.self)[Int(others.rows[index])] = parsed.isNull(index) ? 1 : 0
+        }
+        values.nulls = nulls
+        return (values, self.addingNulls(of: values, to: invalidRows.map { Int(others.rows[$0]) }))
+    }
+
+    private mutating func convertText(_ cells: Column) throws(QueryError) -> (values: Column, invalidRows: [Int]) {
         let type = self.field.type
         if type == .text || type == .json && !self.options.isLoose {
             return (cells, self.addingNulls(of: cells, to: Self.rowsWithInvalidUTF8(cells)))
@@ -197,11 +218,11 @@ struct CellConverter {
 }
 
 extension Columns.Bytes {
-    var engineBytes: Engine.Bytes {
+    package var engineBytes: Engine.Bytes {
         unsafe Engine.Bytes(start: self.base.assumingMemoryBound(to: UInt8.self), count: self.count)
     }
 
-    var isUTF8: Bool { unsafe weir_is_utf8(self.base.assumingMemoryBound(to: UInt8.self), self.count) != 0 }
+    package var isUTF8: Bool { unsafe weir_is_utf8(self.base.assumingMemoryBound(to: UInt8.self), self.count) != 0 }
 
     /// Whether the text starts like `2024-03-05`.
     @inline(__always) var startsWithDate: Bool {

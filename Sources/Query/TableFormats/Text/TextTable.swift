@@ -63,9 +63,9 @@ extension TextSchema {
 final class TextTable: Table {
     let fields: [Field]
     fileprivate let input: TableInput
-    fileprivate let schema: TextSchema
-    fileprivate let options: CellOptions
-    private let makeCellReader: @Sendable (CellRequest) -> any CellReader
+    let schema: TextSchema
+    let options: CellOptions
+    let makeCellReader: @Sendable (CellRequest) -> any CellReader
 
     init(
         _ input: TableInput,
@@ -167,16 +167,12 @@ private final class TextTableReader: TableReader {
     private func error(in cells: Column, row: Int, of column: TextColumn, at place: String) -> QueryError {
         let (name, type) = (column.field.name, column.field.type)
         let text = cells.texts.bytes(at: row)
-        let start = "cannot read \(place): "
+        let message = "cannot read \(place): \(column.problem(with: text))"
         let skip = "set on_error => 'skip' to skip such records"
-        guard text.count > 0 else {
-            let message = start + "the column '\(name)' is declared NOT NULL, but has no value"
-            return QueryError("invalid-value", message, help: "remove NOT NULL, or \(skip)")
-        }
-        let subject = start + "'\(text.excerpt)' in the column '\(name)' is not "
+        guard text.count > 0 else { return QueryError("invalid-value", message, help: "remove NOT NULL, or \(skip)") }
         guard text.isUTF8 else {
             let help = "specify the encoding of the file, as in encoding => 'windows-1252'"
-            return QueryError("invalid-value", subject + "valid UTF-8", help: help)
+            return QueryError("invalid-value", message, help: help)
         }
         var help = "declare another type for the column"
         if column.isInferred {
@@ -190,7 +186,6 @@ private final class TextTableReader: TableReader {
         if type.isNumeric, self.table.options.isLoose, text.array.contains(where: { $0 == 0x2C || $0 == 0x2E }) {
             help += ", set decimal_separator"
         }
-        let origin = column.isInferred ? ", the type that was inferred from a sample" : ""
-        return QueryError("invalid-value", subject + "a valid \(type)\(origin)", help: "\(help), or \(skip)")
+        return QueryError("invalid-value", message, help: "\(help), or \(skip)")
     }
 }

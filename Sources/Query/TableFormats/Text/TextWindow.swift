@@ -37,6 +37,13 @@ final class TextWindow {
         do { self.reader = try source.makeReader(for: split, framing: framing) } catch { throw QueryError(error) }
     }
 
+    /// Replaces the input with records that are already in memory.
+    func load(_ text: RecordText) {
+        self.close()
+        text.terminate()
+        (self.buffer, self.count, self.position) = (text.buffer, text.byteCount, 0)
+    }
+
     func close() {
         self.reader?.close()
         self.reader = nil

@@ -1,0 +1,201 @@
+package import Columns
+package import ConnectorKit
+package import StreamQuery
+internal import TableFormats
+
+/// The changes of consecutive whole records of a block.
+package struct DecodedChanges {
+    /// A record that cannot be decoded.
+    package struct Rejected {
+        /// The index of the message, or the offset of the line in the block.
+        package let record: Int
+        package let bytes: [UInt8]
+        package let reason: String
+    }
+
+    /// The changes, of which there may be none.
+    package var changes: ChangeBatch
+    /// For each row, the index of its message or the offset of its line in the block.
+    package var records: Selection
+    /// The number of messages or bytes of the block that have been decoded so far.
+    package var consumed: Int
+    /// The number of records, including those without a row.
+    package var recordCount: Int
+    package var rejected: [Rejected]
+}
+
+/// A decoder that turns blocks of lines or messages into changes.
+///
+/// A block must remain unchanged until ``next()`` returns nil. A checkpoint may be taken between any two results.
+///
+/// Isolation: one thread.
+package final class ChangeDecoder {
+    private enum Input {
+        case lines(SourceBlock)
+        case messages(MessageBlock)
+    }
+
+    /// The size at which a batch of records is ended early.
+    private static let batchBytes = 1 << 20
+
+    private let decoding: RecordDecoding
+    private let table: StreamInputTable
+    private var input: Input?
+    private var consumed = 0
+    /// The file whose layout has been adopted, and the position of its first record.
+    private var file: (resource: String, firstRecord: Int64)?
+    /// The split of the current block, if its layout has not been adopted yet.
+    private var unopened: Split?
+    /// The CSV header that has been adopted, which is empty for messages without one.
+    private var header: [UInt8]?
+
+    init(_ decoding: RecordDecoding, of table: StreamInputTable) {
+        self.decoding = decoding
+        self.table = table
+    }
+
+    package func begin(_ block: SourceBlock, of split: Split) {
+        (self.input, self.consumed, self.unopened) = (.lines(block), 0, split)
+    }
+
+    package func begin(_ messages: MessageBlock) {
+        (self.input, self.consumed) = (.messages(messages), 0)
+    }
+
+    /// Decodes the next records of the block, or returns nil if none is left.
+    package func next() throws(QueryError) -> DecodedChanges? {
+        switch self.input {
+        case .lines(let block) where self.consumed < block.count: return try self.nextLines(of: block)
+        case .messages(let block) where self.consumed < block.count: return try self.nextMessages(of: block)
+        default: return nil
+        }
+    }
+
+    private func nextLines(of block: SourceBlock) throws(QueryError) -> DecodedChanges {
+        if let split = self.unopened.take(), self.file?.resource != split.resource {
+            self.file = (split.resource, try self.decoding.values.adoptLayout(of: split))
+        }
+        let bytes = unsafe Bytes(block.base, count: block.count)
+        var start = max(self.consumed, Int(min((self.file?.firstRecord ?? 0) - block.position, Int64(block.count))))
+        var batch = RecordBatch(expectedBytes: min(block.count - start + 1, Self.batchBytes))
+        var offsets = Selection(capacity: self.decoding.recordLimit)
+        while start < bytes.count, batch.count < self.decoding.recordLimit,
+            start - self.consumed < Self.batchBytes || batch.count == 0
+        {
+            let end = bytes.firstNewline(from: start) ?? bytes.count
+            offsets.rows[batch.count] = UInt32(truncatingIfNeeded: start)
+            batch.values.append(bytes[start..<end])
+            start = end &+ 1
+        }
+        offsets.count = batch.count
+        if block.exceededLimit != nil { batch.malformed = (0..<batch.count).map { MalformedRecord($0, Self.tooLong) } }
+        self.consumed = min(start, bytes.count)
+        return self.result(try self.decoding.decode(batch), numbers: offsets) { batch.values[$0].array }
+    }
+
+    private static let tooLong = "the record is longer than \(StreamInputTable.recordBytesLimit >> 20) MiB"
+
+    private func nextMessages(of block: MessageBlock) throws(QueryError) -> DecodedChanges {
+        let first = self.consumed
+        let limit = min(block.count, first + self.decoding.recordLimit)
+        var (end, byteCount) = (first, 0)
+        while end < limit, byteCount < Self.batchBytes {
+            byteCount &+= unsafe (block[end].value?.count ?? 0) &+ 1
+            end &+= 1
+        }
+        var batch = RecordBatch(expectedBytes: byteCount)
+        batch.messages = (block, first)
+        let isCSV = self.decoding.values.isCSV
+        for index in first..<end {
+            let message = block[index]
+            guard let value = unsafe message.value.map(Bytes.init), value.count > 0 else {
+                if unsafe message.value == nil {
+                    batch.tombstones.append(batch.count)
+                } else {
+                    batch.malformed.append(MalformedRecord(batch.count, "the message is empty"))
+                }
+                batch.values.append(.empty)
+                continue
+            }
+            if message.exceededLimit != 0 || value.count > StreamInputTable.recordBytesLimit {
+                batch.malformed.append(MalformedRecord(batch.count, Self.tooLong))
+                batch.values.append(.empty)
+            } else if !isCSV {
+                batch.values.append(json: value)
+            } else if try !self.append(csv: value, to: &batch) {
+                break
+            }
+        }
+        self.consumed = first + batch.count
+        return self.result(try self.decoding.decode(batch), numbers: Selection(range: first..<self.consumed)) {
+            record in
+            unsafe block[first + record].value.map { unsafe Array($0) } ?? []
+        }
+    }
+
+    /// Appends a CSV message, or returns false if it has another header than the earlier ones of the batch.
+    private func append(csv value: Bytes, to batch: inout RecordBatch) throws(QueryError) -> Bool {
+        let headerEnd = self.table.layout.hasHeader ? value.firstNewline(from: 0) ?? value.count : 0
+        let header = value[0..<headerEnd]
+        let isKnown = unsafe self.header?.withUnsafeBytes { unsafe Bytes($0).equals(header) } ?? false
+        if !isKnown {
+            guard batch.count == 0 else { return false }
+            self.header = nil
+            do {
+                try self.decoding.values.adoptHeader(headerEnd == 0 ? nil : header, of: self.table.summary)
+            } catch {
+                batch.malformed.append(MalformedRecord(0, error.message))
+                batch.values.append(.empty)
+                try self.decoding.values.adoptHeader(nil, of: self.table.summary)
+                return false
+            }
+            self.header = header.array
+        }
+        batch.values.append(value[min(headerEnd == 0 ? 0 : headerEnd + 1, value.count)..<value.count])
+        return true
+    }
+
+    private func result(_ decoded: RecordDecoding.Result, numbers: Selection, bytes: (Int) -> [UInt8]) -> DecodedChanges
+    {
+        DecodedChanges(
+            changes: decoded.changes,
+            records: numbers.selecting(decoded.records),
+            consumed: self.consumed,
+            recordCount: numbers.count,
+            rejected: decoded.malformed.map {
+                DecodedChanges.Rejected(record: Int(numbers.rows[$0.index]), bytes: bytes($0.index), reason: $0.reason)
+            }
+        )
+    }
+}
+
+/// Records that are decoded together.
+struct RecordBatch {
+    /// The text of each record, which is empty for a tombstone.
+    var values: RecordText
+    var tombstones: [Int] = []
+    /// The records that are known to be malformed before they are decoded.
+    var malformed: [MalformedRecord] = []
+    /// The block that the records come from, and the index of the first of them.
+    var messages: (block: MessageBlock, first: Int)?
+
+    init(expectedBytes: Int) {
+        self.values = RecordText(expectedBytes: expectedBytes)
+    }
+
+    var count: Int { self.values.count }
+
+    func message(_ record: Int) -> StreamMessage? {
+        self.messages.map { $0.block[$0.first &+ record] }
+    }
+}
+
+extension Bytes {
+    static var empty: Bytes { unsafe Bytes(("" as StaticString).utf8Start, count: 0) }
+
+    init(_ buffer: UnsafeRawBufferPointer) {
+        self = unsafe buffer.baseAddress.map { unsafe Bytes($0, count: buffer.count) } ?? .empty
+    }
+
+    var buffer: UnsafeRawBufferPointer { unsafe UnsafeRawBufferPointer(start: self.base, count: self.count) }
+}

@@ -1,0 +1,239 @@
+internal import Columns
+internal import ConnectorKit
+internal import StreamQuery
+internal import TableFormats
+
+/// The interpretation of records as the changes of a table.
+struct RecordDecoding {
+    struct Result {
+        var changes: ChangeBatch
+        /// The index of each row's record.
+        var records: Selection
+        var malformed: [MalformedRecord]
+    }
+
+    /// The row or key that a record adds or retracts.
+    struct Change {
+        let record: Int
+        let weight: Int64
+    }
+
+    /// The texts of the changes in a batch of records.
+    struct Changes {
+        /// The texts of whole rows.
+        var rows: RecordText
+        var rowChanges: [Change] = []
+        /// The texts of the keys that are deleted.
+        var keys = RecordText(expectedBytes: 0)
+        var keyChanges: [Change] = []
+        var malformed: [MalformedRecord] = []
+    }
+
+    let values: TextRecordDecoder
+    private let keys: TextRecordDecoder?
+    private let envelopes: DebeziumEnvelopes?
+    private let table: StreamInputTable
+    private let fields: [Int]
+    /// The requested fields that are not metadata.
+    private let storedFields: [Int]
+
+    init(_ table: StreamInputTable, fields: [Int]) throws(QueryError) {
+        let layout = table.layout
+        func decoder(_ records: any Table, _ fields: [Int]) throws(QueryError) -> TextRecordDecoder {
+            let decoder = TextRecordDecoder(
+                records,
+                fields: fields,
+                checksAllFields: table.onError != .fail,
+                hasEpochDates: layout.envelope != nil
+            )
+            if let decoder { return decoder }
+            throw QueryError(
+                "unsupported",
+                "cannot read '\(table.summary)' as a stream: only JSON and CSV without columns from paths are supported",
+                help: "convert the files with COPY, or use the table as the lookup side of a join"
+            )
+        }
+        self.table = table
+        self.fields = fields
+        self.storedFields = fields.filter { layout.places[$0] != nil }
+        self.values = try decoder(layout.values, fields.compactMap { layout.places[$0] })
+        self.keys = try layout.keys.map { keys throws(QueryError) in try decoder(keys, Array(keys.fields.indices)) }
+        self.envelopes = try layout.envelope.map { envelope throws(QueryError) in
+            DebeziumEnvelopes(try decoder(envelope, Array(envelope.fields.indices)), hasKey: layout.keys != nil)
+        }
+    }
+
+    /// The number of records whose changes always fit in one batch.
+    var recordLimit: Int { self.envelopes == nil ? ColumnBatch.rowLimit : ColumnBatch.rowLimit / 2 }
+
+    func decode(_ batch: RecordBatch) throws(QueryError) -> Result {
+        var result: Result
+        if let envelopes = self.envelopes {
+            var changes = try envelopes.changes(in: batch.values)
+            changes.malformed = batch.malformed + changes.malformed
+            result = try self.decode(changes)
+        } else if batch.malformed.isEmpty, batch.tombstones.isEmpty || self.keys == nil {
+            let decoded = try self.values.decode(batch.values)
+            result = Result(changes: ChangeBatch(decoded.rows), records: decoded.records, malformed: decoded.malformed)
+        } else {
+            result = try self.decode(self.changes(in: batch))
+        }
+        if self.storedFields.count < self.fields.count { self.addMetadata(of: batch, to: &result) }
+        return result
+    }
+
+    private func changes(in batch: RecordBatch) -> Changes {
+        var changes = Changes(rows: batch.values, malformed: batch.malformed)
+        changes.rowChanges = (0..<batch.count).map { Change(record: $0, weight: 1) }
+        guard let keyField = self.table.layout.keys?.fields.first else { return changes }
+        for record in batch.tombstones {
+            guard let key = unsafe batch.message(record)?.key.map(Bytes.init), key.count > 0 else {
+                changes.malformed.append(MalformedRecord(record, "the tombstone has no key"))
+                continue
+            }
+            if self.table.layout.hasRawKey {
+                let (name, text) = (TextConversion.json(name: keyField.name), TextConversion.json(name: key.string))
+                let object = Array("{".utf8) + name + Array(":".utf8) + text + Array("}".utf8)
+                unsafe object.withUnsafeBytes { unsafe changes.keys.append(Bytes($0)) }
+            } else {
+                changes.keys.append(json: key)
+            }
+            changes.keyChanges.append(Change(record: record, weight: -1))
+        }
+        return changes
+    }
+
+    /// Decodes rows and keys, and merges them in the order of their records, without any change of a malformed record.
+    private func decode(_ changes: Changes) throws(QueryError) -> Result {
+        let rows = try self.values.decode(changes.rows)
+        var malformed = changes.malformed
+        malformed += rows.malformed.map { MalformedRecord(changes.rowChanges[$0.index].record, $0.reason) }
+        var all = BatchBuilder(rows.rows.columns.map(\.storage))
+        var list: [Change] = []
+        if let keys = try changes.keyChanges.isEmpty ? nil : self.keys?.decode(changes.keys) {
+            malformed += keys.malformed.map {
+                MalformedRecord(changes.keyChanges[$0.index].record, "the key to delete is invalid: \($0.reason)")
+            }
+            let columns = self.storedFields.map { field in
+                self.table.streaming.primaryKey.firstIndex(of: field).map { keys.rows.columns[$0] }
+                    ?? Column(self.table.fields[field].type.storage, repeating: .null, count: keys.rows.count)
+            }
+            all.append(ColumnBatch(columns, count: keys.rows.count))
+            list = (0..<keys.records.count).map { changes.keyChanges[Int(keys.records.rows[$0])] }
+        }
+        let deletionCount = list.count
+        if deletionCount > 0 { all.append(rows.rows) }
+        list += (0..<rows.records.count).map { changes.rowChanges[Int(rows.records.rows[$0])] }
+        var excluded: Set<Int> = []
+        malformed = malformed.filter { excluded.insert($0.index).inserted }.sorted { $0.index < $1.index }
+        var order = list.indices.filter { excluded.isEmpty || !excluded.contains(list[$0].record) }
+        if deletionCount > 0 { order.sort { (list[$0].record, $0) < (list[$1].record, $1) } }
+        let weights = Column(.int64, count: order.count)
+        for (row, index) in order.enumerated() { weights.int64s[row] = list[index].weight }
+        let ordered = (deletionCount > 0 ? all.batch : rows.rows).gathered(Selection(order))
+        return Result(
+            changes: ChangeBatch(ordered, weights: self.table.streaming.changes == .appends ? nil : weights),
+            records: Selection(order.map { list[$0].record }),
+            malformed: malformed
+        )
+    }
+
+    private func addMetadata(of batch: RecordBatch, to result: inout Result) {
+        var stored = result.changes.rows.columns[...]
+        result.changes.rows.columns = self.fields.map { field in
+            guard let metadata = self.table.layout.metadata[field] else { return stored.removeFirst() }
+            let type = self.table.fields[field].type
+            var column = Column(type.storage, count: result.records.count)
+            let nulls = Buffer(byteCount: column.count)
+            var arena = TextArena()
+            for row in 0..<column.count {
+                let message = batch.message(Int(result.records.rows[row]))
+                var isNull = true
+                if metadata == .key, let key = unsafe message?.key.map(Bytes.init), type == .bytea || key.isUTF8 {
+                    (column.texts[row], isNull) = (arena.store(key), false)
+                } else if metadata == .offset, let position = message?.position {
+                    (column.int64s[row], isNull) = (position, false)
+                } else if metadata == .timestamp, let time = message?.timestamp {
+                    (column.int64s[row], isNull) = time.multipliedReportingOverflow(by: 1_000)
+                }
+                nulls.cells(UInt8.self)[row] = isNull ? 1 : 0
+            }
+            column.owners = arena.blocks
+            column.setNulls(nulls)
+            return column
+        }
+    }
+}
+
+/// A reader of the envelopes in which Debezium reports the changes of a database table.
+struct DebeziumEnvelopes {
+    static let fields = [Field("before", .json), Field("after", .json), Field("op", .text), Field("payload", .json)]
+
+    private let decoder: TextRecordDecoder
+    /// Whether the table has a primary key, so that only the key of an old row is needed.
+    private let hasKey: Bool
+
+    init(_ decoder: TextRecordDecoder, hasKey: Bool) {
+        self.decoder = decoder
+        self.hasKey = hasKey
+    }
+
+    func changes(in records: RecordText) throws(QueryError) -> RecordDecoding.Changes {
+        var envelopes = try self.decoder.decode(records)
+        var changes = RecordDecoding.Changes(rows: RecordText(expectedBytes: 64 * records.count))
+        changes.malformed = envelopes.malformed
+        var numbers = (0..<envelopes.records.count).map { Int(envelopes.records.rows[$0]) }
+        let payloads = envelopes.rows.columns[3]
+        // With schemas enabled, the envelope is the payload of another object.
+        if numbers.indices.contains(where: { !payloads.isNull($0) }) {
+            var inner = RecordText(expectedBytes: 64 * records.count)
+            let isWrapped = { payloads.isNull($0) == false && envelopes.rows.columns[2].isNull($0) }
+            for (row, record) in numbers.enumerated() {
+                inner.append(isWrapped(row) ? payloads.texts.bytes(at: row) : records[record])
+            }
+            envelopes = try self.decoder.decode(inner)
+            changes.malformed += envelopes.malformed.map { MalformedRecord(numbers[$0.index], $0.reason) }
+            numbers = (0..<envelopes.records.count).map { numbers[Int(envelopes.records.rows[$0])] }
+        }
+        for (row, record) in numbers.enumerated() {
+            if let problem = self.add(row, of: envelopes.rows, record: record, to: &changes) {
+                changes.malformed.append(MalformedRecord(record, problem))
+            }
+        }
+        return changes
+    }
+
+    /// Adds the changes of one envelope, or returns the reason why it is invalid.
+    private func add(
+        _ row: Int,
+        of batch: ColumnBatch,
+        record: Int,
+        to changes: inout RecordDecoding.Changes
+    ) -> String? {
+        let (before, after, operation) = (batch.columns[0], batch.columns[1], batch.columns[2].texts.bytes(at: row))
+        let code = operation.count == 1 ? Unicode.Scalar(operation[0]) : " "
+        // A logical decoding message changes no row.
+        guard code != "m" else { return nil }
+        guard code != "t" else { return "the table was truncated, which a stream cannot apply" }
+        let (adds, retracts) = (code == "c" || code == "r" || code == "u", code == "u" || code == "d")
+        guard adds || retracts else { return "the field 'op' of a Debezium message must be c, r, u or d" }
+        guard !adds || !after.isNull(row) else { return "the Debezium message has no field 'after'" }
+        if retracts, !before.isNull(row) {
+            let change = RecordDecoding.Change(record: record, weight: -1)
+            if self.hasKey {
+                changes.keys.append(before.texts.bytes(at: row))
+                changes.keyChanges.append(change)
+            } else {
+                changes.rows.append(before.texts.bytes(at: row))
+                changes.rowChanges.append(change)
+            }
+        } else if retracts, !self.hasKey || !adds {
+            return "the Debezium message has no field 'before'; set REPLICA IDENTITY FULL on the source table"
+                + (self.hasKey ? "" : ", or declare a PRIMARY KEY")
+        }
+        guard adds else { return nil }
+        changes.rows.append(after.texts.bytes(at: row))
+        changes.rowChanges.append(RecordDecoding.Change(record: record, weight: 1))
+        return nil
+    }
+}

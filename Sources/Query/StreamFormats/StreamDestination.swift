@@ -1,0 +1,115 @@
+package import Columns
+package import ConnectorKit
+package import SQLBinder
+package import StreamQuery
+internal import TableFormats
+
+/// The output of a streaming query: a sink, and the encoding of its records.
+package struct StreamDestination: Sendable {
+    /// The results that a destination can represent.
+    package enum Acceptance: Hashable, Sendable {
+        case appends
+        /// Upserts and deletions by the columns at these positions.
+        case upserts([Int])
+        /// Old and new rows, with the positions of the declared key, if any.
+        case changes([Int]?)
+        /// Whatever the query produces.
+        case anything
+    }
+
+    /// The representation of changes.
+    enum Encoding: Sendable {
+        /// One record for each row, with a tombstone for a deleted key or else with a column `op`.
+        case rows(hasRawKey: Bool)
+        case debezium
+        case mapEntries
+        case nothing
+    }
+
+    /// The call of the connector.
+    package let sinkSettings: ConnectorSettings
+    package let accepts: Acceptance
+    /// The content type for the sink's writers.
+    package let content: SinkContent
+    let encoding: Encoding
+    let fields: [Field]
+    let primaryKey: [Int]
+    /// Creates an encoder of the given fields, in the table's format or else in JSON.
+    let makeRecordEncoder: @Sendable (_ fields: [Field], _ isOfValues: Bool) throws(QueryError) -> TextRecordEncoder
+
+    /// Creates the encoder of one subtask, for a sink that takes records in the given form.
+    package func makeEncoder(mode: SinkMode, form: OutputForm) throws(QueryError) -> ChangeEncoder {
+        try ChangeEncoder(self, mode: mode, form: form)
+    }
+}
+
+extension StreamFormats {
+    /// Returns the destination of rows with the given fields, without touching it.
+    package func destination(
+        _ reference: TableReference,
+        fields: [Field],
+        primaryKey: [Int]
+    ) throws(QueryError) -> StreamDestination {
+        var reference = reference
+        if reference.paths == ["-"] || reference.paths == ["/dev/stdout"] {
+            (reference.connector, reference.paths) = ("stdout", [])
+        }
+        var options = try StreamOptions(reference)
+        try Self.checkWritable(reference, options, primaryKey: primaryKey)
+        let format = options.format ?? "json"
+        let formatOptions = try options.takeOptions(ofFormat: format)
+        let makeEncoder: @Sendable ([Field], Bool) throws(QueryError) -> TextRecordEncoder = {
+            [formats] fields, isOfValues throws(QueryError) in
+            let (name, given) = isOfValues ? (format, formatOptions) : ("json", [:])
+            return try formats.recordEncoders(format: name, fields: fields, options: given)()
+        }
+        _ = try makeEncoder(fields, true)
+        var encoding = options.isDebezium ? StreamDestination.Encoding.debezium : .rows(hasRawKey: options.hasRawKey)
+        var accepts = StreamDestination.Acceptance.appends
+        var added: [String: SettingValue] = [:]
+        let name: String
+        switch options.connector {
+        case .files:
+            name = "distributed-path"
+            added["compression"] = formatOptions["compression"]?.value.setting
+        case .kafka: (name, accepts) = ("kafka-topic", primaryKey.isEmpty ? .appends : .upserts(primaryKey))
+        case .map: (name, accepts, encoding) = ("distributed-map", .upserts(primaryKey), .mapEntries)
+        case .standardOutput: (name, accepts) = ("stdout", .anything)
+        case .discard: (name, accepts, encoding) = ("stdout", .anything, .nothing)
+        case .other(let other): name = other
+        }
+        if case .debezium = encoding { accepts = .changes(primaryKey.isEmpty ? nil : primaryKey) }
+        return StreamDestination(
+            sinkSettings: options.call(name, without: ["from", "group", "pattern", "recursive"], adding: added),
+            accepts: accepts,
+            content: format == "json" ? .json : .csv,
+            encoding: encoding,
+            fields: fields,
+            primaryKey: primaryKey,
+            makeRecordEncoder: makeEncoder
+        )
+    }
+
+    private static func checkWritable(
+        _ reference: TableReference,
+        _ options: StreamOptions,
+        primaryKey: [Int]
+    ) throws(QueryError) {
+        try options.checkRawKey(columnCount: primaryKey.count)
+        guard reference.metadata.isEmpty else {
+            let help = "declare another table without them"
+            throw QueryError("unsupported", "cannot write a table that has metadata columns", help: help)
+        }
+        if options.connector == .map, primaryKey.isEmpty || options.paths.count != 1 {
+            let help = "declare a PRIMARY KEY, and set the option name"
+            throw QueryError("missing-option", "a map needs a key and a name", help: help)
+        }
+        let path = options.paths.first?.lowercased() ?? ""
+        guard options.connector == .files,
+            [".json", ".jsonl", ".csv", ".tsv", ".parquet"].contains(where: path.hasSuffix)
+        else { return }
+        let message =
+            "a stream cannot write the single file '\(options.paths[0])', because it adds a file at each checkpoint"
+        throw QueryError("unsupported", message, help: "name a directory, and set the option format")
+    }
+}

@@ -1,0 +1,134 @@
+package import Columns
+package import ConnectorKit
+internal import SQLBinder
+package import StreamQuery
+
+/// Files or a topic that a streaming query reads.
+package final class StreamInputTable: StreamTable {
+    package let summary: String
+    package let fields: [Field]
+    package let streaming: StreamProperties
+    /// The call of the connector that provides the records.
+    package let sourceSettings: ConnectorSettings
+    package let onError: MalformedPolicy
+    /// The time in milliseconds after which a silent split no longer holds back the watermark, if it is set.
+    package let idleAfter: Int64?
+    /// The same input as a table for batch queries, or nil if only a stream can read it.
+    package let stored: (any Table)?
+    let layout: RecordLayout
+
+    /// The maximum size of one record in bytes.
+    static let recordBytesLimit = 16 << 20
+
+    init(
+        _ summary: String,
+        _ fields: [Field],
+        _ streaming: StreamProperties,
+        _ settings: ConnectorSettings,
+        _ options: StreamOptions,
+        layout: RecordLayout,
+        stored: (any Table)?
+    ) {
+        self.summary = summary
+        self.fields = fields
+        self.streaming = streaming
+        self.sourceSettings = settings
+        self.onError = options.onError
+        self.idleAfter = options.idleAfter
+        self.layout = layout
+        self.stored = stored
+    }
+
+    /// The framing of a source that delivers blocks.
+    package var framing: Framing { .lines(lengthLimit: Self.recordBytesLimit) }
+
+    /// Whether one reader must read all files in order, because later records change earlier ones.
+    package var isOrdered: Bool { self.streaming.changes != .appends }
+
+    /// Creates the decoder of one subtask, or throws if the table's format cannot be read as a stream.
+    package func makeDecoder(fields: [Int]) throws(QueryError) -> ChangeDecoder {
+        ChangeDecoder(try RecordDecoding(self, fields: fields), of: self)
+    }
+
+    package var statistics: TableStatistics { self.stored?.statistics ?? TableStatistics(rowCount: 1_000_000) }
+
+    package func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit] {
+        try self.batchTable().splits(for: request)
+    }
+
+    package func makeReader(for request: ScanRequest) throws(QueryError) -> any TableReader {
+        try self.batchTable().makeReader(for: request)
+    }
+
+    private func batchTable() throws(QueryError) -> any Table {
+        if let stored = self.stored { return stored }
+        let reason = self.streaming.isBounded ? "it consists of changes" : "it does not end"
+        let message = "a batch query cannot read '\(self.streaming.name)': \(reason)"
+        throw QueryError("unsupported", message, help: "run the query with --mode stream")
+    }
+}
+
+/// A property of a Kafka message that a `METADATA` column can hold.
+enum MessageMetadata: String, CaseIterable, Sendable {
+    case timestamp
+    case offset
+    case key
+
+    /// The types of the columns that can hold the property.
+    var types: [SQLType] {
+        switch self {
+        case .timestamp: [.timestamptz, .timestamp]
+        case .offset: [.bigint]
+        case .key: [.text, .bytea]
+        }
+    }
+}
+
+/// The places in a message from which the fields of a table are read.
+struct RecordLayout: Sendable {
+    /// A table with the fields that are stored in the value of a message.
+    let values: any Table
+    /// The index of each field in ``values``, or nil for a metadata field.
+    let places: [Int?]
+    var metadata: [Int: MessageMetadata] = [:]
+    /// A table with the fields of the primary key, if the records are upserts.
+    var keys: (any Table)?
+    /// A table with the fields of Debezium's envelope, if the records have one.
+    var envelope: (any Table)?
+    var hasRawKey = false
+    /// Whether each CSV message starts with a header line.
+    var hasHeader = false
+
+    init(values: any Table) {
+        self.values = values
+        self.places = Array(values.fields.indices)
+    }
+
+    init(
+        _ reference: TableReference,
+        fields: [Field],
+        options: StreamOptions,
+        makeTable: (_ fields: [Field], _ isOfValues: Bool) throws(QueryError) -> any Table
+    ) throws(QueryError) {
+        let stored = fields.indices.filter { reference.metadata[$0] == nil }
+        self.values = try makeTable(stored.map { fields[$0] }, true)
+        self.places = fields.indices.map { stored.firstIndex(of: $0) }
+        self.metadata = reference.metadata.compactMapValues { MessageMetadata(rawValue: $0.lowercased()) }
+        self.hasRawKey = options.hasRawKey
+        if options.isDebezium { self.envelope = try makeTable(DebeziumEnvelopes.fields, false) }
+        guard !reference.primaryKey.isEmpty, options.isDebezium || options.connector == .kafka else { return }
+        guard !reference.primaryKey.contains(where: { reference.metadata[$0] != nil }) else {
+            throw QueryError("unsupported", "a metadata column cannot be part of a primary key")
+        }
+        try options.checkRawKey(columnCount: reference.primaryKey.count)
+        self.keys = try makeTable(reference.primaryKey.map { fields[$0] }, false)
+    }
+}
+
+extension StreamOptions {
+    func checkRawKey(columnCount: Int) throws(QueryError) {
+        guard self.hasRawKey, columnCount > 1 else { return }
+        let message = "key_format = 'raw' requires a primary key of one column"
+        throw QueryError("option-value", message, help: "use key_format = 'json'")
+    }
+}

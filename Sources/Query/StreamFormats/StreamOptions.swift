@@ -1,0 +1,204 @@
+internal import Columns
+package import ConnectorKit
+internal import SQLBinder
+internal import TableFormats
+
+/// The treatment of a record that cannot be decoded.
+package enum MalformedPolicy: Hashable, Sendable {
+    case fail
+    case skip
+    /// The record is skipped, and written to this sink with the reason.
+    case deadLetter(ConnectorSettings)
+}
+
+/// The options of a table, in Weir's or Flink's spelling, divided among its connector, its format and the stream.
+struct StreamOptions {
+    enum Connector: Equatable {
+        case files
+        case kafka
+        case map
+        case standardOutput
+        /// A sink that encodes nothing.
+        case discard
+        case other(String)
+    }
+
+    let connector: Connector
+    private(set) var paths: [String]
+    /// The name of the format, which is `json` for Debezium's, or nil if it must be detected.
+    private(set) var format: String?
+    private(set) var isDebezium = false
+    /// Whether the key of a message is the text of one column, and not a JSON object.
+    private(set) var hasRawKey = false
+    private(set) var follows = false
+    private(set) var onError = MalformedPolicy.fail
+    private(set) var idleAfter: Int64?
+    /// The options that belong to the format or the connector, by their names in Weir's spelling.
+    private(set) var rest: [String: TableOption] = [:]
+
+    private static let connectors: [String: Connector] = [
+        "files": .files, "filesystem": .files, "distributed-files": .files, "distributed-path": .files,
+        "kafka": .kafka, "upsert-kafka": .kafka, "kafka-topic": .kafka, "kafka-stream": .kafka,
+        "map": .map, "distributed-map": .map, "stdout": .standardOutput, "print": .standardOutput,
+        "blackhole": .discard,
+    ]
+
+    /// Flink's names of options that Weir has under another name.
+    private static let synonyms = [
+        "value.format": "format", "key.format": "key_format", "properties.bootstrap.servers": "brokers",
+        "properties.group.id": "group", "scan.watermark.idle-timeout": "idle_after", "csv.field-delimiter": "delim",
+        "csv.null-literal": "nullstr", "json.ignore-parse-errors": "ignore_errors",
+        "csv.ignore-parse-errors": "ignore_errors", "debezium-json.ignore-parse-errors": "ignore_errors",
+        "value.json.ignore-parse-errors": "ignore_errors", "topic-pattern": "topic_pattern",
+    ]
+
+    /// Flink's options that have no effect, because Weir accepts every variant or chooses the setting itself.
+    private static let ignored: Set = [
+        "json.timestamp-format.standard", "value.json.timestamp-format.standard", "debezium-json.schema-include",
+        "debezium-json.timestamp-format.standard", "sink.transactional-id-prefix", "sink.parallelism",
+        "scan.parallelism", "scan.topic-partition-discovery.interval", "sink.buffer-flush.max-rows",
+        "sink.buffer-flush.interval", "key.json.ignore-parse-errors",
+    ]
+
+    /// Flink's options that Weir supports only with their default values.
+    private static let defaults = [
+        "value.fields-include": "all", "json.fail-on-missing-field": "false",
+        "value.json.fail-on-missing-field": "false",
+    ]
+
+    init(_ reference: TableReference) throws(QueryError) {
+        let name = reference.connector?.lowercased() ?? "files"
+        self.connector = Self.connectors[name] ?? .other(name)
+        self.paths = reference.paths
+        for (name, option) in reference.options where !Self.ignored.contains(name) {
+            if let value = Self.defaults[name] {
+                guard option.text?.lowercased() == value else { throw option.invalid(name, expected: "'\(value)'") }
+            } else if self.rest.updateValue(option, forKey: Self.synonyms[name] ?? name) != nil {
+                let message = "the option \(name) is another name for an option that is already set"
+                throw QueryError("option-value", message, help: "remove one of them", at: option.range)
+            }
+        }
+        self.format = try self.takeText("format")?.lowercased() ?? reference.format
+        if self.format == "debezium-json" || self.format == "debezium_json" {
+            (self.format, self.isDebezium) = ("json", true)
+        }
+        self.hasRawKey = try self.take("key_format", among: ["json": false, "raw": true]) ?? false
+        self.idleAfter = try self.takeDuration("idle_after")
+        try self.takePolicy()
+        if self.connector == .kafka { try self.translateKafka() }
+        if self.connector == .map { self.paths += try self.takeText("name").map { [$0] } ?? [] }
+        guard self.connector == .files else { return }
+        let isMonitored = try self.takeDuration("source.monitor-interval") != nil
+        self.follows = try self.take("follow", among: Self.flags) ?? isMonitored
+    }
+
+    static let flags = ["true": true, "on": true, "1": true, "false": false, "off": false, "0": false]
+
+    private mutating func takePolicy() throws(QueryError) {
+        let skips = try self.take("ignore_errors", among: Self.flags) ?? false
+        let range = self.rest["on_error"]?.range
+        let policy = try self.take("on_error", among: ["fail": "fail", "skip": "skip", "dead_letter": "dead_letter"])
+        let path = try self.takeText("dead_letter_path")
+        guard (policy == "dead_letter") == (path != nil) || policy == nil else {
+            let message = "on_error = 'dead_letter' and the option dead_letter_path must be set together"
+            throw QueryError("option-value", message, at: range)
+        }
+        if let path {
+            self.onError = .deadLetter(
+                ConnectorSettings(name: "distributed-path", arguments: [.string(path)], options: [:])
+            )
+        } else if policy == "skip" || policy == nil && skips {
+            self.onError = .skip
+        }
+    }
+
+    private mutating func translateKafka() throws(QueryError) {
+        if let pattern = try self.takeText("topic_pattern") {
+            self.paths.append(pattern)
+            self.rest["pattern"] = TableOption(.text("true"))
+        }
+        self.paths += try self.takeText("topic")?.split(separator: ";").map(String.init) ?? []
+        guard !self.paths.isEmpty else {
+            throw QueryError("missing-option", "the table has no topic", help: "set the option topic")
+        }
+        let reset = try self.take("properties.auto.offset.reset", among: ["earliest": "earliest", "latest": "latest"])
+        let modes = [
+            "earliest-offset": "earliest", "latest-offset": "latest", "group-offsets": "committed",
+            "timestamp": try self.takeText("scan.startup.timestamp-millis") ?? "timestamp",
+        ]
+        if let start = try self.take("scan.startup.mode", among: modes) ?? reset, self.rest["from"] == nil {
+            self.rest["from"] = TableOption(.text(start))
+        }
+        let guarantees = ["exactly-once": "true", "at-least-once": "false", "none": "false"]
+        if let isExact = try self.take("sink.delivery-guarantee", among: guarantees) {
+            self.rest["exactly_once"] = TableOption(.text(isExact))
+        }
+    }
+
+    mutating func takeText(_ name: String) throws(QueryError) -> String? {
+        guard let option = self.rest.removeValue(forKey: name) else { return nil }
+        guard let text = option.text else { throw option.invalid(name, expected: "a string") }
+        return text
+    }
+
+    mutating func take<Value>(_ name: String, among values: [String: Value]) throws(QueryError) -> Value? {
+        guard let option = self.rest.removeValue(forKey: name) else { return nil }
+        guard let value = option.text.flatMap({ values[$0.lowercased()] }) else {
+            throw option.invalid(
+                name,
+                expected: "one of " + values.keys.sorted().map { "'\($0)'" }.joined(separator: ", ")
+            )
+        }
+        return value
+    }
+
+    private mutating func takeDuration(_ name: String) throws(QueryError) -> Int64? {
+        guard let option = self.rest.removeValue(forKey: name) else { return nil }
+        let text = option.text?.lowercased().filter { $0 != " " } ?? ""
+        let digits = text.prefix { $0.isASCII && $0.isNumber }
+        let units: [(names: [String], milliseconds: Int64)] = [
+            (["ms", "millisecond", "milliseconds"], 1), (["s", "sec", "second", "seconds"], 1_000),
+            (["m", "min", "minute", "minutes"], 60_000), (["h", "hour", "hours"], 3_600_000),
+            (["d", "day", "days"], 86_400_000),
+        ]
+        guard let count = Int32(digits), count > 0,
+            let unit = units.first(where: { $0.names.contains(String(text.dropFirst(digits.count))) })
+        else { throw option.invalid(name, expected: "a positive duration such as '10 s'") }
+        return Int64(count) * unit.milliseconds
+    }
+
+    /// Removes the options of a format and returns them.
+    mutating func takeOptions(ofFormat format: String) throws(QueryError) -> [String: TableOption] {
+        guard format != "parquet" else {
+            let help = "use format = 'json' or 'csv', and convert the files with a batch query"
+            throw QueryError("unsupported", "a stream cannot read or write Parquet", help: help)
+        }
+        let names = try FormatCatalog.optionNames(ofFormat: format)
+        defer { self.rest = self.rest.filter { !names.contains($0.key) } }
+        return self.rest.filter { names.contains($0.key) }
+    }
+
+    /// Returns the call of a connector with the remaining options, apart from those for the other direction.
+    func call(_ name: String, without excluded: [String], adding added: [String: SettingValue]) -> ConnectorSettings {
+        var options = added
+        var properties: [String: SettingValue] = [:]
+        for (name, option) in self.rest where !excluded.contains(name) {
+            if name.hasPrefix("properties.") {
+                properties[String(name.dropFirst("properties.".count))] = option.text.map { .string($0) } ?? .nil
+            } else {
+                options[name.replacing("_", with: "-")] =
+                    name == "group" ? .string(option.text ?? "") : option.value.setting
+            }
+        }
+        if case .map(let given)? = options["properties"] { properties.merge(given) { first, _ in first } }
+        if !properties.isEmpty { options["properties"] = .map(properties) }
+        return ConnectorSettings(name: name, arguments: self.paths.map { .string($0) }, options: options)
+    }
+}
+
+extension TableOption {
+    fileprivate func invalid(_ name: String, expected: String) -> QueryError {
+        let found = self.text.map { ", not '\($0)'" } ?? ""
+        return QueryError("option-value", "the option \(name) must be \(expected)\(found)", at: self.range)
+    }
+}

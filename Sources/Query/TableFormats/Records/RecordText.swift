@@ -1,0 +1,77 @@
+package import Columns
+
+/// Copies of records whose boundaries are known, such as messages, with a newline after each.
+package struct RecordText {
+    /// The number of readable bytes after the content, which covers the widest load of any scanner.
+    private static let readAhead = 128
+
+    private(set) var buffer: Buffer
+    private(set) var byteCount = 0
+    /// The offset after the newline of each record.
+    private(set) var ends: [Int] = []
+
+    /// Creates an empty list, which grows if its records exceed the expected size.
+    package init(expectedBytes: Int) {
+        self.buffer = Buffer(byteCount: expectedBytes + Self.readAhead)
+    }
+
+    package var count: Int { self.ends.count }
+
+    /// The bytes of a record, without the newline.
+    package subscript(record: Int) -> Bytes {
+        self.buffer.bytes[self.start(of: record)..<self.ends[record] &- 1]
+    }
+
+    func start(of record: Int) -> Int { record == 0 ? 0 : self.ends[record &- 1] }
+
+    package mutating func append(_ record: Bytes) {
+        let end = self.byteCount &+ record.count &+ 1
+        if end &+ Self.readAhead > self.buffer.byteCount {
+            let larger = Buffer(byteCount: 2 * end + Self.readAhead)
+            unsafe larger.base.copyMemory(from: self.buffer.base, byteCount: self.byteCount)
+            self.buffer = larger
+        }
+        unsafe (self.buffer.base + self.byteCount).copyMemory(from: record.base, byteCount: record.count)
+        self.buffer.cells(UInt8.self)[end &- 1] = UInt8(ascii: "\n")
+        self.byteCount = end
+        self.ends.append(end)
+    }
+
+    /// Appends a JSON text as one line.
+    ///
+    /// A carriage return is valid in the same places as the newline that it replaces.
+    package mutating func append(json: Bytes) {
+        var offset = self.byteCount
+        self.append(json)
+        let line = self.buffer.bytes[0..<self.byteCount &- 1]
+        while let found = line.firstNewline(from: offset) {
+            self.buffer.cells(UInt8.self)[found] = UInt8(ascii: "\r")
+            offset = found
+        }
+    }
+
+    /// Clears the bytes after the content, which scanners may read.
+    func terminate() {
+        unsafe (self.buffer.base + self.byteCount).initializeMemory(as: UInt8.self, repeating: 0, count: Self.readAhead)
+    }
+}
+
+/// A record that cannot be decoded.
+package struct MalformedRecord: Hashable, Sendable {
+    /// The index of the record among those that were decoded together.
+    package var index: Int
+    package var reason: String
+
+    package init(_ index: Int, _ reason: String) {
+        self.index = index
+        self.reason = reason
+    }
+}
+
+/// A ``CellReader`` that can also read records whose boundaries are known.
+protocol RecordCellReader: CellReader {
+    /// Moves to the next rows of the text, starting at the record `next`, and returns the record of each.
+    ///
+    /// It advances `next` past at least one record.
+    func read(_ text: RecordText, next: inout Int, malformed: inout [MalformedRecord]) throws(QueryError) -> Selection
+}

@@ -1,0 +1,119 @@
+package import Columns
+internal import ConnectorKit
+package import SQLBinder
+internal import WireFormat
+
+/// An encoder that turns each row into one JSON or CSV record.
+///
+/// Isolation: one thread.
+package final class TextRecordEncoder {
+    private let encoder: any TableEncoder
+    private let isCSV: Bool
+
+    fileprivate init(_ encoder: any TableEncoder, isCSV: Bool) {
+        self.encoder = encoder
+        self.isCSV = isCSV
+    }
+
+    /// Calls `body` with the records of a batch that has rows, and the length of each including its newline.
+    package func encode(
+        _ batch: ColumnBatch,
+        _ body: (Bytes, _ lengths: [Int]) throws(QueryError) -> Void
+    ) throws(QueryError) {
+        try self.encoder.encode(batch) { text throws(QueryError) in
+            try body(text, self.isCSV ? Self.lengths(ofCSV: text) : Self.lengths(ofLines: text))
+        }
+    }
+
+    private static func lengths(ofLines text: Bytes) -> [Int] {
+        var (lengths, start) = ([Int](), 0)
+        while let end = text.firstNewline(from: start) {
+            lengths.append(end &+ 1 &- start)
+            start = end &+ 1
+        }
+        return lengths
+    }
+
+    private static func lengths(ofCSV text: Bytes) -> [Int] {
+        var (lengths, start, isQuoted) = ([Int](), 0, false)
+        for index in 0..<text.count {
+            if text[index] == UInt8(ascii: "\"") { isQuoted.toggle() }
+            guard text[index] == UInt8(ascii: "\n"), !isQuoted else { continue }
+            lengths.append(index &+ 1 &- start)
+            start = index &+ 1
+        }
+        return lengths
+    }
+}
+
+extension FormatCatalog {
+    /// Returns the names of the options of a format, for reading and for writing.
+    package static func optionNames(ofFormat name: String) throws(QueryError) -> Set<String> {
+        let format = try self.format(named: name)
+        return Set((format.readOptions + format.writeOptions).flatMap(\.names))
+    }
+
+    /// Returns a table with declared columns whose records a ``TextRecordDecoder`` decodes, and which has no input.
+    package func recordTable(
+        format name: String,
+        fields: [Field],
+        options: [String: TableOption],
+        summary: String
+    ) throws(QueryError) -> any Table {
+        let format = try Self.format(named: name)
+        var checked = try FormatOptions(
+            options,
+            known: format.readOptions,
+            ignoring: format.writeOptions,
+            for: "reading \(format.names[0])"
+        )
+        checked.formatName = name
+        let input = TableInput(
+            EmptySource(summary: summary),
+            framing: .stream,
+            options: checked,
+            splitBytes: self.splitBytes,
+            warnings: TableWarnings(self.warn)
+        )
+        var description = MessageWriter()
+        return try format.open(
+            input,
+            options: checked,
+            columns: DeclaredColumns(fields: fields),
+            description: &description
+        )
+    }
+
+    /// Checks the options, and returns a function that creates an encoder of JSON or CSV records.
+    package func recordEncoders(
+        format name: String,
+        fields: [Field],
+        options: [String: TableOption] = [:]
+    ) throws(QueryError) -> @Sendable () throws(QueryError) -> TextRecordEncoder {
+        let format = try Self.format(named: name)
+        let isCSV = format.content == .csv
+        // These options describe a file. A table that has them can still be written one record at a time.
+        var given = options.filter { !["header", "array", "compression"].contains($0.key) }
+        if isCSV { given["header"] = TableOption(.text("false")) }
+        var checked = try FormatOptions(
+            given,
+            known: format.writeOptions,
+            ignoring: format.readOptions,
+            for: "writing \(format.names[0])"
+        )
+        checked.formatName = name
+        let encoders = try format.encoders(for: fields, options: checked, warnings: TableWarnings(self.warn))
+        return { () throws(QueryError) in TextRecordEncoder(try encoders(), isCSV: isCSV) }
+    }
+}
+
+/// A source without splits.
+private struct EmptySource: Source {
+    let summary: String
+
+    func enumerateSplits(framing: Framing, targetBytes: Int64) -> [Split] { [] }
+
+    func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
+        throw ConnectorError(.internal, retry: .never, "\(self.summary) has no split \(split.resource)")
+    }
+}

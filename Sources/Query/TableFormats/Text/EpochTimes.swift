@@ -1,0 +1,56 @@
+internal import Columns
+
+/// The conversion of times that JSON producers write as whole numbers since 1970.
+enum EpochTimes {
+    /// The microseconds in the unit of a number with 10, 13 or 16 digits, and their reciprocal for 19 digits.
+    ///
+    /// These lengths cover the years 2001 to 2286 in seconds, milliseconds, microseconds and nanoseconds. The unit of
+    /// any other number would be a guess.
+    private static func microseconds(_ number: Int64, digitCount: Int) -> Int64? {
+        switch digitCount {
+        case 10: number &* 1_000_000
+        case 13: number &* 1_000
+        case 16: number
+        case 19: number / 1_000
+        default: nil
+        }
+    }
+
+    /// The largest number of days that is accepted as a date, which is the end of the year 9999.
+    private static let dayLimit: Int64 = 2_932_896
+
+    /// Returns the stored value of a timestamp or date that is written as a number, or nil for any other text.
+    static func value(of text: Bytes, isDate: Bool) -> Int64? {
+        let first = isDate && text.count > 1 && text[0] == UInt8(ascii: "-") ? 1 : 0
+        guard (1...19).contains(text.count) else { return nil }
+        var digits: UInt64 = 0
+        for index in first..<text.count {
+            guard text.isDigit(at: index) else { return nil }
+            digits = digits &* 10 &+ UInt64(text[index] &- 0x30)
+        }
+        guard let number = Int64(exactly: digits) else { return nil }
+        guard !isDate else { return number > self.dayLimit ? nil : first == 1 ? -number : number }
+        return text[0] == UInt8(ascii: "0") ? nil : self.microseconds(number, digitCount: text.count)
+    }
+
+    /// Converts the cells that are numbers, and returns them with the remaining rows, or returns nil if there are none.
+    static func convert(_ cells: Column, isDate: Bool) -> (values: Column, otherRows: Selection)? {
+        var values = Column(.int64, count: cells.count)
+        var others = Selection(capacity: cells.count)
+        let (texts, numbers, otherRows) = (cells.texts, values.int64s, others.rows)
+        var convertedCount = 0
+        for row in 0..<cells.count {
+            let text = texts.bytes(at: row)
+            let number = text.startsWithDate ? nil : self.value(of: text, isDate: isDate)
+            numbers[row] = number ?? 0
+            if number != nil {
+                convertedCount &+= 1
+            } else if !cells.isNull(row) {
+                otherRows[others.count] = UInt32(truncatingIfNeeded: row)
+                others.count &+= 1
+            }
+        }
+        values.nulls = cells.nulls
+        return convertedCount > 0 ? (values, others) : nil
+    }
+}
