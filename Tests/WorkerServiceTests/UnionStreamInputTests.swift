@@ -80,12 +80,7 @@ import Testing
 
 /// A union of one file, named `file`, and two message splits, named `live`.
 private final class UnionWorld {
-    private final class Stage {
-        var stage: StreamMapStage
-        init(_ stage: consuming StreamMapStage) { self.stage = stage }
-    }
-
-    private let held: Stage
+    private let stage: MapSourceStage
     private let input: UnionStreamInput
     private let reader: ScriptedReader
     private(set) var order: [String] = []
@@ -102,7 +97,7 @@ private final class UnionWorld {
         let text = lines.joined()
         let source = InMemorySource([text], blockBytes: blockBytes)
         self.reader = ScriptedReader(messages)
-        self.held = Stage(try Self.makeStream().makeMapStage())
+        self.stage = MapSourceStage(try Self.makeStream().makeMapStage())
         let files = FileStreamInput(
             source: source,
             framing: .lines(lengthLimit: 1_000),
@@ -120,34 +115,34 @@ private final class UnionWorld {
                 latest: WatermarkTracker.none
             )
         }
-        try self.input.add(assigned, to: &self.held.stage)
+        try self.input.add(assigned, to: self.stage)
     }
 
     /// Starts reading a block, and returns the number of records that were read from it.
     func readOneStep() throws -> Int {
-        guard case .block = try self.input.poll(&self.held.stage) else { return 0 }
-        _ = try self.held.stage.step()
+        guard case .block = try self.input.poll(self.stage) else { return 0 }
+        _ = try self.stage.step()
         return self.recordCount
     }
 
-    var recordCount: Int { self.held.stage.metrics.records }
+    var recordCount: Int { self.stage.metrics.records }
 
-    var positions: [Int64] { self.input.progress(self.held.stage).map(\.position) }
+    var positions: [Int64] { self.input.progress(self.stage).map(\.position) }
 
     /// Reads all remaining input.
     func readAll() throws {
         if self.recordCount > 0 {
-            while try self.held.stage.step() {}
-            self.input.endBlock(&self.held.stage)
+            while try self.stage.step() {}
+            self.input.endBlock(self.stage)
         }
         while true {
             let polls = self.reader.polled
-            switch try self.input.poll(&self.held.stage) {
+            switch try self.input.poll(self.stage) {
             case .block:
-                while try self.held.stage.step() {}
-                self.input.endBlock(&self.held.stage)
+                while try self.stage.step() {}
+                self.input.endBlock(self.stage)
                 let isMessage = self.reader.polled > polls
-                let times = self.input.progress(self.held.stage).map(\.latest)
+                let times = self.input.progress(self.stage).map(\.latest)
                 let time = isMessage ? self.reader.lastTime : times[0]
                 self.order.append("\(isMessage ? "messages" : "line") \(time)")
             case .progressed: continue
@@ -157,12 +152,12 @@ private final class UnionWorld {
     }
 
     var progress: [String] {
-        self.input.progress(self.held.stage).map { "\($0.name) \($0.latest) \($0.isFinished)" }
+        self.input.progress(self.stage).map { "\($0.name) \($0.latest) \($0.isFinished)" }
     }
 
     var published: [String] { self.reader.published }
 
-    func publish() { self.input.publish(self.input.progress(self.held.stage)) }
+    func publish() { self.input.publish(self.input.progress(self.stage)) }
 
     private static func makeStream() throws -> CompiledStream {
         let text = """

@@ -1,4 +1,4 @@
-internal import ConnectorKit
+package import ConnectorKit
 
 extension RejectedRecord {
     /// Appends the line for a dead-letter sink.
@@ -29,7 +29,7 @@ extension RejectedRecord {
 
 extension OutputBlock {
     /// Appends the dead-letter line for a record.
-    func append(_ record: RejectedRecord) {
+    package func append(_ record: RejectedRecord) {
         var line = ByteBuffer()
         record.append(to: &line)
         let bytes = line.bytes

@@ -46,7 +46,8 @@ package enum ChannelSnapshot {
         case .watermark(let time): self.chunk(channel, Kind.watermark, time, nil)
         case .idle: self.chunk(channel, Kind.idle, 0, nil)
         case .tick(let now): self.chunk(channel, Kind.tick, now, nil)
-        case .tables, .barrier, .end: nil
+        // A stream with external edges takes only aligned checkpoints.
+        case .tables, .external, .barrier, .end: nil
         }
     }
 

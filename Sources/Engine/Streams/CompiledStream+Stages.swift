@@ -9,6 +9,7 @@ package typealias KeyedStage = ProcessStage<TieredStateStore>
 enum CompiledStage: Sendable {
     case keyed(ProcessOperation)
     case window(CompiledWindow)
+    case external
 
     var window: CompiledWindow? {
         guard case .window(let window) = self else { return nil }
@@ -120,6 +121,7 @@ extension CompiledStream {
         self.stages.contains { stage in
             switch stage {
             case .keyed(let operation): operation.keepsState
+            case .external: false
             case .window(let window): if case .sliced = window.windows.kind { false } else { true }
             }
         }
@@ -128,7 +130,9 @@ extension CompiledStream {
     /// Returns whether a stage's input is partitioned by key.
     ///
     /// Otherwise each upstream subtask feeds the subtask with the same index.
-    package func isKeyed(_ stage: Int) -> Bool { self.graph.stages[stage].keyed?.isKeyed ?? true }
+    package func isKeyed(_ stage: Int) -> Bool {
+        self.graph.stages[stage].keyed?.isKeyed ?? self.graph.stages[stage].external?.isKeyed ?? true
+    }
 
     /// Returns the operator ID that identifies the given stage in checkpoints, or nil if the stage is stateless.
     package func operatorID(of stage: Int) -> String? { self.graph.stages[stage].operatorID }
@@ -151,6 +155,9 @@ extension CompiledStream {
         guard self.isDataflow else { return self.channelsID(before: stage) }
         return "\(self.graph.stages[stage].name)<\(self.graph.name(of: edge.producer))"
     }
+
+    /// The key of the watermark that marks a checkpoint for which finished stages have discarded their state.
+    package static let discardedID = "(finished)"
 
     /// The prefix of the IDs that ``channelsID(before:)`` returns.
     package static let channelsPrefix = "channels/"

@@ -13,6 +13,8 @@ package final class CompiledStream: Sendable {
     package let parallelism: Int
     let program: CompiledProgram
     package let graph: StreamGraph
+    /// The implementation of the external parts of ``graph``, or nil if it has none.
+    package let external: (any StreamExtension)?
 
     /// The compiled parts of ``graph``, in its order.
     ///
@@ -51,6 +53,7 @@ package final class CompiledStream: Sendable {
         sourceOrders: [TimeOrder]? = nil,
         tableBytes: Int64? = nil,
         kernelsEnabled: Bool = true,
+        external: (any StreamExtension)? = nil,
         limits: MachineLimits
     ) throws(CompilationError) {
         precondition((1...Self.keyGroupCount).contains(parallelism), "every subtask must own a key group")
@@ -62,6 +65,7 @@ package final class CompiledStream: Sendable {
         self.limits = limits
         let graph = plan.graph
         self.graph = graph
+        self.external = external
         self.sources = try graph.sources.indices.map { index throws(CompilationError) in
             let bound = graph.sources[index].settings.outOfOrdernessBound ?? outOfOrdernessBound
             return CompiledSource(
@@ -79,6 +83,7 @@ package final class CompiledStream: Sendable {
         self.stages = try graph.stages.map { stage throws(CompilationError) in
             switch stage.kind {
             case .keyed(let keyed): .keyed(try ProcessOperation(keyed.operation, allowedLateness: lateness, &compiler))
+            case .external: .external
             case .window(let window):
                 .window(
                     try CompiledWindow(
@@ -92,7 +97,9 @@ package final class CompiledStream: Sendable {
             }
         }
         self.edges = try graph.edges.map { edge throws(CompilationError) in
-            guard case .stage(let stage) = edge.producer, graph.directOutput(of: stage) == nil else { return nil }
+            guard !edge.isExternal, case .stage(let stage) = edge.producer, graph.directOutput(of: stage) == nil else {
+                return nil
+            }
             return CompiledEdge(
                 map: try compiler.add(edge.map.discardingResult),
                 probe: try ProbeFunctions(edge.probe, &compiler)
@@ -117,7 +124,8 @@ package final class CompiledStream: Sendable {
 
     /// The framing that a file source must use to divide its input.
     package func framing(of source: Int) -> Framing {
-        switch self.graph.sources[source].decode.format {
+        if self.graph.sources[source].isExternal, let external { return external.framing(of: source) }
+        return switch self.graph.sources[source].decode.format {
         case .text, .json: .lines(lengthLimit: CompiledJob.lineBytesLimit)
         case .csv: .stream
         case .bytes, .stored: .whole(lengthLimit: self.limits.memoryBytes)
@@ -126,7 +134,9 @@ package final class CompiledStream: Sendable {
 
     /// Adapts a file source to the stream's input format.
     package func recordSource(_ files: any Source, of source: Int) -> any Source {
-        guard case .json = self.graph.sources[source].decode.format else { return files }
+        guard !self.graph.sources[source].isExternal, case .json = self.graph.sources[source].decode.format else {
+            return files
+        }
         return JSONDocumentSource(files, use: RecordUse(self.graph.sources[source].map.whole))
     }
 
@@ -137,7 +147,9 @@ package final class CompiledStream: Sendable {
     package var tableBytesLimit: Int64 { self.memoryBytes / 4 }
 
     /// Returns the kind of content that is passed to a side output, or to the main output for nil.
-    package func content(ofSide side: Int?) -> SinkContent { PairFormatter(format: self.sink(side).format).content }
+    package func content(ofSide side: Int?) -> SinkContent {
+        side.flatMap { self.external?.content(ofSide: $0) } ?? PairFormatter(format: self.sink(side).format).content
+    }
 
     func sink(_ side: Int?) -> (format: RecordFormat, options: MessageOptions) {
         let definition = self.plan.definition
@@ -151,8 +163,11 @@ package final class CompiledStream: Sendable {
     /// The maximum event-time drift of a split ahead of the slowest split, in milliseconds, or nil for no limit.
     package var driftLimit: Int64? { self.plan.definition.settings.driftLimit }
 
-    /// The shortest interval in milliseconds between early firings of a window, or nil if there are none.
-    package var earlyMilliseconds: Int64? { self.graph.windows.compactMap(\.trigger.earlyMilliseconds).min() }
+    /// The shortest interval in milliseconds between early firings of a window or ticks of external stages, if any.
+    package var earlyMilliseconds: Int64? {
+        (self.graph.windows.map(\.trigger.earlyMilliseconds) + [self.external?.tickMilliseconds]).compactMap(\.self)
+            .min()
+    }
 
     /// A description of each stateful operator's state.
     ///
@@ -161,7 +176,8 @@ package final class CompiledStream: Sendable {
         var shapes: [String: String] = [:]
         for (stage, compiled) in zip(self.graph.stages, self.stages) {
             guard let id = stage.operatorID else { continue }
-            shapes[id] = stage.keyed?.shape ?? compiled.window?.windows.shape(grouping: stage.window?.grouping ?? "")
+            let window = compiled.window?.windows.shape(grouping: stage.window?.grouping ?? "")
+            shapes[id] = stage.keyed?.shape ?? stage.external?.shape ?? window
         }
         return shapes
     }
@@ -206,6 +222,9 @@ package final class CompiledStream: Sendable {
             deadLetters: deadLetters ?? self.makeDeadLetters()
         )
     }
+
+    /// Returns the assumed ordering of the event times of a source.
+    package func order(of source: Int) -> TimeOrder { self.sources[source].order }
 
     /// Returns the largest out-of-orderness bound of the sources that a stage depends on.
     func disorder(before stage: Int) -> Int64 {
@@ -253,7 +272,7 @@ package final class CompiledStream: Sendable {
     /// The memory limit for a subtask's window or keyed state, in bytes, if spilling to disk is available.
     ///
     /// Half of the memory budget is divided among the subtasks of all stateful stages.
-    var stateBytesLimit: Int {
+    package var stateBytesLimit: Int {
         let stageCount = self.graph.stages.count { $0.operatorID != nil }
         return Int(self.tableBytes ?? self.memoryBytes / 2 / Int64(self.parallelism * max(stageCount, 1)))
     }

@@ -13,6 +13,8 @@ package enum StreamElement: @unchecked Sendable {
 
     /// Individual records; see ``TimedRow``.
     case timed(RecordBatch)
+    /// The rows of an external edge, which only the stream's extension can read.
+    case external(any ExternalBatch)
 
     /// A watermark.
     ///
@@ -40,6 +42,7 @@ package enum StreamElement: @unchecked Sendable {
         switch self {
         case .slice(_, let batch), .timed(let batch): batch.count
         case .tables(let tables): tables.byteCount
+        case .external(let batch): batch.byteCount
         case .watermark, .idle, .tick, .barrier, .end: 0
         }
     }
@@ -50,6 +53,11 @@ package struct RoutedElement {
     /// The destination subtask in the next stage, or nil to broadcast to all of them.
     package let destination: Int?
     package let element: StreamElement
+
+    package init(destination: Int?, element: StreamElement) {
+        self.destination = destination
+        self.element = element
+    }
 }
 
 /// The payload of a row that holds a single record.

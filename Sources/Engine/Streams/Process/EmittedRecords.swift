@@ -1,3 +1,5 @@
+package import WireFormat
+
 /// A contiguous buffer of the records that a stage emits, with their event times.
 ///
 /// It is owned and reused by a single subtask.
@@ -15,6 +17,8 @@ package final class EmittedRecords {
     private var buffer = ByteBuffer(capacity: 64 << 10)
     private var entries: [Entry] = []
 
+    package init() {}
+
     package var count: Int { self.entries.count }
 
     /// The total size of the records in bytes.
@@ -23,7 +27,7 @@ package final class EmittedRecords {
     /// The buffer capacity that is retained for reuse.
     private static let keptBytes = 4 << 20
 
-    func time(_ index: Int) -> Int64 { self.entries[index].time }
+    package func time(_ index: Int) -> Int64 { self.entries[index].time }
 
     /// Returns the encoded key of the record at the given index, or nil if keys are not retained.
     func key(_ index: Int) -> Bytes? {
@@ -34,7 +38,7 @@ package final class EmittedRecords {
     /// Returns an encoded record.
     ///
     /// The bytes are valid until the next append.
-    func record(_ index: Int) -> Bytes {
+    package func record(_ index: Int) -> Bytes {
         let entry = self.entries[index]
         let start = entry.start + entry.keyCount
         return self.buffer.slice(start, start + entry.count)
@@ -51,14 +55,14 @@ package final class EmittedRecords {
     /// Attaches metadata to the last record.
     func appendMetadata(_ metadata: Bytes) { self.buffer.append(metadata) }
 
-    func append(_ record: Bytes, time: Int64, key: Bytes?) {
+    package func append(_ record: Bytes, time: Int64, key: Bytes?) {
         let start = self.buffer.count
         if let key { self.buffer.append(key) }
         self.buffer.append(record)
         self.entries.append(Entry(start: start, keyCount: key?.count ?? 0, count: record.count, time: time))
     }
 
-    func append(_ record: Value, time: Int64, key: Bytes?) throws(ValueWalkError) {
+    package func append(_ record: Value, time: Int64, key: Bytes?) throws(ValueWalkError) {
         let start = self.buffer.count
         if let key { self.buffer.append(key) }
         do {
@@ -70,6 +74,22 @@ package final class EmittedRecords {
         let keyCount = key?.count ?? 0
         let count = self.buffer.count - start - keyCount
         self.entries.append(Entry(start: start, keyCount: keyCount, count: count, time: time))
+    }
+
+    /// Appends the records that an edge has sent individually, without their keys.
+    package func append(timed batch: RecordBatch) throws(EngineError) {
+        var offset = 0
+        while offset < batch.count {
+            let row = unsafe RecordRow(batch.base + offset)
+            let payload = unsafe Bytes(start: row.payload.assumingMemoryBound(to: UInt8.self), count: row.payloadBytes)
+            do {
+                let timed = try TimedRow(payload)
+                self.append(try timed.onlyValue, time: timed.time, key: nil)
+            } catch {
+                throw .corrupt("cannot decode a record of an external stage: \(error)")
+            }
+            offset += row.size
+        }
     }
 
     /// Discards all but the first `count` records.

@@ -82,6 +82,7 @@ extension StreamGraph.Stage {
     fileprivate var steps: [StreamStep] {
         switch self.kind {
         case .keyed(let keyed): return [keyed.operation.step(shape: keyed.shape, isKeyed: keyed.isKeyed)]
+        case .external(let external): return [StreamStep("external", external.shape ?? "without state")]
         case .window(let window):
             if case .aggregates(let aggregates, _) = window.reduce, let first = aggregates.first,
                 case .leading(let count, _) = first.function

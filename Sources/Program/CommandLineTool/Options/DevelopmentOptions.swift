@@ -1,3 +1,4 @@
+import JobExecution
 import CoreTypes
 import ArgumentParser
 import ConnectorCatalog

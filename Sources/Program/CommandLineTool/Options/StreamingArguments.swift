@@ -1,3 +1,4 @@
+import JobExecution
 import ArgumentParser
 import FluentSyntax
 import ProgramRuntime

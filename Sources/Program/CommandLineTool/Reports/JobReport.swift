@@ -60,6 +60,10 @@ struct JobReport: Sendable {
             let cause = stream.lateCause.map { "; \($0)" } ?? ""
             lines.append(self.row("late", Self.counted(late, "record") + cause))
         }
+        if let problem = stream.status.retractionProblem { lines.append(self.row("dropped", problem)) }
+        if let count = stream.status.expiredKeys, count > 0 {
+            lines.append(self.row("expired", Self.counted(count, "key")))
+        }
         if stream.completedCheckpoints > 0 || stream.abandonedCheckpoints > 0 {
             var text = "\(Quantity.exact(stream.completedCheckpoints)) complete"
             if stream.abandonedCheckpoints > 0 { text += ", \(Quantity.exact(stream.abandonedCheckpoints)) aborted" }

@@ -64,7 +64,11 @@ struct RunReport: Sendable {
 
     /// Returns the additional JSON members of a streaming job.
     private static func members(_ stream: StreamMetrics) -> [JSONValue.Member] {
-        [
+        let counts = [
+            ("unknownRetractions", stream.status.unknownRetractions), ("expiredKeys", stream.status.expiredKeys),
+        ]
+        let ofQuery = counts.compactMap { name, count in count.map { JSONValue.Member(name, .integer($0)) } }
+        return [
             .init("watermark", stream.status.watermark.map { .integer($0) } ?? .null),
             .init("lateRecords", .integer(stream.status.lateRecords ?? 0)),
             .init("firings", .integer(stream.firings)),
@@ -76,6 +80,6 @@ struct RunReport: Sendable {
             .init("newestCheckpoint", stream.status.checkpoint.map { .integer($0) } ?? .null),
             .init("warning", .text(stream.status.warning)),
             .init("checkpointProblem", .text(stream.checkpointProblem ?? stream.note)),
-        ]
+        ] + ofQuery
     }
 }

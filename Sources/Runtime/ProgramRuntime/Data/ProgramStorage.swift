@@ -1,3 +1,4 @@
+internal import JobExecution
 internal import ClusterService
 internal import DataCore
 internal import DataService

@@ -22,6 +22,7 @@ protocol JobDriver: Sendable {
 extension LocalJob: JobDriver {}
 extension DistributedJob: JobDriver {}
 extension StreamJob: JobDriver {}
+extension RestartingStream: JobDriver {}
 
 /// A job that a program has submitted, running on its own thread.
 final class RunningJob: Sendable {

@@ -52,6 +52,7 @@ extension StreamGraph {
                 case .tumbling, .clock, .sliding, .session: true
                 case .count, .global: false
                 }
+            case .external: true
             case .keyed(let keyed):
                 switch keyed.operation {
                 case .pass: false

@@ -114,7 +114,7 @@ extension ProgramContext {
         )
         var distribution = distribution
         distribution?.settings.incarnation = incarnation
-        var options = try self.streamOptions(stream, resumes: self.options.streaming.resumes || incarnation > 1)
+        var options = try self.streamOptions(stream, incarnation: incarnation)
         options.note = note
         options.warn = self.warn(of: stream)
         options.hasUpstream = { [weak self] in self?.jobs.hasUpstream(job.number) ?? false }
@@ -131,22 +131,16 @@ extension ProgramContext {
         )
     }
 
-    /// Returns the parallelism of a stream.
-    ///
-    /// Unless a parallelism is specified, a stream that resumes from a checkpoint keeps the checkpoint's parallelism,
-    /// even on fewer machines, because not all checkpointed state can be repartitioned.
     private func parallelism(of stream: StreamDefinition) throws(EvaluationError) -> Int {
-        let standard = min(self.threadCount, CompiledStream.keyGroupCount)
-        guard self.options.settings.parallelism == nil else { return standard }
-        let options = try self.streamOptions(stream, resumes: self.options.streaming.resumes)
-        var manifest: CheckpointManifest?
-        // The run itself reports an unreadable checkpoint.
-        if options.resumes, let store = options.store, let newest = (try? store.list())?.numbers.last {
-            manifest = try? store.manifest(newest)
-        } else if let (store, number) = options.beginning {
-            manifest = try? store.manifest(number)
+        do {
+            return try self.options.streaming.parallelism(
+                of: stream.name,
+                self.options.settings,
+                threadCount: self.threadCount
+            )
+        } catch {
+            throw EvaluationError(.host(message: error.message), at: stream.range)
         }
-        return manifest.map { min(max($0.parallelism, 1), CompiledStream.keyGroupCount) } ?? standard
     }
 
     /// Returns the distribution of a stream over worker processes, or nil if it runs in this process.
@@ -179,64 +173,12 @@ extension ProgramContext {
         )
     }
 
-    /// Returns the checkpoint at the given path.
-    ///
-    /// If the path is not a `checkpoint-N` directory, returns the latest checkpoint in its subdirectory named after the
-    /// stream.
-    private static func checkpoint(
-        _ path: String,
-        of stream: String,
-        at range: SourceRange
-    ) throws(EvaluationError) -> (store: any CheckpointStore, number: Int64) {
-        var path = path[...]
-        while path.count > 1, path.last == "/" { path.removeLast() }
-        let name = path.split(separator: "/").last ?? ""
-        guard name.hasPrefix("checkpoint-"), let number = Int64(name.dropFirst("checkpoint-".count)) else {
-            let store = DiskCheckpointStore(disk: LocalDisk(), directory: "\(path)/\(stream)")
-            if let newest = (try? store.list())?.numbers.last { return (store, newest) }
-            let message =
-                "cannot start from '\(path)': it is not a checkpoint-N directory, and has no subdirectory \(stream) "
-                + "that contains one"
-            throw EvaluationError(.host(message: message), at: range)
+    private func streamOptions(_ stream: StreamDefinition, incarnation: Int) throws(EvaluationError) -> StreamOptions {
+        do {
+            return try self.options.streaming.options(of: stream.name, self.options.settings, incarnation: incarnation)
+        } catch {
+            throw EvaluationError(.host(message: error.message), at: stream.range)
         }
-        let parent = path.dropLast(name.count)
-        return (DiskCheckpointStore(disk: LocalDisk(), directory: parent.isEmpty ? "." : String(parent)), number)
-    }
-
-    private func streamOptions(_ stream: StreamDefinition, resumes: Bool) throws(EvaluationError) -> StreamOptions {
-        let streaming = self.options.streaming
-        var options = StreamOptions()
-        if let directory = streaming.stateDirectory {
-            guard !stream.name.contains("/"), ![".", ".."].contains(stream.name) else {
-                let message =
-                    "cannot store checkpoints of a stream named \(stream.name): its name is not valid as a directory "
-                    + "name"
-                throw EvaluationError(.host(message: message), at: stream.range)
-            }
-            let path = "\(directory)/\(stream.name)"
-            let store = DiskCheckpointStore(disk: LocalDisk(), directory: path)
-            options.store = store
-            if let agree = streaming.agree {
-                options.store = AgreedCheckpointStore(store) { agree(stream.name, $0.number, $0.digest) }
-            }
-            options.stateDirectory = path
-        }
-        if let interval = self.options.settings.checkpointInterval { options.checkpoints.interval = interval }
-        options.checkpoints.timeout = streaming.checkpointTimeout
-        options.checkpoints.minimumPause = streaming.minimumPause
-        options.checkpoints.alignmentTimeout = streaming.alignmentTimeout
-        options.checkpoints.retainedCount = streaming.retainedCheckpoints
-        options.resumes = resumes
-        // A stream that resumes from its own checkpoint ignores the savepoint, which may no longer exist.
-        let hasOwn = resumes && (try? options.store?.list())?.numbers.isEmpty == false
-        if let beginning = streaming.beginning, !hasOwn {
-            options.beginning = try Self.checkpoint(beginning, of: stream.name, at: stream.range)
-        }
-        options.untilIdle = self.options.settings.untilIdle
-        options.drains = streaming.drains
-        options.allowsDrop = streaming.allowsDrop
-        options.allowsDuplicates = streaming.allowsDuplicates
-        return options
     }
 
     private func endpoints(of stream: StreamDefinition) throws(EvaluationError) -> StreamEndpoints {

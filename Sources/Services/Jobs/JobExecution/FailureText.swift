@@ -7,6 +7,7 @@ package import FluentSyntax
 package struct FailureText {
     private let source: SourceFile
     private let sight: RecordExcerpt
+    private let skipAdvice: String
 
     /// The records known to have emitted a value that their key's aggregate rejected.
     var misfits: [MisfitRecord] = []
@@ -14,7 +15,8 @@ package struct FailureText {
     /// Creates a formatter.
     ///
     /// `sight` provides excerpts of the records that messages mention.
-    package init(source: SourceFile, sight: RecordExcerpt = RecordExcerpt([])) {
+    package init(source: SourceFile, sight: RecordExcerpt = RecordExcerpt([]), skipAdvice: String? = nil) {
+        self.skipAdvice = skipAdvice ?? "set :on-error 'skip to skip such records"
         self.source = source
         self.sight = sight
     }
@@ -46,8 +48,7 @@ package struct FailureText {
     private func text(ofUndecodable place: RecordPlace, _ reason: String) -> String {
         let line = self.sight.line(of: place)
         let record = line.map { ". The record: \($0.text)" } ?? ""
-        return "cannot decode the record at \(Self.text(of: place, line)): \(reason); set :on-error 'skip to skip such "
-            + "records\(record)"
+        return "cannot decode the record at \(Self.text(of: place, line)): \(reason); \(self.skipAdvice)\(record)"
     }
 
     /// Returns the error message with the position in the input and the line of the program.

@@ -6,11 +6,22 @@ extension JobCatalog {
 
     /// The version of the jobs service that introduced SQL jobs.
     package static let sqlVersion = 3
+    /// The version of the jobs service that introduced streaming SQL.
+    package static let streamingSQLVersion = 4
 }
 
 extension JobSubmission {
     /// Whether the source is SQL instead of a FluentAI program.
     package var isSQL: Bool { Self.isSQL(name: self.name) }
+
+    /// Whether the node that accepted a SQL job found that it has a stream.
+    ///
+    /// It is stored in ``optionValues``, which a SQL job does not otherwise use, and requires
+    /// ``JobCatalog/streamingSQLVersion``.
+    package var isStreamingSQL: Bool {
+        get { self.isSQL && !self.optionValues.isEmpty }
+        set { self.optionValues = newValue ? [1] : [] }
+    }
 
     /// Returns whether a file with this name contains SQL.
     package static func isSQL(name: String) -> Bool { name.lowercased().hasSuffix(".sql") }
@@ -19,7 +30,7 @@ extension JobSubmission {
 extension ServiceKind {
     package static let jobs = ServiceKind(
         name: "jobs",
-        version: JobCatalog.sqlVersion,
+        version: JobCatalog.streamingSQLVersion,
         machine: JobCatalog.self,
         ownGroup: JobCatalog.group
     )

@@ -101,7 +101,10 @@ package struct StreamDiagnosis: Hashable, Sendable {
     }
 
     private static func findings(_ status: StreamStatus) -> [Verdict] {
-        let texts = [status.missingFields, status.eventTimeHint, status.nilKeys, status.changedDefinitions]
+        let texts = [
+            status.missingFields, status.eventTimeHint, status.nilKeys, status.changedDefinitions,
+            status.retractionProblem,
+        ]
         let findings = texts.compactMap { $0.map(Verdict.finding) }
         return status.droppingOperator.map { [.dropsEverything($0)] + findings } ?? findings
     }

@@ -71,6 +71,11 @@ package struct StreamStatus: Hashable, Sendable {
     package var windowPressure: Int64?
     package var lateRecords: Int64?
     package var rejectedRecords: Int64?
+    /// The retractions that a query dropped because their row was not stored, and the keys whose state expired.
+    ///
+    /// Only streaming SQL has them.
+    package var unknownRetractions: Int64?
+    package var expiredKeys: Int64?
 
     /// The number of the newest complete checkpoint.
     ///
@@ -91,6 +96,13 @@ package struct StreamStatus: Hashable, Sendable {
     package var operators: [OperatorStatus] = []
 
     package init() {}
+
+    /// A description of the retractions that were dropped, or nil if there were none.
+    package var retractionProblem: String? {
+        guard let count = self.unknownRetractions, count > 0 else { return nil }
+        return "\(count) \(count == 1 ? "retraction was" : "retractions were") dropped because the row was not stored: "
+            + "the changes were not read from their beginning, or the row had expired"
+    }
 
     // MARK: Fields
 
@@ -151,6 +163,7 @@ package struct StreamStatus: Hashable, Sendable {
             ("checkpoint-age", \.checkpointAge), ("checkpoint-milliseconds", \.checkpointMilliseconds),
             ("checkpoint-bytes", \.checkpointBytes), ("checkpoint-interval", \.checkpointInterval),
             ("delivering", \.delivering), ("recovery-milliseconds", \.recoveryMilliseconds),
+            ("unknown-retractions", \.unknownRetractions), ("expired-keys", \.expiredKeys),
         ]
     }
 

@@ -7,6 +7,7 @@ extension StreamPlan {
         var rewrites: [Rewrite] = []
         for index in graph.edges.indices {
             let edge = graph.edges[index]
+            guard !edge.isExternal else { continue }
             var context = Inliner.Context(parameters: options.parameters, isValueUsed: false)
             if case .source(let source) = edge.producer, graph.sources[source].settings.format == .text,
                 let record = edge.map.lambda.parameters.last
@@ -27,6 +28,7 @@ extension StreamPlan {
             case .window(var window):
                 window.reduce = window.reduce.inlined(parameters: options.parameters, rewrites: &rewrites)
                 graph.stages[index].kind = .window(window)
+            case .external: break
             }
         }
         let first = graph.sources[0]

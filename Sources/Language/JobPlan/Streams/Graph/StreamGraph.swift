@@ -17,6 +17,10 @@ package struct StreamGraph: Sendable {
         /// The map function of the source's edge, which takes fields if ``decode`` projects them.
         package internal(set) var map: MapFunction
         package internal(set) var time: TimeFunction?
+        /// Whether the stream's extension decodes the records, in which case ``decode`` and ``map`` are not used.
+        package internal(set) var isExternal = false
+        /// Whether one subtask reads all splits, and files one after another, because the order of the records matters.
+        package internal(set) var isOrdered = false
     }
 
     /// An operator that processes one record at a time.
@@ -43,10 +47,26 @@ package struct StreamGraph: Sendable {
         package var lateSide: Int?
     }
 
+    /// An operator that the stream's extension implements.
+    package struct External: Sendable {
+        /// A description of the state's layout, or nil if the operator stores no state in checkpoints.
+        package let shape: String?
+        /// Whether the edges that apply a function partition their records by key.
+        ///
+        /// An external edge chooses the subtask of each row itself.
+        package let isKeyed: Bool
+
+        package init(shape: String?, isKeyed: Bool = false) {
+            self.shape = shape
+            self.isKeyed = isKeyed
+        }
+    }
+
     package struct Stage: Sendable {
         package enum Kind: Sendable {
             case keyed(Keyed)
             case window(Window)
+            case external(External)
         }
 
         /// A name that is unique within the stream.
@@ -81,6 +101,10 @@ package struct StreamGraph: Sendable {
         package let hasSteps: Bool
         package internal(set) var probe: StepProbe?
         var trace: StepTrace?
+        /// Whether the producer, which is then external, applies the steps itself, in which case ``map`` is not used.
+        ///
+        /// Such an edge carries opaque batches to an external stage, or formatted records to a sink.
+        package internal(set) var isExternal = false
     }
 
     package internal(set) var sources: [Source] = []
@@ -88,12 +112,12 @@ package struct StreamGraph: Sendable {
     package internal(set) var edges: [Edge] = []
 
     /// The maximum number of stages, each of which has a channel between every pair of subtasks for each port.
-    static let stageLimit = 256
+    package static let stageLimit = 256
 
     /// The maximum number of edges.
     ///
     /// Nested unions could otherwise multiply them.
-    static let edgeLimit = 1_024
+    package static let edgeLimit = 1_024
 
     /// Returns the positions of the edges into a stage or sink, in the order of its ports.
     package func inputs(of consumer: Consumer) -> [Int] {
@@ -148,9 +172,15 @@ extension StreamGraph.Stage {
         return window
     }
 
+    package var external: StreamGraph.External? {
+        guard case .external(let external) = self.kind else { return nil }
+        return external
+    }
+
     /// The name of the stage in checkpoints, or nil if it has no state.
     package var operatorID: String? {
         if case .pass = self.keyed?.operation { return nil }
+        if let external = self.external, external.shape == nil { return nil }
         return self.name
     }
 }

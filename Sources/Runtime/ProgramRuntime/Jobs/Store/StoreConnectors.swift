@@ -1,3 +1,4 @@
+internal import JobExecution
 internal import ConnectorKit
 internal import DataCore
 internal import DataService

@@ -29,7 +29,8 @@ struct FlowDiagnosis {
             first.passed == 0,
             self.rejectedCount >= first.received
         {
-            return "every record has failed, and :on-error has skipped \(Self.records(self.rejectedCount))"
+            let option = self.graph.sources[0].isExternal ? "on_error" : ":on-error"
+            return "every record has failed, and \(option) has skipped \(Self.records(self.rejectedCount))"
         }
         for (index, (probe, found)) in zip(self.probes, self.findings).enumerated() {
             if index > 0, found.takenCount > 0, found.steps.received == 0 {

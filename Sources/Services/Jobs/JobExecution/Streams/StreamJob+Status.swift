@@ -96,6 +96,11 @@ extension StreamJob {
         status.windowPressure = Int64(state.monitor.windowPressure)
         status.lateRecords = self.counters.lateRecords
         status.rejectedRecords = self.counters.rejectedRecords
+        if self.stream.external != nil {
+            let findings = self.counters.operatorFindings
+            status.unknownRetractions = findings.reduce(0) { $0 &+ $1.unknownRetractionCount }
+            status.expiredKeys = findings.reduce(0) { $0 &+ $1.expiredKeyCount }
+        }
         status.recoveryMilliseconds = state.firstRecordAt
         status.operators = self.operators(state.monitor, state.loads)
         let flow = self.flowDiagnosis

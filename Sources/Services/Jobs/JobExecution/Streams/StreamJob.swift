@@ -214,7 +214,8 @@ extension StreamJob: StreamReport {
 
     package func failed(_ subtask: StreamSubtaskID, _ error: EngineError) {
         if case .disordered(let record) = error { self.state.withLock { $0.disorder = $0.disorder ?? record } }
-        let failure = FailureText(source: self.source, sight: self.sight).failure(of: error)
+        let text = FailureText(source: self.source, sight: self.sight, skipAdvice: self.stream.external?.skipAdvice)
+        let failure = text.failure(of: error)
         self.fail(failure)
         self.state.withLock { state in
             state.ended += 1

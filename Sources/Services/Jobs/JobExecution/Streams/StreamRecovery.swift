@@ -100,7 +100,10 @@ struct StreamRecovery {
                     self.problem = mismatch
                     return
                 }
-                let lost = Self.lostOperators(manifest, job)
+                var lost = Self.lostOperators(manifest, job)
+                if job.options.allowsDrop, manifest.stageWatermarks[CompiledStream.discardedID] != nil {
+                    lost = manifest.operators.keys.sorted()
+                }
                 try CheckpointVerification(manifest, of: store).run()
                 self.start.state = RestoredState(
                     manifest: manifest,

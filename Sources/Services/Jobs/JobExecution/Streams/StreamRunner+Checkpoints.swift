@@ -147,6 +147,17 @@ extension StreamRunner {
         store.removeLeftovers()
     }
 
+    /// Returns whether external stages had finished before a checkpoint, in this run or in the one that it continues.
+    ///
+    /// A barrier reaches all stages or none, so a checkpoint without one has only the parts of finished subtasks.
+    private func hasDiscardedState(at number: Int64) -> Bool {
+        guard self.job.stream.external != nil else { return false }
+        let wasDiscarded = self.job.stream.operatorShapes.keys.contains {
+            self.recovery.start.state?.hasDiscarded($0) == true
+        }
+        return wasDiscarded || self.lastBarrier < number
+    }
+
     private func draft(
         _ parts: [StreamSubtaskID: SubtaskSnapshot],
         _ outputs: [WrittenOutput],
@@ -172,6 +183,9 @@ extension StreamRunner {
             (left.key.position(in: stream), left.key.index) < (right.key.position(in: stream), right.key.index)
         }
         if stream.isDataflow { Self.notePorts(parts, in: stream, &manifest) }
+        if self.hasDiscardedState(at: number) {
+            manifest.stageWatermarks[CompiledStream.discardedID] = WatermarkTracker.end
+        }
         let isUnaligned = ordered.contains { $0.value.inFlight != nil }
         for (subtask, part) in ordered {
             if isUnaligned { Self.note(part, of: subtask, in: stream, &manifest) }

@@ -1,3 +1,4 @@
+internal import JobPlan
 internal import ConnectorKit
 internal import JobsCore
 internal import Engine
@@ -16,6 +17,24 @@ extension StreamRunner {
     ///
     /// If the external system responds within it, the stream starts and then stops normally.
     private static let graceMilliseconds: Int64 = 500
+
+    /// Refuses to read further input into external stages that discarded their state when an earlier run ended.
+    ///
+    /// Their results would silently ignore the earlier input.
+    func refuseDiscardedState(_ splits: [AssignedSplit]) throws(ConnectorError) {
+        guard let state = self.recovery.start.state else { return }
+        let names = self.job.stream.graph.stages.filter { $0.external != nil && state.hasDiscarded($0.name) }.map(
+            \.name
+        )
+        guard !names.isEmpty, !splits.isEmpty || !self.job.endpoints.sources.areBounded else { return }
+        throw ConnectorError(
+            .user,
+            retry: .never,
+            "cannot continue with more input: the earlier run reached the end of its input or was drained, which "
+                + "discarded the state of \(names.joined(separator: ", ")); start again with another --state, or pass "
+                + "--allow-drop to compute results from the new input only"
+        )
+    }
 
     /// Prepares the sinks for a new or resumed run.
     func prepare() throws(ConnectorError) {

@@ -22,6 +22,8 @@ struct StreamRunner {
 
     /// The snapshots of finished subtasks, which are included in every later checkpoint.
     var finished: [StreamSubtaskID: SubtaskSnapshot] = [:]
+    /// The newest checkpoint for which a running subtask has reported its part.
+    private(set) var lastBarrier: Int64 = 0
     private var splitCount = 0
     /// The source of each split, and the name that the source uses for the split.
     private(set) var knownSplits: [String: SourceSplit] = [:]
@@ -79,6 +81,7 @@ struct StreamRunner {
             if let problem = self.recovery.problem ?? self.deliveries.problem { throw problem }
             // List the input first, so that existing output is replaced only if there is something to read.
             let splits = try self.findSplits()
+            try self.refuseDiscardedState(splits)
             let tables = try TableSource.read(
                 self.job.endpoints.tables,
                 bytesLimit: self.job.stream.tableBytesLimit
@@ -201,13 +204,14 @@ struct StreamRunner {
         self.perform(self.coordinator.step(.requested(now: self.job.now)))
     }
 
-    /// Assigns splits to the source subtasks round-robin.
+    /// Assigns splits to the source subtasks round-robin, except that one subtask reads an ordered source.
     private mutating func assign(_ splits: [AssignedSplit]) {
         let parallelism = self.job.stream.parallelism
         var shares = Array(repeating: [AssignedSplit](), count: parallelism)
         for split in splits where self.knownSplits[split.name] == nil {
             self.knownSplits[split.name] = SourceSplit(part: split.part, localName: split.localName)
-            shares[self.splitCount % parallelism].append(split)
+            let ordered = self.job.stream.graph.sources.firstIndex { $0.isOrdered && $0.parts.contains(split.part) }
+            shares[(ordered ?? self.splitCount) % parallelism].append(split)
             self.splitCount += 1
         }
         let isBounded = self.job.endpoints.sources.areBounded
@@ -291,7 +295,9 @@ struct StreamRunner {
         }
         for event in events {
             switch event {
-            case .snapshot(let snapshot, let subtask, let number): self.take(snapshot, of: subtask, checkpoint: number)
+            case .snapshot(let snapshot, let subtask, let number):
+                self.lastBarrier = max(self.lastBarrier, number)
+                self.take(snapshot, of: subtask, checkpoint: number)
             case .stored(let number, let result): self.noteStored(number, result)
             case .finished(let snapshot, let subtask):
                 self.finished[subtask] = SubtaskSnapshot(content: snapshot.content, outputs: [])

@@ -29,6 +29,11 @@ package struct JobsClient: Sendable {
         get async { await self.node.version(of: .jobs) >= JobCatalog.sqlVersion }
     }
 
+    /// Whether all nodes can run SQL jobs that are streams.
+    package var supportsStreamingSQL: Bool {
+        get async { await self.node.version(of: .jobs) >= JobCatalog.streamingSQLVersion }
+    }
+
     /// Submits a program.
     ///
     /// `isStream` is true if the program has streams, whose parallelism may change from run to run. `places` lists the

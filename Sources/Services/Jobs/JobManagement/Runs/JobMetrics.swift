@@ -127,6 +127,8 @@ extension NodeMetrics {
             ("input_records_total", \.inputRecords, .counter, "Records read since the stream was last started."),
             ("output_records_total", \.outputRecords, .counter, "Results written since the stream was last started."),
             ("late_records_total", \.lateRecords, .counter, "Records that arrived after their windows had closed."),
+            ("unknown_retractions_total", \.unknownRetractions, .counter, "Retractions of rows that were not stored."),
+            ("expired_keys_total", \.expiredKeys, .counter, "Keys whose state was removed by state_ttl."),
             ("rejected_records_total", \.rejectedRecords, .counter, "Records that could not be read or processed."),
             (
                 "lag_records", \.lagRecords, .gauge,

@@ -37,11 +37,13 @@ struct ExchangeFrame: Hashable {
         case idle
         case tick
         case barrier
+        /// An ``EncodedBatch``, whose number of rows is in the time field.
+        case external
 
         /// Whether the frame header is followed by rows.
         var hasRows: Bool {
             switch self {
-            case .batch, .slice, .timed: true
+            case .batch, .slice, .timed, .external: true
             case .join, .window, .taken, .end, .watermark, .idle, .tick, .barrier: false
             }
         }

@@ -74,7 +74,8 @@ final class ExchangeOutput: ConnectionEnd {
             guard route.take(byteCount: frame.payloadBytes) else {
                 throw .windowExceeded(byteCount: frame.payloadBytes)
             }
-        case .join, .batch, .end, .slice, .timed, .watermark, .idle, .tick, .barrier: throw .unexpected(frame.kind)
+        case .join, .batch, .end, .slice, .timed, .external, .watermark, .idle, .tick, .barrier:
+            throw .unexpected(frame.kind)
         }
     }
 

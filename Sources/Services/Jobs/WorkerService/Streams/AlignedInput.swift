@@ -12,7 +12,9 @@ struct AlignedInput {
         /// The per-key states for several window slices.
         case tables(ShippedTables)
         /// Individual records.
-        case timed(RecordBatch)
+        case timed(RecordBatch, port: Int)
+        /// The rows of an external edge.
+        case external(any ExternalBatch, port: Int)
         /// The combined watermark of all channels, or the set of channels that hold it back, may have changed.
         case time(Int64)
         /// The clock time up to which all channels have sent their data.
@@ -85,7 +87,10 @@ struct AlignedInput {
             return .tables(tables)
         case .timed(let batch):
             self.meter.add(records: batch.rowCount, bytes: Int64(batch.count))
-            return .timed(batch)
+            return .timed(batch, port: self.ports?.port(of: channel) ?? 0)
+        case .external(let batch):
+            self.meter.add(records: batch.rowCount, bytes: Int64(batch.byteCount))
+            return .external(batch, port: self.ports?.port(of: channel) ?? 0)
         case .watermark(let watermark):
             return self.pass(self.ports?.advance(channel, to: watermark) ?? self.clock.advance(channel, to: watermark))
         case .idle: return self.pass(self.ports?.setIdle(channel) ?? self.clock.setIdle(channel))

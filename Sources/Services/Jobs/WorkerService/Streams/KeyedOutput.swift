@@ -144,7 +144,11 @@ struct OutgoingChannels {
     mutating func add(_ elements: [RoutedElement]) {
         for routed in elements {
             if let destination = routed.destination {
-                self.waiting.append((self.isKeyed ? destination : self.index, routed.element))
+                var element = routed.element
+                if case .external(let batch) = element, self.targets[destination] is ElementOutlet {
+                    element = .external(batch.encoded())
+                }
+                self.waiting.append((self.isKeyed ? destination : self.index, element))
             } else {
                 for target in self.targets.indices { self.waiting.append((target, routed.element)) }
             }

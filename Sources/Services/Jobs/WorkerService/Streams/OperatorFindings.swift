@@ -14,12 +14,17 @@ package struct OperatorFindings: Hashable, Sendable {
 
     /// An event time that appears to be in a unit other than milliseconds.
     package var oddTime: Int64?
+    /// The retractions that an external stage dropped because their row was not stored, and the keys that expired.
+    package var unknownRetractionCount: Int64 = 0
+    package var expiredKeyCount: Int64 = 0
 
     package init() {}
 
     mutating func add(_ other: OperatorFindings) {
         self.takenCount &+= other.takenCount
         self.nilKeyCount &+= other.nilKeyCount
+        self.unknownRetractionCount &+= other.unknownRetractionCount
+        self.expiredKeyCount &+= other.expiredKeyCount
         self.steps.add(other.steps)
         self.oddTime = self.oddTime ?? other.oddTime
     }

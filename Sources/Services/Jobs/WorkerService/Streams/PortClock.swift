@@ -54,6 +54,8 @@ struct PortClock {
         }
     }
 
+    func port(of channel: Int) -> Int { channel / self.parallelism }
+
     /// Whether no port holds event time back.
     var isFullyIdle: Bool { self.groups.allSatisfy { $0.isIdle || $0.watermark == WatermarkTracker.end } }
 

@@ -21,6 +21,12 @@ package struct RestoredState: Sendable {
         self.isContinued = isContinued
     }
 
+    /// Whether the stream had processed all of its input, and an operator has therefore discarded its state.
+    package func hasDiscarded(_ operatorID: String) -> Bool {
+        self.manifest.stageWatermarks[CompiledStream.discardedID] != nil && !self.lost.contains(operatorID)
+            && self.manifest.operators[operatorID] != nil
+    }
+
     /// The directory of the checkpoint store.
     var directory: String { self.store.directory }
 

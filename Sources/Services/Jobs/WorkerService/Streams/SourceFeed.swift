@@ -7,7 +7,7 @@ internal import Platform
 ///
 /// Isolation: one worker thread.
 final class SourceFeed {
-    var stage: StreamMapStage
+    let stage: any SourceStage
     let input: any StreamInput
     var channels: OutgoingChannels
 
@@ -31,7 +31,7 @@ final class SourceFeed {
     init(
         _ source: StreamGraph.Source,
         isBounded: Bool,
-        stage: consuming StreamMapStage,
+        stage: any SourceStage,
         input: any StreamInput,
         channels: OutgoingChannels
     ) {
@@ -54,13 +54,13 @@ final class SourceFeed {
 
     /// Adds the splits that belong to this source.
     func add(_ splits: [AssignedSplit]) throws(EngineError) {
-        try self.input.add(splits.filter { self.parts.contains($0.part) }, to: &self.stage)
+        try self.input.add(splits.filter { self.parts.contains($0.part) }, to: self.stage)
         // The windows of a bounded source must close even if another source never ends.
         if self.isBounded { self.isComplete = true }
     }
 
     func tick(_ now: Int64) {
-        self.input.findIdle(&self.stage, now: now, idleAfter: self.idleAfter)
+        self.input.findIdle(self.stage, now: now, idleAfter: self.idleAfter)
         self.setHorizon()
         self.stage.refillProbe()
         self.isForced = true
@@ -74,9 +74,9 @@ final class SourceFeed {
     }
 
     /// Sends the watermark downstream if the next stage needs it or the clock has ticked.
-    func advance() {
-        if let now = self.clockTime.take() { self.stage.pass(clock: now) }
-        self.stage.advance(isComplete: self.isComplete, isForced: self.isForced)
+    func advance() throws(EngineError) {
+        if let now = self.clockTime.take() { try self.stage.pass(clock: now) }
+        try self.stage.advance(isComplete: self.isComplete, isForced: self.isForced)
         self.isForced = false
         self.collect()
     }

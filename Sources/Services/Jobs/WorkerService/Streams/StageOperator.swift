@@ -24,6 +24,11 @@ protocol StageOperator: ~Copyable {
     /// Performs some work, and returns false if none is left.
     mutating func step() throws(EngineError) -> Bool
 
+    /// Starts to send the output that the stage has held back, before a barrier or the end of the output.
+    ///
+    /// Returns false if there is none. Otherwise `step` must be called until it returns false.
+    mutating func startFlush() throws(EngineError) -> Bool
+
     /// Performs some low-priority work, and returns false if there is none.
     mutating func tidy() throws(EngineError) -> Bool
 
@@ -47,6 +52,10 @@ protocol StageOperator: ~Copyable {
     var rejectedExamples: [RejectedRecord] { get }
 }
 
+extension StageOperator where Self: ~Copyable {
+    func startFlush() -> Bool { false }
+}
+
 extension WindowStage: StageOperator {
     var next: (any KeyedOutput)? { nil }
     var waitingRecords: [UInt8]? { nil }
@@ -60,9 +69,10 @@ extension WindowStage: StageOperator {
         switch arrival {
         case .slice(let start, let batch): try self.receive(batch, slice: start)
         case .tables(let tables): try self.receive(tables)
-        case .timed(let batch): try self.receiveTimed(batch)
+        case .timed(let batch, _): try self.receiveTimed(batch)
         case .time(let watermark): self.advance(to: watermark)
         case .clock(let now): self.pass(clock: now)
+        case .external: preconditionFailure("an external edge leads to an external stage")
         case .mark: break
         }
     }
@@ -123,13 +133,13 @@ struct KeyedOperator: StageOperator, ~Copyable {
 
     mutating func take(_ arrival: AlignedInput.Arrival, isIdle: Bool) {
         switch arrival {
-        case .timed(let batch): self.stage.receive(batch)
+        case .timed(let batch, _): self.stage.receive(batch)
         case .time(let watermark):
             self.stage.advance(to: watermark)
             self.isTimePending = true
             self.isIdle = isIdle
         case .clock(let now): self.output.pass(clock: now)
-        case .slice, .tables: preconditionFailure("a keyed stage receives only individual records")
+        case .slice, .tables, .external: preconditionFailure("a keyed stage receives only individual records")
         case .mark: break
         }
     }

@@ -123,6 +123,7 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
         _ checkpoint: Int64,
         _ inFlight: InFlightElements? = nil
     ) throws(EngineError) -> SubtaskStep {
+        if try self.stage.startFlush() { return .progressed }
         guard try self.write(), try self.outlets.flush() else { return .waiting }
         self.next?.barrier(checkpoint)
         let outputs = try self.outlets.endEpoch(checkpoint)
@@ -142,6 +143,7 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
 
     private func end() throws(EngineError) -> SubtaskStep {
         guard self.hasSentEnd else {
+            if try self.stage.startFlush() { return .progressed }
             self.next?.end()
             self.hasSentEnd = true
             return .progressed

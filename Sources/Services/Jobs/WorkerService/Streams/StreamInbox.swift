@@ -187,7 +187,7 @@ struct ChannelElements {
             element = .watermark(min(time, self.watermark))
         // The channel's next sender reports idleness again.
         case .idle: return
-        case .slice, .tables, .timed, .tick, .barrier, .end: break
+        case .slice, .tables, .timed, .external, .tick, .barrier, .end: break
         }
         self.chunks += ChannelSnapshot.chunks(of: element, channel: channel)
     }
@@ -203,7 +203,7 @@ extension StreamElement {
     fileprivate func ends(_ checkpoint: Int64) -> Bool {
         switch self {
         case .barrier(checkpoint), .end: true
-        case .barrier, .watermark, .slice, .tables, .timed, .idle, .tick: false
+        case .barrier, .watermark, .slice, .tables, .timed, .external, .idle, .tick: false
         }
     }
 }

@@ -7,26 +7,26 @@ internal import Engine
 /// Isolation: one worker thread.
 protocol StreamInput: AnyObject {
     /// Adds splits to this input and registers them with the stage.
-    func add(_ splits: [AssignedSplit], to stage: inout StreamMapStage) throws(EngineError)
+    func add(_ splits: [AssignedSplit], to stage: any SourceStage) throws(EngineError)
 
     /// Returns the largest timestamp seen in the slowest unfinished split, or nil if there is no such split.
     func latest(_ clock: WatermarkTracker) -> Int64?
 
     /// Passes the next block to the stage.
-    func poll(_ stage: inout StreamMapStage) throws(EngineError) -> InputPoll
+    func poll(_ stage: any SourceStage) throws(EngineError) -> InputPoll
 
     /// Records that the stage has finished the current block.
-    func endBlock(_ stage: inout StreamMapStage)
+    func endBlock(_ stage: any SourceStage)
 
     /// Returns the number of bytes read since the previous call.
     func takeBytes() -> Int64
 
     /// Marks splits as idle if they have received no records for `idleAfter` milliseconds.
-    func findIdle(_ stage: inout StreamMapStage, now: Int64, idleAfter: Int64)
+    func findIdle(_ stage: any SourceStage, now: Int64, idleAfter: Int64)
 
     /// Pauses the splits that are more than `limit` ahead of `least`, the minimum event time of all splits, and resumes
     /// the others.
-    func align(_ stage: borrowing StreamMapStage, least: Int64, limit: Int64) throws(EngineError)
+    func align(_ stage: any SourceStage, least: Int64, limit: Int64) throws(EngineError)
 
     /// The number of splits that are paused for alignment.
     var heldCount: Int { get }
@@ -41,7 +41,7 @@ protocol StreamInput: AnyObject {
     var advances: SplitAdvances { get }
 
     /// Returns the position of each split, which may be in the middle of the stage's current block.
-    func progress(_ stage: borrowing StreamMapStage) -> [SplitProgress]
+    func progress(_ stage: any SourceStage) -> [SplitProgress]
 
     /// Reports the positions of a completed checkpoint to the source, for external monitoring.
     func publish(_ progress: [SplitProgress])
@@ -96,6 +96,8 @@ final class FileStreamInput: StreamInput {
 
     private let source: any Source
     private let framing: Framing
+    /// Whether files are read in the order in which they were added, whatever their event times are.
+    private let isOrdered: Bool
     private let block: SourceBlock
 
     /// The buffer for reading each split's first record, kept small because there may be many splits to probe.
@@ -118,7 +120,8 @@ final class FileStreamInput: StreamInput {
     /// The open file limit, at which the file that is furthest ahead in event time is temporarily closed.
     private static let openLimit = 128
 
-    init(source: any Source, framing: Framing, block: SourceBlock) {
+    init(source: any Source, framing: Framing, block: SourceBlock, isOrdered: Bool = false) {
+        self.isOrdered = isOrdered
         self.source = source
         self.framing = framing
         self.block = block
@@ -126,24 +129,24 @@ final class FileStreamInput: StreamInput {
         self.firstBlock.acceptsOversizedLines = true
     }
 
-    func add(_ assigned: [AssignedSplit], to stage: inout StreamMapStage) throws(EngineError) {
+    func add(_ assigned: [AssignedSplit], to stage: any SourceStage) throws(EngineError) {
         for item in assigned {
             guard let split = item.split else { preconditionFailure("a file source must be assigned file splits") }
             var latest = item.latest
             let origin = SplitOrigin(sourceName: item.sourceName, place: self.source.place(of: split))
-            if latest == WatermarkTracker.none { latest = try self.firstTime(of: split, origin, &stage) ?? latest }
-            let number = stage.addSplit(named: split.resource, latest: latest, origin: origin)
+            if latest == WatermarkTracker.none { latest = try self.firstTime(of: split, origin, stage) ?? latest }
+            let number = stage.addSplit(named: split.resource, latest: latest, origin: origin, isOfMessages: false)
             if !self.isCut(split) { stage.skipRecords(before: item.position, of: number) }
             let place = self.splits.count
             self.splits.append(
                 FileSplit(name: item.name, split: split, number: number, place: place, position: item.position)
             )
-            self.times.append(Self.turn(at: stage.clock.latest(of: number)))
+            self.times.append(self.turn(at: stage.clock.latest(of: number)))
         }
     }
 
     /// Clamps an event time so that an unfinished split is never treated as absent from the tree.
-    private static func turn(at time: Int64) -> Int64 { min(time, TournamentTree.absent - 1) }
+    private func turn(at time: Int64) -> Int64 { self.isOrdered ? 0 : min(time, TournamentTree.absent - 1) }
 
     /// Returns whether reading can start in the middle of the split, which is true for uncompressed files of lines.
     private func isCut(_ split: Split) -> Bool {
@@ -155,7 +158,7 @@ final class FileStreamInput: StreamInput {
     private func firstTime(
         of split: Split,
         _ origin: SplitOrigin,
-        _ stage: inout StreamMapStage
+        _ stage: any SourceStage
     ) throws(EngineError) -> Int64? {
         do {
             let reader = try self.source.makeReader(for: split, framing: self.framing)
@@ -171,19 +174,19 @@ final class FileStreamInput: StreamInput {
         self.splits.lazy.filter { !$0.isFinished }.map { clock.latest(of: $0.number) }.min()
     }
 
-    func poll(_ stage: inout StreamMapStage) throws(EngineError) -> InputPoll {
-        if let last, !last.isFinished { self.times[last.place] = Self.turn(at: stage.clock.latest(of: last.number)) }
+    func poll(_ stage: any SourceStage) throws(EngineError) -> InputPoll {
+        if let last, !last.isFinished { self.times[last.place] = self.turn(at: stage.clock.latest(of: last.number)) }
         guard let place = self.times.indexOfSmallest else { return .finished }
         let next = self.splits[place]
         self.last = next
         // All other splits are even further ahead.
-        guard stage.clock.latest(of: next.number) <= self.timeLimit else {
+        guard self.isOrdered || stage.clock.latest(of: next.number) <= self.timeLimit else {
             self.heldCount = self.splits.count { !$0.isFinished }
             return .nothing
         }
         self.heldCount = 0
         do {
-            let reader = try self.reader(of: next, &stage)
+            let reader = try self.reader(of: next, stage)
             self.block.consumedBytes = 0
             if try reader.poll(into: self.block) == .end {
                 self.bytes += self.block.consumedBytes
@@ -202,13 +205,13 @@ final class FileStreamInput: StreamInput {
         }
         self.bytes += self.block.consumedBytes
         self.current = next
-        stage.begin(self.block, of: next.split, number: next.number)
+        try stage.begin(self.block, of: next.split, number: next.number)
         return .block
     }
 
     private func reader(
         of split: FileSplit,
-        _ stage: inout StreamMapStage
+        _ stage: any SourceStage
     ) throws(ConnectorError) -> any SourceReader {
         if let reader = split.reader { return reader }
         let clock = stage.clock
@@ -249,14 +252,14 @@ final class FileStreamInput: StreamInput {
         self.open.removeAll { $0 === split }
     }
 
-    func endBlock(_ stage: inout StreamMapStage) {
+    func endBlock(_ stage: any SourceStage) {
         guard let current = self.current else { return }
         current.position = self.position(in: current, stage)
         self.current = nil
     }
 
     /// Returns the position of the next record in the split that supplied the stage's current or most recent block.
-    private func position(in split: FileSplit, _ stage: borrowing StreamMapStage) -> Int64 {
+    private func position(in split: FileSplit, _ stage: any SourceStage) -> Int64 {
         let position =
             switch self.framing {
             case .lines: stage.positionOfNextLine(of: split.number)
@@ -271,9 +274,9 @@ final class FileStreamInput: StreamInput {
         return self.bytes
     }
 
-    func findIdle(_ stage: inout StreamMapStage, now: Int64, idleAfter: Int64) {}
+    func findIdle(_ stage: any SourceStage, now: Int64, idleAfter: Int64) {}
 
-    func align(_ stage: borrowing StreamMapStage, least: Int64, limit: Int64) throws(EngineError) {
+    func align(_ stage: any SourceStage, least: Int64, limit: Int64) throws(EngineError) {
         let least = min(least, stage.clock.leastActive ?? WatermarkTracker.end)
         self.timeLimit = least == WatermarkTracker.end ? least : least + min(limit, SliceGrid.timeLimit)
     }
@@ -287,7 +290,7 @@ final class FileStreamInput: StreamInput {
         SplitAdvances(replyCount: self.splits.count, caughtUpCount: self.splits.count)
     }
 
-    func progress(_ stage: borrowing StreamMapStage) -> [SplitProgress] {
+    func progress(_ stage: any SourceStage) -> [SplitProgress] {
         self.splits.map { split in
             let isOpen = split === self.current
             return SplitProgress(
@@ -349,7 +352,7 @@ final class MessageStreamInput: StreamInput {
         self.title = title
     }
 
-    func add(_ assigned: [AssignedSplit], to stage: inout StreamMapStage) throws(EngineError) {
+    func add(_ assigned: [AssignedSplit], to stage: any SourceStage) throws(EngineError) {
         do {
             try self.reader.add(
                 assigned.map { StreamSplit(name: $0.localName, position: $0.position, recordTime: $0.recordTime) }
@@ -380,7 +383,7 @@ final class MessageStreamInput: StreamInput {
         self.numbers.lazy.filter { !clock.isIdle($0) }.map { clock.latest(of: $0) }.min()
     }
 
-    func poll(_ stage: inout StreamMapStage) throws(EngineError) -> InputPoll {
+    func poll(_ stage: any SourceStage) throws(EngineError) -> InputPoll {
         self.block.removeAll()
         do {
             try self.reader.poll(into: self.block)
@@ -396,11 +399,11 @@ final class MessageStreamInput: StreamInput {
             let message = self.block[index]
             unsafe self.bytes += Int64((message.value?.count ?? 0) + (message.key?.count ?? 0))
         }
-        stage.begin(self.block, of: self.reader, numbers: self.numbers)
+        try stage.begin(self.block, of: self.reader, numbers: self.numbers)
         return .block
     }
 
-    func endBlock(_ stage: inout StreamMapStage) {
+    func endBlock(_ stage: any SourceStage) {
         for index in 0..<self.block.count {
             let message = self.block[index]
             self.splits[message.split].position = message.position + 1
@@ -417,7 +420,7 @@ final class MessageStreamInput: StreamInput {
 
     /// Marks splits as idle if they have been read to the end and have received no records for `idleAfter`
     /// milliseconds.
-    func findIdle(_ stage: inout StreamMapStage, now: Int64, idleAfter: Int64) {
+    func findIdle(_ stage: any SourceStage, now: Int64, idleAfter: Int64) {
         if let last = self.lastScanAt, now - last < Int64(self.splits.count / Self.splitsPerMillisecond) { return }
         self.lastScanAt = now
         var lag: Int64 = 0
@@ -445,7 +448,7 @@ final class MessageStreamInput: StreamInput {
 
     private(set) var advances = SplitAdvances()
 
-    func align(_ stage: borrowing StreamMapStage, least: Int64, limit: Int64) throws(EngineError) {
+    func align(_ stage: any SourceStage, least: Int64, limit: Int64) throws(EngineError) {
         var aligner = self.aligner ?? SplitAligner(limit: limit)
         for change in aligner.update(stage.clock, least: least) {
             // In a union, the split may belong to another input.
@@ -461,7 +464,7 @@ final class MessageStreamInput: StreamInput {
 
     var heldCount: Int { self.aligner?.waitingSplits.count { self.numbers.contains($0) } ?? 0 }
 
-    func progress(_ stage: borrowing StreamMapStage) -> [SplitProgress] {
+    func progress(_ stage: any SourceStage) -> [SplitProgress] {
         var splits = self.splits
         for index in 0..<min(stage.processedMessageCount, self.block.count) {
             let message = self.block[index]

@@ -130,7 +130,7 @@ final class StreamSourceSubtask: StreamSubtask {
             if self.hasEnded { return try self.end() }
             // Checkpoints are taken between any two records of a block, so that a slow function does not delay them.
             if let step = try self.takeCheckpoint() { return step }
-            if self.stop.isAsked { return self.finish() }
+            if self.stop.isAsked { return try self.finish() }
             guard !self.isPaused else { return .waiting }
             guard let feed = self.open else { return try self.poll() }
             return try self.stepBlock(of: feed)
@@ -189,23 +189,23 @@ final class StreamSourceSubtask: StreamSubtask {
         var isFinished = true
         var hasTicked = false
         for feed in self.pollOrder() {
-            switch try feed.input.poll(&feed.stage) {
+            switch try feed.input.poll(feed.stage) {
             case .block:
                 self.open = feed
                 self.openTicks = 0
                 return try self.stepBlock(of: feed)
             case .progressed:
                 try feed.checkOrder()
-                feed.advance()
+                try feed.advance()
                 return .progressed
             case .nothing:
                 isFinished = false
                 hasTicked = hasTicked || feed.isForced
-                feed.advance()
-            case .finished: feed.advance()
+                try feed.advance()
+            case .finished: try feed.advance()
             }
         }
-        if isFinished, self.isComplete { return self.finish() }
+        if isFinished, self.isComplete { return try self.finish() }
         if hasTicked { self.publish() }
         return hasTicked || self.feeds.contains { !$0.channels.isEmpty } ? .progressed : .waiting
     }
@@ -227,14 +227,14 @@ final class StreamSourceSubtask: StreamSubtask {
         try feed.checkOrder()
         if !hasMore {
             self.open = nil
-            feed.input.endBlock(&feed.stage)
-            feed.advance()
+            feed.input.endBlock(feed.stage)
+            try feed.advance()
             try self.align()
             self.publish()
         } else if self.openTicks > Self.openTicksLimit {
             // Advance within the block, so that slow functions do not delay windows until its end.
             self.openTicks = 0
-            feed.advance()
+            try feed.advance()
         } else if feed.stage.isFull {
             feed.collect()
         }
@@ -251,7 +251,7 @@ final class StreamSourceSubtask: StreamSubtask {
         guard try self.outlets.flush() else { return .waiting }
         self.checkpoints.removeFirst()
         for feed in self.feeds {
-            feed.stage.barrier(number)
+            try feed.stage.barrier(number)
             feed.collect()
             feed.channels.push(throughBarrier: self.unaligned.checkpoint)
         }
@@ -270,10 +270,10 @@ final class StreamSourceSubtask: StreamSubtask {
     /// Stops reading.
     ///
     /// Windows fire if the input has ended or the stop request asked for it.
-    private func finish() -> SubtaskStep {
+    private func finish() throws(EngineError) -> SubtaskStep {
         for feed in self.feeds {
-            if self.stop.isAsked, self.stop.fires { feed.stage.endTime() }
-            feed.stage.end()
+            if self.stop.isAsked, self.stop.fires { try feed.stage.endTime() }
+            try feed.stage.end()
             feed.collect()
         }
         self.hasEnded = true

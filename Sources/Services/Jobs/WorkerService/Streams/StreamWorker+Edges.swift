@@ -9,7 +9,7 @@ extension StreamWorker {
     private static let blockBytes = 256 << 10
 
     /// Returns the initial watermark of an edge into a stage.
-    private func sentWatermark(on edge: Int) -> Int64 {
+    func sentWatermark(on edge: Int) -> Int64 {
         guard self.stream.isDataflow || !self.begin.stageWatermarks.isEmpty else { return self.begin.watermark }
         return self.begin.stageWatermarks[self.stream.portID(of: edge)] ?? WatermarkTracker.none
     }
@@ -29,46 +29,55 @@ extension StreamWorker {
         return PortClock(ports, parallelism: self.stream.parallelism)
     }
 
-    /// Prepares the map stage of an edge into a stage, and returns the channels for its output.
-    private func connect(_ map: inout StreamMapStage, on edge: Int, from subtask: Int) -> OutgoingChannels {
+    /// Prepares the map stage of an edge into a stage.
+    private func prepare(_ map: inout StreamMapStage, on edge: Int) {
+        map.restore(sentWatermark: self.sentWatermark(on: edge))
+        if self.channels.areAllHere { map.handOverTables() }
+    }
+
+    /// Returns the channels of an edge into a stage.
+    func outgoingChannels(of edge: Int, from subtask: Int) -> OutgoingChannels {
         guard case .stage(let stage) = self.stream.graph.edges[edge].consumer else {
             preconditionFailure("the edge must lead to a stage")
         }
-        map.restore(sentWatermark: self.sentWatermark(on: edge))
-        if self.channels.areAllHere { map.handOverTables() }
         return OutgoingChannels(
             self.channels.targets(edge, from: subtask),
             index: subtask,
-            isKeyed: self.stream.isKeyed(stage)
+            isKeyed: self.stream.graph.edges[edge].isExternal || self.stream.isKeyed(stage)
         )
     }
 
-    func makeFeed(
+    /// Creates the stage of a source that is not external, and the writers of its side outputs.
+    func makeMapSource(
         _ number: Int,
         _ index: Int,
         _ tables: [LookupTable],
         _ deadLetters: OutputBlock?,
         _ outlets: inout SinkWriters
-    ) throws(ConnectorError) -> SourceFeed {
+    ) throws(ConnectorError) -> any SourceStage {
         // The side outputs of a dataflow are its sinks, which stages write.
         let sides = self.stream.isDataflow ? [] : self.endpoints.sides
         let forms = sides.map(\.sink.recordForm)
         var stage = self.stream.makeMapStage(source: number, tables: tables, sideForms: forms, deadLetters: deadLetters)
-        let channels = self.connect(&stage, on: self.stream.graph.outputs(of: .source(number))[0], from: index)
-        let source = self.stream.graph.sources[number]
-        let parts = self.endpoints.sources.parts[source.parts]
-        var inputs: [any StreamInput] = []
-        for part in parts { inputs.append(try self.makeInput(part.source, of: number, self.wakeup(index))) }
+        self.prepare(&stage, on: self.stream.graph.outputs(of: .source(number))[0])
         for (side, block) in stage.sideBlocks.enumerated() {
             let content = self.stream.content(ofSide: side)
             try outlets.add(.side(sides[side].name), to: sides[side].sink, block, content, number: index)
         }
+        return MapSourceStage(stage)
+    }
+
+    func makeFeed(_ number: Int, _ index: Int, _ stage: any SourceStage) throws(ConnectorError) -> SourceFeed {
+        let source = self.stream.graph.sources[number]
+        let parts = self.endpoints.sources.parts[source.parts]
+        var inputs: [any StreamInput] = []
+        for part in parts { inputs.append(try self.makeInput(part.source, of: number, self.wakeup(index))) }
         return SourceFeed(
             source,
             isBounded: parts.allSatisfy(\.isBounded),
             stage: stage,
             input: inputs.count == 1 ? inputs[0] : UnionStreamInput(inputs, firstPart: source.parts.lowerBound),
-            channels: channels
+            channels: self.outgoingChannels(of: self.stream.graph.outputs(of: .source(number))[0], from: index)
         )
     }
 
@@ -84,12 +93,13 @@ extension StreamWorker {
         return FileStreamInput(
             source: self.stream.recordSource(connector, of: source),
             framing: self.stream.framing(of: source),
-            block: SourceBlock(capacity: Self.blockBytes)
+            block: SourceBlock(capacity: Self.blockBytes),
+            isOrdered: self.stream.graph.sources[source].isOrdered
         )
     }
 
     /// Returns the sink that an edge leads to, or nil if it leads to a stage.
-    private func sink(of edge: Int) -> (name: WrittenOutput.Sink, sink: any StreamSink)? {
+    func sink(of edge: Int) -> (name: WrittenOutput.Sink, sink: any StreamSink)? {
         guard case .sink(let side) = self.stream.graph.edges[edge].consumer else { return nil }
         guard let side else { return (.output, self.endpoints.sink) }
         return (.side(self.endpoints.sides[side].name), self.endpoints.sides[side].sink)
@@ -116,7 +126,7 @@ extension StreamWorker {
         try outlets.add(name, to: sink, block, content, number: port * self.stream.parallelism + index, isOutput: true)
     }
 
-    /// Creates the consumer of a stage's records, which applies all edges from the stage.
+    /// Creates the consumer of a stage's records, which applies all edges from the stage that are not external.
     func makeOutput(
         of stage: Int,
         _ index: Int,
@@ -125,14 +135,15 @@ extension StreamWorker {
         _ outlets: inout SinkWriters
     ) throws(ConnectorError) -> any KeyedOutput {
         var outputs: [any KeyedOutput] = []
-        for edge in self.stream.graph.outputs(of: .stage(stage)) {
+        for edge in self.stream.graph.outputs(of: .stage(stage)) where !self.stream.graph.edges[edge].isExternal {
             if let form = self.sink(of: edge)?.sink.recordForm {
                 let sink = self.stream.makeSinkStage(edge: edge, form: form, tables: tables, deadLetters: deadLetters)
                 try self.addWriter(of: edge, index, sink.output, to: &outlets)
                 outputs.append(SinkOutput(sink))
             } else {
                 var map = self.stream.makeMapStage(edge: edge, tables: tables, deadLetters: deadLetters)
-                let channels = self.connect(&map, on: edge, from: index)
+                self.prepare(&map, on: edge)
+                let channels = self.outgoingChannels(of: edge, from: index)
                 outputs.append(StageOutput(map, channels, isPort: self.stream.isDataflow))
             }
         }

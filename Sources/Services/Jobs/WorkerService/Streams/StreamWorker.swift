@@ -212,10 +212,11 @@ package final class StreamWorker: StreamExecution {
         var subtasks: [any StreamSubtask] = []
         for stage in (0..<self.stream.stageCount).reversed() {
             try self.restoreChannels(stage, index)
-            let isWindow = self.stream.graph.stages[stage].window != nil
-            subtasks.append(
-                isWindow ? try self.makeWindows(stage, index, tables) : try self.makeKeyed(stage, index, tables)
-            )
+            switch self.stream.graph.stages[stage].kind {
+            case .keyed: subtasks.append(try self.makeKeyed(stage, index, tables))
+            case .window: subtasks.append(try self.makeWindows(stage, index, tables))
+            case .external: subtasks.append(try self.makeExternal(stage, index, tables))
+            }
         }
         return subtasks + [try self.makeSource(index, tables)]
     }
@@ -239,14 +240,19 @@ package final class StreamWorker: StreamExecution {
     private func makeSource(_ index: Int, _ tables: [LookupTable]) throws(EngineError) -> any StreamSubtask {
         var outlets = SinkWriters(self.wakeup(index))
         var feeds: [SourceFeed] = []
-        do {
-            let deadLetters = self.stream.makeDeadLetters()
-            try self.addDeadLetters(deadLetters, of: nil, index, to: &outlets)
-            for source in self.stream.graph.sources.indices {
-                feeds.append(try self.makeFeed(source, index, tables, deadLetters, &outlets))
+        let deadLetters = self.stream.makeDeadLetters()
+        do { try self.addDeadLetters(deadLetters, of: nil, index, to: &outlets) } catch { throw .connector(error) }
+        for source in self.stream.graph.sources.indices {
+            let external = try self.makeExternalSource(source, index, deadLetters)
+            do throws(ConnectorError) {
+                let stage =
+                    if let external { external } else {
+                        try self.makeMapSource(source, index, tables, deadLetters, &outlets)
+                    }
+                feeds.append(try self.makeFeed(source, index, stage))
+            } catch {
+                throw .connector(error)
             }
-        } catch {
-            throw .connector(error)
         }
         return StreamSourceSubtask(
             index: index,
@@ -323,7 +329,7 @@ package final class StreamWorker: StreamExecution {
         return self.makeSubtask(number, index, forwarding, outlets)
     }
 
-    private func makeSubtask<Stage: StageOperator & ~Copyable>(
+    func makeSubtask<Stage: StageOperator & ~Copyable>(
         _ number: Int,
         _ index: Int,
         _ stage: consuming Stage,
@@ -405,7 +411,7 @@ package final class StreamWorker: StreamExecution {
         try outlets.add(.alerts, to: self.endpoints.alerts, block, number: number)
     }
 
-    private func addDeadLetters(
+    func addDeadLetters(
         _ block: OutputBlock?,
         of stage: Int?,
         _ index: Int,

@@ -27,19 +27,19 @@ final class UnionStreamInput: StreamInput {
         self.inputs = inputs
     }
 
-    func add(_ splits: [AssignedSplit], to stage: inout StreamMapStage) throws(EngineError) {
+    func add(_ splits: [AssignedSplit], to stage: any SourceStage) throws(EngineError) {
         for (index, input) in self.inputs.enumerated() {
             let share = splits.filter { $0.part == self.firstPart + index }
-            if !share.isEmpty { try input.add(share, to: &stage) }
+            if !share.isEmpty { try input.add(share, to: stage) }
         }
     }
 
     func latest(_ clock: WatermarkTracker) -> Int64? { self.inputs.lazy.compactMap { $0.latest(clock) }.min() }
 
-    func poll(_ stage: inout StreamMapStage) throws(EngineError) -> InputPoll {
+    func poll(_ stage: any SourceStage) throws(EngineError) -> InputPoll {
         var isFinished = true
         for index in self.order(stage.clock) {
-            switch try self.inputs[index].poll(&stage) {
+            switch try self.inputs[index].poll(stage) {
             case .block:
                 self.current = index
                 self.turn = (index, self.turn.input == index ? self.turn.count + 1 : 1)
@@ -62,19 +62,19 @@ final class UnionStreamInput: StreamInput {
         return order
     }
 
-    func endBlock(_ stage: inout StreamMapStage) {
+    func endBlock(_ stage: any SourceStage) {
         guard let current = self.current else { return }
-        self.inputs[current].endBlock(&stage)
+        self.inputs[current].endBlock(stage)
         self.current = nil
     }
 
     func takeBytes() -> Int64 { self.inputs.reduce(0) { $0 + $1.takeBytes() } }
 
-    func findIdle(_ stage: inout StreamMapStage, now: Int64, idleAfter: Int64) {
-        for input in self.inputs { input.findIdle(&stage, now: now, idleAfter: idleAfter) }
+    func findIdle(_ stage: any SourceStage, now: Int64, idleAfter: Int64) {
+        for input in self.inputs { input.findIdle(stage, now: now, idleAfter: idleAfter) }
     }
 
-    func align(_ stage: borrowing StreamMapStage, least: Int64, limit: Int64) throws(EngineError) {
+    func align(_ stage: any SourceStage, least: Int64, limit: Int64) throws(EngineError) {
         for input in self.inputs { try input.align(stage, least: least, limit: limit) }
     }
 
@@ -89,7 +89,7 @@ final class UnionStreamInput: StreamInput {
 
     var advances: SplitAdvances { self.inputs.reduce(SplitAdvances()) { $0 + $1.advances } }
 
-    func progress(_ stage: borrowing StreamMapStage) -> [SplitProgress] {
+    func progress(_ stage: any SourceStage) -> [SplitProgress] {
         var progress: [SplitProgress] = []
         for input in self.inputs { progress += input.progress(stage) }
         return progress

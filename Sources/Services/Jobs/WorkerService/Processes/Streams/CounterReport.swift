@@ -103,6 +103,12 @@ extension CounterReport {
             writer.write(UInt32(findings.key))
             findings.value.write(to: &writer)
         }
+        // Only streams that no earlier version can run have these counters.
+        guard self.findings.values.contains(where: \.hasStateCounts) else { return }
+        for (_, findings) in self.findings.sorted(by: { $0.key < $1.key }) {
+            writer.write(findings.unknownRetractionCount)
+            writer.write(findings.expiredKeyCount)
+        }
     }
 
     init(from reader: inout MessageReader) throws(MessageError) {
@@ -145,7 +151,19 @@ extension CounterReport {
         }
         guard !findings.isEmpty else { throw .invalid("the list of operator diagnostics", offset: reader.position) }
         self.findings = Dictionary(findings) { $1 }
+        guard reader.count > 0 else { return }
+        for place in self.findings.keys.sorted() {
+            self.findings[place]?.unknownRetractionCount = try reader.read()
+            self.findings[place]?.expiredKeyCount = try reader.read()
+        }
+        guard self.findings.values.contains(where: \.hasStateCounts) else {
+            throw .invalid("the state counters", offset: reader.position)
+        }
     }
+}
+
+extension OperatorFindings {
+    fileprivate var hasStateCounts: Bool { self.unknownRetractionCount != 0 || self.expiredKeyCount != 0 }
 }
 
 extension SourceMetrics {

@@ -36,6 +36,9 @@ final class ElementReceiver: FrameReceiver {
         switch (frame.kind, batch) {
         case (.slice, let batch?): element = .slice(frame.time, batch)
         case (.timed, let batch?): element = .timed(batch)
+        case (.external, let batch?):
+            guard let rows = EncodedBatch(carrier: batch, rowCount: frame.time) else { throw .garbage }
+            element = .external(rows)
         case (.watermark, _): element = .watermark(frame.time)
         case (.idle, _): element = .idle
         case (.tick, _): element = .tick(frame.time)

@@ -3,6 +3,8 @@ internal import WireFormat
 
 extension ExchangeSender {
     /// Sends an element of a stream and takes ownership of it.
+    ///
+    /// The rows of an external edge must already be encoded, because their size has been charged to the window.
     func send(_ element: StreamElement, on channel: Int) {
         var frame = self.frame(element.frameKind, channel: channel, payloadBytes: element.byteCount)
         var rows: SentRows?
@@ -11,6 +13,9 @@ extension ExchangeSender {
             frame.time = start
             rows = SentRows(batch: batch)
         case .timed(let batch): rows = SentRows(batch: batch)
+        case .external(let batch):
+            frame.time = Int64(batch.rowCount)
+            rows = SentRows(batch: batch.encoded().carrier)
         case .watermark(let time), .tick(let time), .barrier(let time): frame.time = time
         case .idle, .end: break
         case .tables: preconditionFailure("tables are never sent to another process")
@@ -24,6 +29,7 @@ extension StreamElement {
         switch self {
         case .slice, .tables: .slice
         case .timed: .timed
+        case .external: .external
         case .watermark: .watermark
         case .idle: .idle
         case .tick: .tick

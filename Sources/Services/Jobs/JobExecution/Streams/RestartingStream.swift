@@ -1,23 +1,20 @@
 internal import JobsCore
-internal import CoreTypes
-internal import Engine
-internal import FluentSyntax
-internal import JobExecution
+package import CoreTypes
 internal import Platform
 internal import Synchronization
 
 /// A stream that runs in several processes, and restarts from its newest checkpoint if one of them is lost.
-final class RestartingStream: JobDriver {
+package final class RestartingStream: Sendable {
     private struct State {
         var job: StreamJob
         var isCancelled = false
     }
 
-    private let make: @Sendable (_ incarnation: Int) throws(EvaluationError) -> StreamJob
+    private let make: @Sendable (_ incarnation: Int) throws -> StreamJob
     private let note: @Sendable (String) -> Void
     private let state: Mutex<State>
     private let wakeup = Wakeup()
-    let id: JobID
+    package let id: JobID
 
     /// The maximum number of consecutive runs that may fail without completing a checkpoint.
     ///
@@ -33,10 +30,10 @@ final class RestartingStream: JobDriver {
     ///   - first: The first incarnation.
     ///   - note: A function that receives messages for the user.
     ///   - make: A function that creates a later incarnation, which resumes from the newest checkpoint.
-    init(
+    package init(
         _ first: StreamJob,
         note: @escaping @Sendable (String) -> Void,
-        make: @escaping @Sendable (_ incarnation: Int) throws(EvaluationError) -> StreamJob
+        make: @escaping @Sendable (_ incarnation: Int) throws -> StreamJob
     ) {
         self.id = first.id
         self.note = note
@@ -44,7 +41,7 @@ final class RestartingStream: JobDriver {
         self.state = Mutex(State(job: first))
     }
 
-    func run() -> JobSummary {
+    package func run() -> JobSummary {
         var incarnation = 1
         var fruitlessCount = 0
         while true {
@@ -81,9 +78,9 @@ final class RestartingStream: JobDriver {
         }
     }
 
-    func snapshot() -> JobSnapshot { self.state.withLock { $0.job }.snapshot() }
+    package func snapshot() -> JobSnapshot { self.state.withLock { $0.job }.snapshot() }
 
-    func cancel() {
+    package func cancel() {
         let job = self.state.withLock { state in
             state.isCancelled = true
             return state.job

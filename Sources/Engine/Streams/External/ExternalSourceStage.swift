@@ -1,0 +1,213 @@
+package import ConnectorKit
+package import JobPlan
+
+/// One subtask's decoder of an external source, together with the steps of the source's edge.
+///
+/// It sends rows to its ``ExternalChannel``. Read positions, watermarks, idleness and rejected records are handled by
+/// ``ExternalSourceStage``.
+package protocol ExternalSource: AnyObject {
+    /// Starts a block of a file, which stays unchanged until ``next()`` returns nil.
+    ///
+    /// `number` identifies the split. Records that start before `firstOffset` have already been read.
+    func begin(_ block: SourceBlock, of split: Split, number: Int, firstOffset: Int64) throws(EngineError)
+    /// Starts a block of messages, which stays unchanged until ``next()`` returns nil.
+    ///
+    /// `name` returns the name of a message's split.
+    func begin(_ messages: MessageBlock, name: @escaping (_ split: Int) -> String) throws(EngineError)
+    /// Notes that a split has no more blocks, after which ``next()`` returns its remaining records.
+    func end(_ number: Int) throws(EngineError)
+    /// Decodes some records and passes them to the edge, or returns nil if the block is exhausted.
+    func next() throws(EngineError) -> ExternalRecords?
+    /// Returns the event time of a block's first record in milliseconds, if it has one, without consuming the block.
+    func firstTime(of block: SourceBlock, split: Split) -> Int64?
+    /// Sends the rows that must precede a watermark.
+    func advance(to watermark: Int64) throws(EngineError)
+    /// Sends all rows that are held back.
+    func flush() throws(EngineError)
+}
+
+/// The progress that one step of an ``ExternalSource`` has made.
+///
+/// Its buffers are valid until the next call of the source.
+@safe package struct ExternalRecords {
+    /// The number of messages or bytes of the block that are done, including those of earlier steps.
+    package var consumed: Int
+    package var rowCount = 0
+    /// The event time of each row in microseconds, or nil if the source has no watermark.
+    package var times: UnsafePointer<Int64>?
+    /// For each row, the index of its message or the offset of its line in the block.
+    package var records: UnsafePointer<UInt32>?
+    /// The records that could not be decoded or processed, to which the source's error policy applies.
+    package var rejected: [RejectedRecord] = []
+
+    package init(consumed: Int) { self.consumed = consumed }
+}
+
+/// The stage of a source subtask that reads an external source.
+package final class ExternalSourceStage: SourceStage {
+    private enum Input {
+        case none
+        case block(split: Int, position: Int64)
+        case messages(MessageBlock, numbers: [Int])
+    }
+
+    private struct SplitState {
+        let name: String
+        /// The offset before which all records have been read.
+        var position: Int64 = 0
+    }
+
+    private let source: any ExternalSource
+    private let channel: ExternalChannel
+    private let skipsErrors: Bool
+    private let deadLetters: OutputBlock?
+    private var splits: [SplitState] = []
+    private var input = Input.none
+    private var examples = RejectedExamples()
+
+    package private(set) var clock: WatermarkTracker
+    package private(set) var metrics = StreamMapMetrics()
+    package private(set) var processedMessageCount = 0
+
+    /// Creates the stage.
+    ///
+    /// `deadLetters` is used only if `onError` asks for dead letters.
+    package init(
+        _ source: any ExternalSource,
+        channel: ExternalChannel,
+        order: TimeOrder,
+        onError: ErrorPolicy,
+        deadLetters: OutputBlock?
+    ) {
+        self.source = source
+        self.channel = channel
+        self.clock = WatermarkTracker(order)
+        self.skipsErrors = onError != .fail
+        self.deadLetters = if case .deadLetter = onError { deadLetters } else { nil }
+    }
+
+    // MARK: Splits
+
+    package func addSplit(named name: String, latest: Int64, origin: SplitOrigin?, isOfMessages: Bool) -> Int {
+        self.splits.append(SplitState(name: name))
+        return self.clock.addSplit(latest: latest)
+    }
+
+    package func splitName(_ number: Int) -> String { self.splits[number].name }
+    package func skipRecords(before position: Int64, of split: Int) { self.splits[split].position = position }
+    package func positionAfterLastRecord(of split: Int) -> Int64 { self.splits[split].position }
+    package func positionOfNextLine(of split: Int) -> Int64 { self.splits[split].position }
+    package func setIdle(_ split: Int) { self.clock.setIdle(split) }
+    package func finish(_ split: Int) { self.clock.finish(split) }
+    package func setHorizon(_ time: Int64) { self.clock.horizon = time }
+
+    package func firstTime(of block: SourceBlock, split: Split, origin: SplitOrigin?) -> Int64? {
+        self.source.firstTime(of: block, split: split)
+    }
+
+    package func endSplit(_ number: Int) throws(EngineError) {
+        try self.source.end(number)
+        self.input = .block(split: number, position: 0)
+        while try self.step() {}
+        self.clock.finish(number)
+    }
+
+    // MARK: Records
+
+    package func begin(_ block: SourceBlock, of split: Split, number: Int) throws(EngineError) {
+        self.input = .block(split: number, position: block.position)
+        try self.source.begin(block, of: split, number: number, firstOffset: self.splits[number].position)
+    }
+
+    package func begin(_ messages: MessageBlock, of reader: any StreamReader, numbers: [Int]) throws(EngineError) {
+        self.input = .messages(messages, numbers: numbers)
+        try self.source.begin(messages) { [weak self] in self?.splitName(numbers[$0]) ?? "" }
+    }
+
+    package func step() throws(EngineError) -> Bool {
+        guard let records = try self.source.next() else {
+            (self.input, self.processedMessageCount) = (.none, 0)
+            return false
+        }
+        for record in records.rejected { try self.reject(record) }
+        self.metrics.pairs += records.rowCount
+        switch self.input {
+        case .none: break
+        case .block(let split, let position):
+            self.metrics.records += records.rowCount + records.rejected.count
+            self.splits[split].position = max(self.splits[split].position, position + Int64(records.consumed))
+            self.observe(records) { (split, position + Int64($0)) }
+        case .messages(let block, let numbers):
+            self.metrics.records += records.consumed - self.processedMessageCount
+            self.processedMessageCount = records.consumed
+            self.observe(records) { record in
+                let message = block[record]
+                return (numbers[message.split], message.position)
+            }
+        }
+        return true
+    }
+
+    /// Advances the event time of the splits.
+    ///
+    /// `place` returns the split and the position of a record.
+    private func observe(_ records: ExternalRecords, place: (_ record: Int) -> (split: Int, position: Int64)) {
+        guard let times = unsafe records.times, let indexes = unsafe records.records else { return }
+        // A local tracker avoids an exclusivity check for each row.
+        var clock = exchange(&self.clock, with: WatermarkTracker(.unknown))
+        for row in 0..<records.rowCount {
+            let (quotient, rest) = unsafe times[row].quotientAndRemainder(dividingBy: 1_000)
+            let (split, position) = unsafe place(Int(indexes[row]))
+            guard clock.observe(rest < 0 ? quotient - 1 : quotient, in: split) else { continue }
+            clock.findings.setPlace(RecordPlace(resource: self.splits[split].name, offset: position))
+        }
+        self.clock = clock
+    }
+
+    private func reject(_ record: RejectedRecord) throws(EngineError) {
+        guard self.skipsErrors else { throw .undecodable(reason: record.reason, record.place) }
+        self.metrics.rejected += 1
+        self.examples.add(record)
+        self.deadLetters?.append(record)
+    }
+
+    // MARK: Output
+
+    /// Sends the watermark if it has advanced, which it does at most once for each block or tick.
+    package func advance(isComplete: Bool, isForced: Bool) throws(EngineError) {
+        try self.pass(self.clock.advance(isComplete: isComplete))
+    }
+
+    package func endTime() throws(EngineError) { try self.pass(WatermarkTracker.end) }
+
+    private func pass(_ watermark: Int64) throws(EngineError) {
+        if watermark > self.channel.sentWatermark { try self.source.advance(to: watermark) }
+        // The other subtasks advance event time without an idle one, so it must not hold back any rows.
+        if self.clock.isFullyIdle { try self.source.flush() }
+        self.channel.pass(watermark, isIdle: self.clock.isFullyIdle)
+    }
+
+    package func pass(clock now: Int64) throws(EngineError) { try self.flush(before: .tick(now)) }
+    package func barrier(_ checkpoint: Int64) throws(EngineError) { try self.flush(before: .barrier(checkpoint)) }
+    package func end() throws(EngineError) { try self.flush(before: .end) }
+
+    private func flush(before element: StreamElement) throws(EngineError) {
+        try self.source.flush()
+        self.channel.broadcast(element)
+    }
+
+    package var isFull: Bool { !self.channel.isEmpty }
+    package func takeReady() -> [RoutedElement] { self.channel.takeReady() }
+
+    // MARK: Diagnostics
+
+    package func refillProbe() {}
+    package var rejectedExamples: [RejectedRecord] { self.examples.records }
+    package var gathered: GatheredMetrics { GatheredMetrics() }
+
+    package var flow: StepFlow {
+        var flow = StepFlow()
+        (flow.received, flow.passed) = (Int64(self.metrics.records), Int64(self.metrics.pairs))
+        return flow
+    }
+}

@@ -1,0 +1,90 @@
+package import ConnectorKit
+
+/// The stage of a source subtask, which turns the blocks of one source into the elements of its edge.
+///
+/// The members have the meaning and the order of calls of those of ``StreamMapStage``. They are called for each block
+/// or step, and never for each record.
+///
+/// Isolation: one worker thread.
+package protocol SourceStage: AnyObject {
+    func addSplit(named name: String, latest: Int64, origin: SplitOrigin?, isOfMessages: Bool) -> Int
+    func splitName(_ number: Int) -> String
+    func skipRecords(before position: Int64, of split: Int)
+    func positionAfterLastRecord(of split: Int) -> Int64
+    func positionOfNextLine(of split: Int) -> Int64
+    func firstTime(of block: SourceBlock, split: Split, origin: SplitOrigin?) -> Int64?
+    func setIdle(_ split: Int)
+    func finish(_ split: Int)
+    func endSplit(_ number: Int) throws(EngineError)
+    func setHorizon(_ time: Int64)
+
+    func begin(_ block: SourceBlock, of split: Split, number: Int) throws(EngineError)
+    func begin(_ messages: MessageBlock, of reader: any StreamReader, numbers: [Int]) throws(EngineError)
+    func step() throws(EngineError) -> Bool
+    var processedMessageCount: Int { get }
+
+    func advance(isComplete: Bool, isForced: Bool) throws(EngineError)
+    func endTime() throws(EngineError)
+    func pass(clock now: Int64) throws(EngineError)
+    func barrier(_ checkpoint: Int64) throws(EngineError)
+    func end() throws(EngineError)
+    var isFull: Bool { get }
+    func takeReady() -> [RoutedElement]
+
+    func refillProbe()
+    var clock: WatermarkTracker { get }
+    var metrics: StreamMapMetrics { get }
+    var gathered: GatheredMetrics { get }
+    var flow: StepFlow { get }
+    var rejectedExamples: [RejectedRecord] { get }
+}
+
+/// The stage of a source whose records are decoded and mapped by the stream's functions.
+package final class MapSourceStage: SourceStage {
+    private var stage: StreamMapStage
+
+    package init(_ stage: consuming StreamMapStage) { self.stage = stage }
+
+    package func addSplit(named name: String, latest: Int64, origin: SplitOrigin?, isOfMessages: Bool) -> Int {
+        self.stage.addSplit(named: name, latest: latest, origin: origin, isOfMessages: isOfMessages)
+    }
+    package func splitName(_ number: Int) -> String { self.stage.splitName(number) }
+    package func skipRecords(before position: Int64, of split: Int) {
+        self.stage.skipRecords(before: position, of: split)
+    }
+    package func positionAfterLastRecord(of split: Int) -> Int64 { self.stage.positionAfterLastRecord(of: split) }
+    package func positionOfNextLine(of split: Int) -> Int64 { self.stage.positionOfNextLine(of: split) }
+    package func firstTime(of block: SourceBlock, split: Split, origin: SplitOrigin?) -> Int64? {
+        self.stage.firstTime(of: block, split: split, origin: origin)
+    }
+    package func setIdle(_ split: Int) { self.stage.setIdle(split) }
+    package func finish(_ split: Int) { self.stage.finish(split) }
+    package func endSplit(_ number: Int) throws(EngineError) { try self.stage.endSplit(number) }
+    package func setHorizon(_ time: Int64) { self.stage.setHorizon(time) }
+
+    package func begin(_ block: SourceBlock, of split: Split, number: Int) {
+        self.stage.begin(block, of: split, number: number)
+    }
+    package func begin(_ messages: MessageBlock, of reader: any StreamReader, numbers: [Int]) {
+        self.stage.begin(messages, of: reader, numbers: numbers)
+    }
+    package func step() throws(EngineError) -> Bool { try self.stage.step() }
+    package var processedMessageCount: Int { self.stage.processedMessageCount }
+
+    package func advance(isComplete: Bool, isForced: Bool) {
+        self.stage.advance(isComplete: isComplete, isForced: isForced)
+    }
+    package func endTime() { self.stage.endTime() }
+    package func pass(clock now: Int64) { self.stage.pass(clock: now) }
+    package func barrier(_ checkpoint: Int64) { self.stage.barrier(checkpoint) }
+    package func end() { self.stage.end() }
+    package var isFull: Bool { self.stage.isFull }
+    package func takeReady() -> [RoutedElement] { self.stage.takeReady() }
+
+    package func refillProbe() { self.stage.refillProbe() }
+    package var clock: WatermarkTracker { self.stage.clock }
+    package var metrics: StreamMapMetrics { self.stage.metrics }
+    package var gathered: GatheredMetrics { self.stage.gathered }
+    package var flow: StepFlow { self.stage.flow }
+    package var rejectedExamples: [RejectedRecord] { self.stage.rejectedExamples }
+}

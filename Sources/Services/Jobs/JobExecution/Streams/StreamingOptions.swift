@@ -1,0 +1,128 @@
+package import ConnectorKit
+internal import Engine
+package import JobsCore
+internal import Platform
+internal import Storage
+
+/// The command-line options for streams.
+package struct StreamingOptions: Sendable {
+    /// The directory for checkpoints, with a subdirectory for each stream, or nil to take no checkpoints.
+    package var stateDirectory: String?
+
+    /// The checkpoint timeout in milliseconds.
+    ///
+    /// `minimumPause` is the minimum pause between checkpoints.
+    package var checkpointTimeout: Int64 = 600_000
+    package var minimumPause: Int64 = 0
+
+    /// The alignment timeout in milliseconds, after which a checkpoint overtakes in-flight records between stages.
+    ///
+    /// `Int64.max` disables unaligned checkpoints.
+    package var alignmentTimeout: Int64 = 10_000
+
+    /// A function that is called when a checkpoint is on disk, and returns when the checkpoint is committed.
+    ///
+    /// If nil, a checkpoint is committed as soon as it is on disk.
+    package var agree: (@Sendable (_ stream: String, _ number: Int64, _ digest: UInt64) -> Void)?
+
+    /// The number of checkpoints to retain.
+    package var retainedCheckpoints = 3
+
+    /// Whether to resume from the newest checkpoint.
+    package var resumes = false
+
+    /// The checkpoint to start from, if any: either `…/checkpoint-N`, or a directory with a subdirectory of checkpoints
+    /// for each stream.
+    package var beginning: String?
+
+    /// Whether all windows are fired when a stream is stopped.
+    package var drains = false
+
+    /// Whether state that the program no longer uses may be dropped.
+    package var allowsDrop = false
+
+    /// Whether output that may already have been delivered may be delivered again.
+    package var allowsDuplicates = false
+
+    package init() {}
+}
+
+extension StreamingOptions {
+    /// Returns the options of one run of the stream with the given name.
+    ///
+    /// Every incarnation after the first resumes from the newest checkpoint.
+    package func options(
+        of name: String,
+        _ settings: RunSettings,
+        incarnation: Int = 1
+    ) throws(ConnectorError) -> StreamOptions {
+        var options = StreamOptions()
+        if let directory = self.stateDirectory {
+            guard !name.contains("/"), !["", ".", ".."].contains(name) else {
+                let message =
+                    "cannot store checkpoints of a stream named \(name): its name is not valid as a directory name"
+                throw ConnectorError(.user, retry: .never, message)
+            }
+            let path = "\(directory)/\(name)"
+            let store = DiskCheckpointStore(disk: LocalDisk(), directory: path)
+            options.store = store
+            if let agree { options.store = AgreedCheckpointStore(store) { agree(name, $0.number, $0.digest) } }
+            options.stateDirectory = path
+        }
+        if let interval = settings.checkpointInterval { options.checkpoints.interval = interval }
+        options.checkpoints.timeout = self.checkpointTimeout
+        options.checkpoints.minimumPause = self.minimumPause
+        options.checkpoints.alignmentTimeout = self.alignmentTimeout
+        options.checkpoints.retainedCount = self.retainedCheckpoints
+        options.resumes = self.resumes || incarnation > 1
+        // A stream that resumes from its own checkpoint ignores the savepoint, which may no longer exist.
+        let hasOwn = options.resumes && (try? options.store?.list())?.numbers.isEmpty == false
+        if let beginning, !hasOwn { options.beginning = try Self.checkpoint(beginning, of: name) }
+        options.untilIdle = settings.untilIdle
+        options.drains = self.drains
+        options.allowsDrop = self.allowsDrop
+        options.allowsDuplicates = self.allowsDuplicates
+        return options
+    }
+
+    /// Returns the parallelism of a stream for which `threadCount` threads are available.
+    ///
+    /// Unless a parallelism is specified, a stream that resumes from a checkpoint keeps the checkpoint's parallelism,
+    /// even on fewer machines, because not all checkpointed state can be repartitioned.
+    package func parallelism(of name: String, _ settings: RunSettings, threadCount: Int) throws(ConnectorError) -> Int {
+        let standard = min(threadCount, CompiledStream.keyGroupCount)
+        guard settings.parallelism == nil else { return standard }
+        let options = try self.options(of: name, settings)
+        var manifest: CheckpointManifest?
+        // The run itself reports an unreadable checkpoint.
+        if options.resumes, let store = options.store, let newest = (try? store.list())?.numbers.last {
+            manifest = try? store.manifest(newest)
+        } else if let (store, number) = options.beginning {
+            manifest = try? store.manifest(number)
+        }
+        return manifest.map { min(max($0.parallelism, 1), CompiledStream.keyGroupCount) } ?? standard
+    }
+
+    /// Returns the checkpoint at the given path.
+    ///
+    /// If the path is not a `checkpoint-N` directory, returns the latest checkpoint in its subdirectory named after the
+    /// stream.
+    private static func checkpoint(
+        _ path: String,
+        of stream: String
+    ) throws(ConnectorError) -> (store: any CheckpointStore, number: Int64) {
+        var path = path[...]
+        while path.count > 1, path.last == "/" { path.removeLast() }
+        let name = path.split(separator: "/").last ?? ""
+        guard name.hasPrefix("checkpoint-"), let number = Int64(name.dropFirst("checkpoint-".count)) else {
+            let store = DiskCheckpointStore(disk: LocalDisk(), directory: "\(path)/\(stream)")
+            if let newest = (try? store.list())?.numbers.last { return (store, newest) }
+            let message =
+                "cannot start from '\(path)': it is not a checkpoint-N directory, and has no subdirectory \(stream) "
+                + "that contains one"
+            throw ConnectorError(.user, retry: .never, message)
+        }
+        let parent = path.dropLast(name.count)
+        return (DiskCheckpointStore(disk: LocalDisk(), directory: parent.isEmpty ? "." : String(parent)), number)
+    }
+}

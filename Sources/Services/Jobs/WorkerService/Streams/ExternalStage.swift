@@ -1,0 +1,192 @@
+internal import Engine
+internal import Storage
+
+/// An external operator together with the consumers of its output.
+///
+/// Watermarks and ticks are forwarded after all output that they have caused.
+struct ExternalStage: StageOperator {
+    private let operation: any ExternalOperator
+    private let output: BranchOutput
+    /// The records for the edges that apply a function, or nil if there are none.
+    private let emitted: EmittedRecords?
+    /// The buffer for the records that arrive on an edge that applies a function.
+    private var received: EmittedRecords?
+    /// The checkpointed state that is being restored, or nil once the restore is complete.
+    private var restoring: RestoredChunks?
+    /// Whether the operator's results are final, because an earlier run has processed all input.
+    private var isFinished = false
+    /// Whether the operator has been given work that `step` has not completed.
+    private var isBusy = false
+    /// Whether ``output`` is processing the records in ``emitted``.
+    private var hasOpenRecords = false
+    /// Whether the operator may be holding back output.
+    private var needsFlush = true
+    private var watermark = WatermarkTracker.none
+    private var isIdle = false
+    private var lastTick = Int64.min
+    private var pendingTick: Int64?
+    /// The checkpoint whose pieces have not been released.
+    private var frozen: Int64?
+
+    init(_ operation: any ExternalOperator, outputs: [any KeyedOutput], emitted: EmittedRecords?) {
+        self.operation = operation
+        self.output = BranchOutput(outputs)
+        self.emitted = emitted
+    }
+
+    var next: (any KeyedOutput)? { self.output }
+    var waitingRecords: [UInt8]? { nil }
+
+    // MARK: State
+
+    /// Restores the state, or only prepares to do so if its files stay in place while the stream runs.
+    mutating func restore(_ id: String, from state: RestoredState, subtask: Int, parallelism: Int) throws(EngineError) {
+        self.isFinished = state.hasDiscarded(id)
+        guard !self.isFinished, !state.lost.contains(id), state.manifest.operators[id] != nil else { return }
+        self.restoring = state.chunks(id, subtask: subtask, parallelism: parallelism)
+        if !state.isContinued { while try self.restoreSome() {} }
+    }
+
+    mutating func restoreSome() throws(EngineError) -> Bool {
+        guard var chunks = self.restoring.take() else { return false }
+        if let next = try chunks.next() {
+            try self.operation.restore(next.chunk, piece: next.piece)
+            self.restoring = chunks
+            return true
+        }
+        let pieces = chunks.pieces.map { piece in
+            let id = PieceID(checkpoint: piece.checkpoint, index: piece.index)
+            return StatePiece(name: piece.name, id: id, keyCount: Int(piece.keyCount), content: nil)
+        }
+        try self.operation.finishRestoring(keeping: pieces)
+        return false
+    }
+
+    mutating func freeze(_ checkpoint: Int64) throws(EngineError) -> StageSnapshot {
+        // The barrier of an abandoned checkpoint can be followed by the next one before its outcome has arrived.
+        if let previous = self.frozen { self.operation.settle(previous, isStored: false) }
+        self.frozen = checkpoint
+        let pieces = try self.operation.freeze(checkpoint)
+        return StageSnapshot(
+            pieces: pieces,
+            keyCount: self.operation.metrics.keyCount,
+            watermark: self.operation.watermark
+        )
+    }
+
+    mutating func settle(_ checkpoint: Int64, isStored: Bool) {
+        guard self.frozen == checkpoint else { return }
+        self.frozen = nil
+        self.operation.settle(checkpoint, isStored: isStored)
+    }
+
+    // MARK: Processing
+
+    mutating func take(_ arrival: AlignedInput.Arrival, isIdle: Bool) throws(EngineError) {
+        switch arrival {
+        case .external(let batch, let port): try self.operation.take(batch, port: port)
+        case .timed(let batch, let port):
+            let records = self.received ?? EmittedRecords()
+            self.received = records
+            records.removeAll()
+            try records.append(timed: batch)
+            try self.operation.take(records, port: port)
+        case .time(let watermark):
+            defer { self.isIdle = isIdle }
+            if watermark > self.watermark {
+                self.watermark = watermark
+                try self.operation.advance(to: watermark)
+            }
+            // Event time advances without an idle stage, so rows that it holds back would become late.
+            if isIdle, !self.isIdle { try self.operation.tick() }
+        case .clock(let now):
+            guard now > self.lastTick else { return }
+            (self.lastTick, self.pendingTick) = (now, now)
+            try self.operation.tick()
+        case .slice, .tables: preconditionFailure("an external stage receives no slices")
+        case .mark: return
+        }
+        (self.isBusy, self.needsFlush) = (true, true)
+    }
+
+    mutating func startFlush() throws(EngineError) -> Bool {
+        guard self.needsFlush else { return false }
+        try self.operation.flush()
+        (self.isBusy, self.needsFlush) = (true, false)
+        return true
+    }
+
+    mutating func step() throws(EngineError) -> Bool {
+        // A finished operator receives no rows, and must not repeat its result for empty input.
+        if self.isFinished, self.isBusy {
+            self.isBusy = false
+            self.output.pass(self.watermark, isIdle: self.isIdle)
+            return true
+        }
+        if let emitted = self.emitted, emitted.count > 0 {
+            if !self.hasOpenRecords { try self.output.begin(emitted) }
+            self.hasOpenRecords = try self.output.step()
+            if !self.hasOpenRecords { emitted.removeAll() }
+            return true
+        }
+        guard self.isBusy else { return false }
+        if try self.operation.step() || self.emitted?.count ?? 0 > 0 { return true }
+        self.isBusy = false
+        self.output.pass(self.operation.watermark, isIdle: self.isIdle)
+        if let now = self.pendingTick.take() { self.output.pass(clock: now) }
+        return true
+    }
+
+    func tidy() -> Bool { false }
+
+    mutating func stepToBoundary() throws(EngineError) -> Bool { try !self.step() }
+
+    var metrics: StageMetrics {
+        let own = self.operation.metrics
+        var findings = OperatorFindings()
+        findings.unknownRetractionCount = Int64(own.unknownRetractionCount)
+        findings.expiredKeyCount = Int64(own.expiredKeyCount)
+        findings.steps = self.output.flow
+        return StageMetrics(
+            firings: own.firingCount,
+            late: own.lateCount,
+            rejected: own.rejectedCount + self.output.rejectedCount,
+            bytes: (own.memoryBytes, own.diskBytes),
+            keyCount: own.keyCount,
+            findings: findings
+        )
+    }
+
+    var rejectedExamples: [RejectedRecord] { self.operation.rejectedExamples + self.output.rejectedExamples }
+}
+
+/// The output of an external edge, to whose channel the operator adds the rows itself.
+final class ExternalOutput: KeyedOutput {
+    private let channel: ExternalChannel
+    private var channels: OutgoingChannels
+
+    init(_ channel: ExternalChannel, _ channels: OutgoingChannels) {
+        self.channel = channel
+        self.channels = channels
+    }
+
+    func begin(_ records: EmittedRecords) {}
+    func step() -> Bool { false }
+    func pass(_ watermark: Int64, isIdle: Bool) { self.channel.pass(watermark, isIdle: isIdle) }
+    func pass(clock now: Int64) { self.channel.broadcast(.tick(now)) }
+    func barrier(_ checkpoint: Int64) { self.channel.broadcast(.barrier(checkpoint)) }
+    func end() { self.channel.broadcast(.end) }
+
+    func send() -> Bool {
+        if !self.channel.isEmpty { self.channels.add(self.channel.takeReady()) }
+        return self.channels.send()
+    }
+
+    // A stream with external edges takes only aligned checkpoints.
+    func push(throughBarrier checkpoint: Int64) {}
+    func pushAll() {}
+
+    var flow: StepFlow { StepFlow() }
+    var rejectedCount: Int { 0 }
+    var rejectedExamples: [RejectedRecord] { [] }
+}

@@ -1,0 +1,67 @@
+internal import ConnectorKit
+internal import Engine
+internal import JobPlan
+
+/// The construction of the subtasks of external sources and stages.
+extension StreamWorker {
+    private var external: any StreamExtension {
+        guard let external = self.stream.external else { preconditionFailure("the stream must have an extension") }
+        return external
+    }
+
+    /// Creates the stage of a source, or returns nil if the source is not external.
+    func makeExternalSource(
+        _ number: Int,
+        _ index: Int,
+        _ deadLetters: OutputBlock?
+    ) throws(EngineError) -> (any SourceStage)? {
+        let graph = self.stream.graph
+        guard graph.sources[number].isExternal else { return nil }
+        let channel = ExternalChannel(sentWatermark: self.sentWatermark(on: graph.outputs(of: .source(number))[0]))
+        return ExternalSourceStage(
+            try self.external.makeSource(number, subtask: index, channel: channel),
+            channel: channel,
+            order: self.stream.order(of: number),
+            onError: graph.sources[number].settings.onError,
+            deadLetters: deadLetters
+        )
+    }
+
+    func makeExternal(_ number: Int, _ index: Int, _ tables: [LookupTable]) throws(EngineError) -> any StreamSubtask {
+        let edges = self.stream.graph.outputs(of: .stage(number))
+        var outlets = SinkWriters(self.wakeup(index))
+        var outputs = ExternalOutputs()
+        var channels: [ExternalOutput] = []
+        var functions: (any KeyedOutput)?
+        outputs.deadLetters = self.stream.makeDeadLetters()
+        do throws(ConnectorError) {
+            try self.addDeadLetters(outputs.deadLetters, of: number, index, to: &outlets)
+            for edge in edges where self.stream.graph.edges[edge].isExternal {
+                if let form = self.sink(of: edge)?.sink.recordForm {
+                    let block = OutputBlock()
+                    try self.addWriter(of: edge, index, block, to: &outlets)
+                    outputs.sinks.append((block, form))
+                } else {
+                    let channel = ExternalChannel(sentWatermark: self.sentWatermark(on: edge))
+                    channels.append(ExternalOutput(channel, self.outgoingChannels(of: edge, from: index)))
+                    outputs.channels.append(channel)
+                }
+            }
+            if edges.contains(where: { !self.stream.graph.edges[$0].isExternal }) {
+                functions = try self.makeOutput(of: number, index, tables, outputs.deadLetters, &outlets)
+                outputs.records = EmittedRecords()
+            }
+        } catch {
+            throw .connector(error)
+        }
+        var stage = ExternalStage(
+            try self.external.makeOperator(number, subtask: index, outputs: outputs),
+            outputs: channels + (functions.map { [$0] } ?? []),
+            emitted: outputs.records
+        )
+        if let state = self.begin.state, let id = self.stream.operatorID(of: number) {
+            try stage.restore(id, from: state, subtask: index, parallelism: self.stream.parallelism)
+        }
+        return self.makeSubtask(number, index, stage, outlets)
+    }
+}
