@@ -160,7 +160,7 @@ let base: [Target] = [
     target("Base/Compression", ["CZstd", "CZlib", "CLzma", "CBzip2", "CLz4", "CBrotli", "CSnappy"]),
     target("Base/Environment", ["CoreTypes"]),
     target("Base/PathCalls"),
-    target("Base/RowState"),
+    target("Base/RowState", ["CKernels"]),
     target("Base/Platform", ["CoreTypes", "Environment", "PathCalls", "CPlatform"]),
     target("Base/Telemetry", ["CoreTypes", "WireFormat", "Environment", tracing]),
 ]
@@ -526,6 +526,7 @@ let testTargets: [Target] = [
         ]
     ),
     tests("TidyTests", []),
+    tests("RowStateTests", ["RowState", "CoreTypes"]),
     tests("CompressionTests", ["Compression", "CoreTypes"]),
     tests("TelemetryTests", ["Telemetry", "CoreTypes", "Environment", "WireFormat", tracing]),
     tests("PlatformTests", ["CoreTypes", "Environment", "PathCalls", "Platform"]),
@@ -634,6 +635,7 @@ let fuzzTargets: [Target] =
         fuzz("Parquet", ["Columns"]),
         fuzz("TextTables", ["Columns", "ConnectorKit", "CoreTypes", "SQLBinder", "TableFormats"]),
         fuzz("SQLJob", ["QueryExecution"]),
+        fuzz("RowState", ["RowState"]),
         fuzz("URL", ["HTTPCore"]),
         fuzz("RaftLog", ["RaftStorage", "RaftCore", "Simulation", "CoreTypes"]),
         fuzz("Data", ["DataCore", "ClusterCore", "CoreTypes"]),
