@@ -4,22 +4,37 @@
 /// entry that then follows the previous one. A store can have any number of cursors.
 @safe package final class RowCursor {
     private let store: RowStateStore
-    private var key = Value([])
-    private var hash: UInt64 = 0
-    private var bounds = unsafe Bounds(nil, nil)
-    private var isReversed = false
-    private var current = Value([])
-    private var found = Value([])
+    private let tree: PageTree
+    @exclusivity(unchecked) private var key = HeldBytes()
+    @exclusivity(unchecked) private var hash: UInt64 = 0
+    @exclusivity(unchecked) private var isReversed = false
 
-    package init(_ store: RowStateStore) { self.store = store }
+    /// The bound at which the scan starts, and then the current entry key.
+    @exclusivity(unchecked) private var current = HeldBytes()
+    /// The bound at which the scan ends.
+    @exclusivity(unchecked) private var limit = HeldBytes()
+    @exclusivity(unchecked) private var hasMoved = false
+    @exclusivity(unchecked) private var found = RawBytes.empty
+
+    /// The spot of the current entry, which is valid while the tree has this version.
+    @exclusivity(unchecked) private var spot: PageTree.Spot?
+    @exclusivity(unchecked) private var version = 0
+    /// The offsets of the run's entries before the current one, in a reversed scan.
+    @exclusivity(unchecked) private var earlier: [Int32] = []
+
+    package init(_ store: RowStateStore) {
+        self.store = store
+        self.tree = store.entries
+    }
 
     /// The current entry key, which is a copy that is valid until this cursor moves and may be passed to the store.
-    package var entry: UnsafeRawBufferPointer { unsafe UnsafeRawBufferPointer(self.current.bytes) }
+    package var entry: UnsafeRawBufferPointer { unsafe self.current.bytes.buffer }
 
     /// The current value, which is valid until the next call of a method of the store or of one of its cursors.
-    package var value: UnsafeRawBufferPointer { unsafe UnsafeRawBufferPointer(self.found.bytes) }
+    package var value: UnsafeRawBufferPointer { unsafe self.found.buffer }
 
-    private var rowKey: RowKey { unsafe RowKey(UnsafeRawBufferPointer(self.key.bytes), hash: self.hash) }
+    private var position: Position { unsafe Position(lead: self.hash, key: self.key.bytes, entry: self.current.bytes) }
+    private var validSpot: PageTree.Spot? { unsafe self.version == self.tree.version ? self.spot : nil }
 
     /// Starts a scan of the entries from `lower` up to but excluding `upper`, and copies its arguments.
     ///
@@ -30,25 +45,95 @@
         to upper: UnsafeRawBufferPointer? = nil,
         isReversed: Bool = false
     ) {
-        (self.key, self.hash) = (Value(unsafe Array(key.bytes)), key.hash)
-        self.bounds = unsafe Bounds(lower, upper)
-        self.isReversed = isReversed
+        let (lower, upper) = unsafe (
+            lower.map { unsafe RawBytes($0) } ?? .empty, unsafe upper.map { unsafe RawBytes($0) } ?? .highest
+        )
+        unsafe self.key.set(RawBytes(key.bytes))
+        // An argument may be this cursor's entry key, so that is replaced last.
+        unsafe self.limit.set(isReversed ? lower : upper)
+        unsafe self.current.set(isReversed ? upper : lower)
+        unsafe (self.hash, self.isReversed, self.hasMoved, self.spot) = (key.hash, isReversed, false, nil)
     }
 
     /// Moves to the next entry, which is the first one after `open`, or returns false if there is none.
     package func next() throws(RowStateError) -> Bool {
-        let entries = (self.store.keys[Key(self.rowKey)] ?? []).filter { self.bounds.contains($0.entry) }
-        guard let next = self.isReversed ? entries.last : entries.first else { return false }
-        if self.isReversed { self.bounds.upper = next.entry } else { self.bounds.lower = next.entry + [0] }
-        (self.current, self.found) = (Value(next.entry), next.value)
+        // Within a page no memory is needed, and an eviction could remove the page that is being read.
+        if self.validSpot == nil { try self.store.makeRoom() }
+        let next = unsafe self.isReversed ? try self.previousSpot() : try self.nextSpot()
+        guard let next, case let entry = next.decoded,
+            unsafe (entry.key.compare(self.limit.bytes) < 0) != self.isReversed
+        else {
+            unsafe self.spot = nil
+            return false
+        }
+        unsafe self.current.set(entry.key)
+        unsafe (self.found, self.spot, self.version, self.hasMoved) = unsafe (
+            entry.value, next, self.tree.version, true
+        )
         return true
+    }
+
+    @inline(__always) private func nextSpot() throws(RowStateError) -> PageTree.Spot? {
+        var spot: PageTree.Spot
+        if let valid = self.validSpot {
+            spot = valid
+            spot.entry = spot.decoded.end
+        } else {
+            spot = try self.tree.find(self.position)
+            if spot.hasEntry, unsafe self.hasMoved { spot.entry = spot.decoded.end }
+        }
+        if spot.hasRun, spot.entry < spot.page.end(ofRun: spot.run) { return spot }
+        guard unsafe self.tree.mayContinue(self.hash, around: spot.place) else { return nil }
+        // An eviction changes no places.
+        try self.store.makeRoom()
+        return unsafe try self.tree.continuation(of: self.position.with(self.limit.bytes), after: spot.place)
+    }
+
+    private func previousSpot() throws(RowStateError) -> PageTree.Spot? {
+        if var spot = self.validSpot {
+            if let offset = unsafe self.earlier.popLast() {
+                spot.entry = Int(offset)
+                return spot
+            }
+            guard unsafe self.tree.mayContinue(self.hash, around: spot.place) else { return nil }
+            try self.store.makeRoom()
+        }
+        guard var spot = try self.tree.end(below: self.position) else { return nil }
+        unsafe self.earlier.removeAll(keepingCapacity: true)
+        var offset = spot.page.firstEntry(ofRun: spot.run)
+        while case let end = spot.page.entry(at: offset).end, end < spot.entry {
+            unsafe self.earlier.append(Int32(truncatingIfNeeded: offset))
+            offset = end
+        }
+        spot.entry = offset
+        return spot
     }
 
     /// Returns the value of the current entry, which must still exist, for modification in place.
     package func update() throws(RowStateError) -> UnsafeMutableRawBufferPointer {
-        try unsafe self.store.update(self.rowKey, self.entry, byteCount: self.value.count).value
+        if self.store.expiresKeys { unsafe try self.store.recordChange(of: self.position, at: self.store.clock) }
+        let value: UnsafeMutableRawBufferPointer
+        if var spot = self.validSpot {
+            unsafe value = unsafe self.tree.changeValue(at: &spot)
+            unsafe (self.spot, self.version) = unsafe (spot, self.tree.version)
+        } else {
+            let key = unsafe RowKey(self.key.bytes.buffer, hash: self.hash)
+            let byteCount = unsafe try self.store.get(key, self.entry)?.count ?? self.found.count
+            unsafe value = unsafe try self.store.update(key, self.entry, byteCount: byteCount).value
+        }
+        unsafe self.found = unsafe RawBytes(UnsafeRawBufferPointer(value))
+        return unsafe value
     }
 
-    /// Removes the current entry. The scan continues with the following one.
-    package func remove() throws(RowStateError) { try unsafe self.store.remove(self.rowKey, self.entry) }
+    /// Removes the current entry.
+    ///
+    /// The scan continues with the following one.
+    package func remove() throws(RowStateError) {
+        guard let spot = self.validSpot else {
+            unsafe try self.store.remove(RowKey(self.key.bytes.buffer, hash: self.hash), self.entry)
+            return
+        }
+        try self.tree.remove(from: spot, to: spot.decoded.end)
+        if self.store.expiresKeys { try self.store.recordRemoval(from: self.position) }
+    }
 }

@@ -1,0 +1,223 @@
+/// The owner of the memory and the scratch file that the trees of one store share.
+@safe final class PagePool {
+    /// The size above which a page is split while the index is small.
+    static var basePageBytes: Int { 1024 }
+    private static var pageByteLimit: Int { 1 << 20 }
+    private static var allocatorOverheadBytes: Int { 16 }
+
+    let budgetBytes: Int
+    private let makeScratchFile: () throws -> any ScratchFile
+    @exclusivity(unchecked) private(set) var log: ScratchLog?
+
+    /// The size above which a page is split.
+    @exclusivity(unchecked) private(set) var splitBytes = PagePool.basePageBytes
+    /// A constant value for `splitBytes`, with which tests build large trees from little data.
+    var fixedSplitBytes: Int? { didSet { self.addIndexBytes(0) } }
+
+    @exclusivity(unchecked) private(set) var memoryBytes = 0
+    @exclusivity(unchecked) private var pageBytes = 0
+    @exclusivity(unchecked) private var indexBytes = 0
+    @exclusivity(unchecked) private var logBytes = 0
+
+    /// The snapshot that has not been settled yet.
+    @exclusivity(unchecked) private var snapshot: FrozenPages?
+    @exclusivity(unchecked) private var hasSnapshot = false
+    /// The indexes in the snapshot of the pages in memory that only the snapshot still needs.
+    private var retired: [Int32] = []
+    @exclusivity(unchecked) private var retiredBytes = 0
+    private var retiredTails: [Slot] = []
+
+    init(budgetBytes: Int, makeScratchFile: @escaping () throws -> any ScratchFile) {
+        self.budgetBytes = max(budgetBytes, 1024)
+        self.makeScratchFile = makeScratchFile
+    }
+
+    /// Whether pages must be evicted.
+    ///
+    /// They keep an eighth of the budget however large the index is.
+    var isFull: Bool { unsafe self.memoryBytes > self.budgetBytes && self.pageBytes > self.budgetBytes >> 3 }
+
+    /// Accounts for a change of the index, and doubles the page size for each 1/32 of the budget above 5/32.
+    ///
+    /// The index therefore grows only with the logarithm of the state.
+    func addIndexBytes(_ byteCount: Int) {
+        unsafe self.indexBytes += byteCount
+        unsafe self.memoryBytes += byteCount
+        let doublings = unsafe min(max(self.indexBytes / (self.budgetBytes / 32) - 5, 0), 20)
+        unsafe self.splitBytes = self.fixedSplitBytes ?? min(Self.basePageBytes << doublings, Self.pageByteLimit)
+    }
+
+    // MARK: Pages
+
+    /// Returns an empty page with room for `count` bytes.
+    func allocate(_ count: Int) -> Page {
+        let byteCount = (Page.headerBytes + count + count >> 4 + 63) & ~63
+        let page = unsafe Page(address: .allocate(byteCount: byteCount, alignment: 8))
+        page.diskCopy = 0
+        page.frozenIndex = 0
+        page.allocatedBytes = byteCount
+        page.count = 0
+        unsafe self.pageBytes += byteCount + Self.allocatorOverheadBytes
+        unsafe self.memoryBytes += byteCount + Self.allocatorOverheadBytes
+        return page
+    }
+
+    func free(_ page: Page) {
+        unsafe self.pageBytes -= page.allocatedBytes + Self.allocatorOverheadBytes
+        unsafe self.memoryBytes -= page.allocatedBytes + Self.allocatorOverheadBytes
+        unsafe page.address.deallocate()
+    }
+
+    func copy(_ page: Page, capacity: Int) -> Page {
+        let copy = self.allocate(capacity)
+        unsafe copy.content.copyMemory(from: page.content, byteCount: page.count)
+        copy.count = page.count
+        return copy
+    }
+
+    /// Returns whether a page can be modified without any bookkeeping.
+    @inline(__always) func isPrivate(_ page: Page) -> Bool {
+        unsafe page.diskCopy == 0 && !(self.hasSnapshot && self.isFrozen(page))
+    }
+
+    private func isFrozen(_ page: Page) -> Bool { unsafe self.snapshot?.holds(page) ?? false }
+
+    /// Returns a page with the same content that can be modified, which is a copy if the snapshot needs the original.
+    func makePrivate(_ page: Page) -> Page {
+        guard self.isFrozen(page) else {
+            if page.diskCopy != 0 { unsafe self.log?.release(page.diskCopy) }
+            page.diskCopy = 0
+            return page
+        }
+        let copy = self.copy(page, capacity: page.count)
+        self.discard(page)
+        return copy
+    }
+
+    /// Removes a page from memory and from the scratch file.
+    func discard(_ page: Page) {
+        let location = page.diskCopy
+        self.drop(page)
+        if location != 0 { unsafe self.log?.release(location) }
+    }
+
+    /// Frees a page, or hands it over to the snapshot.
+    private func drop(_ page: Page) {
+        guard self.isFrozen(page) else { return self.free(page) }
+        if page.diskCopy != 0 { unsafe self.log?.pin(page.diskCopy) }
+        self.retired.append(Int32(page.frozenIndex))
+        unsafe self.retiredBytes += page.allocatedBytes + Self.allocatorOverheadBytes
+    }
+
+    func discardTail(of slot: Slot) {
+        guard slot.hasTail else { return }
+        guard unsafe !self.hasSnapshot else { return self.retiredTails.append(slot) }
+        self.addIndexBytes(-slot.tailBytes)
+        unsafe slot.tail?.deallocate()
+    }
+
+    // MARK: Spilling
+
+    /// Reads a spilled page into memory.
+    func load(_ location: UInt64) throws(RowStateError) -> Page {
+        let page = self.allocate(ScratchLog.byteCount(at: location) - 4)
+        do { unsafe try self.log?.read(location, into: page.image) } catch {
+            self.free(page)
+            throw error
+        }
+        page.diskCopy = location
+        return page
+    }
+
+    private func append(_ page: Page) throws(RowStateError) -> UInt64 {
+        let log: ScratchLog
+        do { log = unsafe try self.log ?? ScratchLog(self.makeScratchFile(), budgetBytes: self.budgetBytes) } catch {
+            throw .scratchFile("\(error)")
+        }
+        if unsafe self.log == nil { unsafe self.log = log }
+        let location = try log.append(page)
+        unsafe self.memoryBytes += log.memoryBytes - self.logBytes
+        unsafe self.logBytes = log.memoryBytes
+        return location
+    }
+
+    /// Performs the step of the eviction sweep for one slot, and returns whether its page has left memory.
+    ///
+    /// The sweep also compacts the scratch file, so no map from locations to slots is needed.
+    @inline(__always) func sweep(_ slot: inout Slot, _ log: ScratchLog?) throws(RowStateError) -> Bool {
+        if slot.isSpilled {
+            if let log, log.isSparse(slot.location) { slot.location = try self.move(slot.location) }
+            return false
+        }
+        let page = slot.page
+        if let log, page.diskCopy != 0, log.isSparse(page.diskCopy) {
+            log.release(page.diskCopy)
+            page.diskCopy = 0
+        }
+        guard slot.reference & Slot.used == 0 else {
+            slot.reference &= ~Slot.used
+            return false
+        }
+        if page.diskCopy == 0 { page.diskCopy = try self.append(page) }
+        slot.location = page.diskCopy
+        self.drop(page)
+        return true
+    }
+
+    private func move(_ location: UInt64) throws(RowStateError) -> UInt64 {
+        let page = try self.load(location)
+        defer { self.free(page) }
+        let moved = try self.append(page)
+        unsafe self.log?.release(location)
+        return moved
+    }
+
+    // MARK: Snapshots
+
+    /// Protects the pages of a snapshot until it ends.
+    ///
+    /// The log must have been flushed.
+    func begin(_ snapshot: FrozenPages) {
+        for index in 0..<snapshot.count {
+            let slot = snapshot[index]
+            if slot.isSpilled {
+                unsafe self.log?.pin(slot.location)
+            } else if slot.reference != 0 {
+                slot.page.frozenIndex = index
+            }
+        }
+        unsafe (self.snapshot, self.hasSnapshot) = (snapshot, true)
+        unsafe self.memoryBytes += snapshot.memoryBytes
+    }
+
+    /// Whether enough memory is held only for the snapshot to be worth a write.
+    var shouldSpillRetired: Bool { unsafe self.retiredBytes > self.budgetBytes >> 5 }
+
+    /// Moves the pages that only the snapshot needs to the scratch file.
+    func spillRetired() throws(RowStateError) {
+        guard let snapshot = unsafe self.snapshot else { return }
+        let pages = self.retired.map { snapshot[Int($0)].page }
+        for page in pages where page.diskCopy == 0 {
+            page.diskCopy = try self.append(page)
+            unsafe self.log?.pin(page.diskCopy)
+            unsafe self.log?.release(page.diskCopy)
+        }
+        unsafe try self.log?.flush()
+        unsafe snapshot.useDiskCopies(of: pages, in: self.log?.file)
+        for page in pages { self.free(page) }
+        self.retired.removeAll(keepingCapacity: true)
+        unsafe self.retiredBytes = 0
+    }
+
+    func endSnapshot() {
+        guard let snapshot = unsafe self.snapshot else { return }
+        let pages = self.retired.map { snapshot[Int($0)].page }
+        unsafe self.memoryBytes -= snapshot.memoryBytes
+        snapshot.release()
+        unsafe (self.snapshot, self.hasSnapshot) = (nil, false)
+        for page in pages { self.free(page) }
+        for slot in self.retiredTails { self.discardTail(of: slot) }
+        unsafe (self.retired, self.retiredTails, self.retiredBytes) = ([], [], 0)
+        unsafe self.log?.unpinAll()
+    }
+}
