@@ -1,0 +1,28 @@
+package import Columns
+package import StreamQuery
+
+/// The factory of the operators of a streaming query.
+package enum StreamOperators {
+    /// Creates the operator of a stage for one subtask.
+    package static func make(
+        _ stage: StreamQuery.Stage,
+        _ context: StreamContext
+    ) throws(QueryError) -> any StreamOperator {
+        switch stage.operation {
+        case .windowAggregate(let keys, _, let window, let calls):
+            let layout = WindowLayout(keys: keys, calls: calls, of: stage.inputTypes[0])
+            return try WindowAggregateOperator(layout, SliceGrid(window), types: stage.types, context)
+        case .session(let keys, let time, let gap):
+            return try SessionOperator(keys: keys, time: time, gap: gap, stage, context)
+        case .intervalJoin(let join, let left, let right, 0...0):
+            return try WindowJoinOperator(join, times: [left, right], stage, context)
+        case .intervalJoin(let join, let left, let right, let difference):
+            return try IntervalJoinOperator(join, times: [left, right], difference: difference, stage, context)
+        case .windowRank(let step, let window): return WindowRankOperator(step, window: window, stage, context)
+        case .firstRow(let keys, let time): return FirstRowOperator(keys: keys, time: time, stage, context)
+        case .over(let keys, let time, let calls):
+            return try OverOperator(keys: keys, time: time, calls: calls, stage, context)
+        case .aggregate, .join, .rank, .normalise, .pass, .sink: return try UpdatingOperators.make(stage, context)
+        }
+    }
+}

@@ -1,0 +1,151 @@
+internal import Columns
+internal import QueryEngine
+internal import RowState
+
+/// The incremental checkpoints of ``TimedRows``, with the watermark of their operator.
+///
+/// A piece has the rows that were added since the previous checkpoint, and is dropped when all of them have been removed.
+/// A header precedes the pieces and says up to which time a restore skips their rows. Each chunk is a version byte
+/// followed by a batch in the form of `BatchCodec`.
+final class TimedCheckpoints {
+    /// The number of pieces from which all rows are written again.
+    private static let pieceLimit = 32
+
+    /// The multiple of the current rows that the pieces may contain before all rows are written again.
+    private static let growthLimit = 4
+
+    private let rows: TimedRows
+    private let name: String
+    private let keys: [Int]
+
+    /// The pieces that the next checkpoint may refer to, each with its greatest time, or nil if it must write all rows.
+    private var pieces: [(piece: RowStatePiece, lastTime: Int64)]?
+
+    /// For each key group, the time up to which its rows had been removed, if a header has been restored for it.
+    private var removedThrough = [Int64?](repeating: nil, count: KeyGroups.count)
+
+    /// For each key group, the watermark of the subtask that stored it.
+    ///
+    /// They differ if the subtasks had different views of which inputs were idle.
+    private(set) var restoredWatermarks = [Int64?](repeating: nil, count: KeyGroups.count)
+
+    /// Prepares for rows that are routed by the given columns.
+    init(of rows: TimedRows, name: String, keys: [Int]) {
+        self.rows = rows
+        self.name = name
+        self.keys = keys
+    }
+
+    /// The greatest watermark that has been restored.
+    var restoredWatermark: Int64 { self.restoredWatermarks.reduce(.min) { max($0, $1 ?? .min) } }
+
+    private var headerName: String { self.name + "-header" }
+
+    func owns(piece: String) -> Bool { piece == self.name || piece == self.headerName }
+
+    /// Returns the pieces of a checkpoint, of which the new ones use two indexes.
+    func freeze(_ checkpoint: Int64, watermark: Int64, firstIndex: Int) -> [RowStatePiece] {
+        var kept = self.pieces?.filter { $0.lastTime > self.rows.removedThrough } ?? []
+        let storedCount = kept.reduce(0) { $0 + $1.piece.keyCount }
+        let isFull =
+            self.pieces == nil || kept.count >= Self.pieceLimit || storedCount > Self.growthLimit * self.rows.count
+        if isFull { kept = [] }
+        let context = self.rows.context
+        let groups = KeyGroups.groups(of: context.subtask, parallelism: context.parallelism)
+        let header = [watermark, self.rows.removedThrough, Int64(groups.lowerBound), Int64(groups.upperBound)]
+        var result =
+            [RowStatePiece(self.headerName, checkpoint, index: firstIndex, numbers: header)] + kept.map(\.piece)
+        let changed = self.rows.buckets.filter { isFull ? $0.count > 0 : $0.lists[TimedRows.unwritten].count > 0 }
+        if let lastTime = changed.last?.bounds?.upperBound {
+            let parts = changed.flatMap { isFull ? $0.rows : [$0.lists[TimedRows.unwritten].rows] }
+            let added = HeldRows(self.rows.storages, joining: parts)
+            func piece(_ content: FrozenBatches?) -> RowStatePiece {
+                .init(
+                    name: self.name,
+                    checkpoint: checkpoint,
+                    index: firstIndex + 1,
+                    keyCount: added.rowCount,
+                    content: content
+                )
+            }
+            result.append(piece(FrozenBatches(rows: added)))
+            kept.append((piece(nil), lastTime))
+        }
+        self.rows.markWritten()
+        self.pieces = kept
+        return result
+    }
+
+    /// Makes the next checkpoint independent of all earlier ones.
+    func forgetPieces() { self.pieces = nil }
+
+    func restore(_ chunk: [UInt8], piece: String) throws(QueryError) {
+        guard self.owns(piece: piece) else { throw QueryError(.damaged("the operator has no piece named `\(piece)`")) }
+        guard piece == self.name else { return try self.restoreHeader(FrozenBatches.numbers(in: chunk, count: 4)) }
+        let batch = try FrozenBatches.decode(chunk, as: self.rows.storages)
+        let hashes = StreamKeys.hashes(
+            of: batch.selecting(columns: self.keys),
+            types: self.keys.map { self.rows.types[$0] }
+        )
+        defer { extendLifetime(hashes) }
+        let (values, times) = (hashes.values, batch.columns[self.rows.time].int64s)
+        var wanted = Selection(capacity: batch.count)
+        for row in 0..<batch.count where self.rows.context.owns(values[row]) {
+            guard let removed = self.removedThrough[KeyGroups.group(of: values[row])] else { throw .damagedState }
+            if times[row] > removed { wanted.push(row) }
+        }
+        try self.rows.insert(batch.keeping(wanted))
+    }
+
+    private func restoreHeader(_ header: [Int64]) throws(QueryError) {
+        guard 0 <= header[2], header[2] <= header[3], header[3] <= KeyGroups.count else { throw .damagedState }
+        for group in Int(header[2])..<Int(header[3]) {
+            (self.restoredWatermarks[group], self.removedThrough[group]) = (header[0], header[1])
+        }
+    }
+}
+
+/// The content of a piece that consists of batches.
+struct FrozenBatches: FrozenRowState {
+    private static let version: UInt8 = 1
+
+    let rows: HeldRows
+
+    func encode(_ write: ([UInt8]) throws -> Void) throws {
+        let cursor = self.rows.makeCursor()
+        while let batch = try cursor.next() {
+            let record = BatchCodec.encode(batch)
+            defer { extendLifetime(record) }
+            var chunk = [Self.version]
+            unsafe chunk.append(contentsOf: record.bytes.raw)
+            try write(chunk)
+        }
+    }
+
+    static func decode(_ chunk: [UInt8], as storages: [Storage]) throws(QueryError) -> ColumnBatch {
+        guard chunk.first == self.version else { throw QueryError(.damaged("a chunk has an unknown version")) }
+        let buffer = Buffer(copying: chunk)
+        defer { extendLifetime(buffer) }
+        guard let batch = try? BatchCodec.decode(buffer.bytes.dropFirst(1), as: storages),
+            (1...ColumnBatch.rowLimit).contains(batch.count)
+        else { throw .damagedState }
+        return batch
+    }
+
+    /// Decodes the chunk of a piece that consists of some numbers.
+    static func numbers(in chunk: [UInt8], count: Int) throws(QueryError) -> [Int64] {
+        let batch = try self.decode(chunk, as: [.int64])
+        defer { extendLifetime(batch) }
+        guard batch.count == count else { throw .damagedState }
+        return (0..<count).map { batch.columns[0].int64s[$0] }
+    }
+}
+
+extension RowStatePiece {
+    /// Creates a piece that consists of some numbers.
+    init(_ name: String, _ checkpoint: Int64, index: Int, numbers: [Int64]) {
+        let batch = ColumnBatch([.generated(count: numbers.count) { numbers[$0] }], count: numbers.count)
+        let content = FrozenBatches(rows: HeldRows([.int64], batches: [batch]))
+        self.init(name: name, checkpoint: checkpoint, index: index, keyCount: 0, content: content)
+    }
+}

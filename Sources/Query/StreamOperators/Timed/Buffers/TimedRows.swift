@@ -1,0 +1,282 @@
+internal import Columns
+internal import QueryEngine
+
+/// Rows that wait for a watermark, as column batches in buckets that cover consecutive ranges of time.
+///
+/// The time is any `int64` column. A bucket either has few rows or covers a single time, so a read of a range examines
+/// few other rows, and nothing is kept sorted. The largest buckets spill if the rows exceed their memory.
+final class TimedRows {
+    /// A function that replaces batches of one time with fewer rows that have the same effect.
+    typealias Combiner = (_ time: Int64, [ColumnBatch]) throws(QueryError) -> [ColumnBatch]
+
+    /// The rows from one start to the next.
+    final class Bucket {
+        /// The rows that have been written to a checkpoint, and those that have not.
+        var lists: [RowBlocks]
+
+        /// The least and the greatest time of the rows, or nil if there are none.
+        var bounds: ClosedRange<Int64>?
+
+        /// The number of rows in memory after they were last combined.
+        var combinedCount = 0
+
+        init(_ storages: [Storage]) { self.lists = [RowBlocks(storages), RowBlocks(storages)] }
+
+        var count: Int { self.lists[0].count + self.lists[1].count }
+        var memoryCount: Int { self.lists[0].memoryCount + self.lists[1].memoryCount }
+        var memoryBytes: Int { self.lists[0].memoryBytes + self.lists[1].memoryBytes }
+        var diskBytes: Int { self.lists[0].diskBytes + self.lists[1].diskBytes }
+        var rows: [HeldRows] { self.lists.filter { $0.count > 0 }.map(\.rows) }
+    }
+
+    /// The positions in ``Bucket/lists``.
+    static let written = 0
+    static let unwritten = 1
+
+    /// The number of rows beyond which a bucket that covers several times is split.
+    private static let mixedRowLimit = 2 * ColumnBatch.rowLimit
+
+    /// The number of rows from which a split ends a bucket, or gives one time a bucket of its own.
+    private static let splitRowCount = ColumnBatch.rowLimit / 2
+
+    /// The factor by which a bucket grows before it is combined again, which limits the repeated work to a third.
+    private static let combineFactor = 4
+
+    let types: [SQLType]
+    let storages: [Storage]
+    let time: Int
+    let context: StreamContext
+    private let budgetBytes: Int
+    private let combiner: Combiner?
+    private var starts = [Int64.min]
+    private(set) var buckets: [Bucket]
+    private(set) var count = 0
+    private(set) var memoryBytes = 0
+    private(set) var diskBytes = 0
+
+    /// The time up to which the rows have been removed.
+    private(set) var removedThrough = Int64.min
+
+    init(_ types: [SQLType], time: Int, budgetBytes: Int, _ context: StreamContext, combiner: Combiner? = nil) {
+        self.types = types
+        self.storages = types.map(\.storage)
+        self.time = time
+        self.context = context
+        self.budgetBytes = budgetBytes
+        self.combiner = combiner
+        self.buckets = [Bucket(self.storages)]
+    }
+
+    /// The least and the greatest time in the first bucket that has rows.
+    var firstTimes: ClosedRange<Int64>? { self.buckets.first { $0.bounds != nil }?.bounds }
+
+    /// Adds at most `ColumnBatch.rowLimit` rows, whose times must not have been removed.
+    func insert(_ batch: ColumnBatch) throws(QueryError) {
+        guard batch.count > 0 else { return }
+        for index in self.scatter(batch, list: Self.unwritten).reversed() {
+            let bucket = self.buckets[index]
+            guard bucket.count > Self.mixedRowLimit else { continue }
+            if index + 1 == self.starts.count || self.starts[index + 1] - 1 != self.starts[index] {
+                try self.split(index)
+            } else if bucket.memoryCount > Self.combineFactor * max(bucket.combinedCount, Self.mixedRowLimit) {
+                try self.combine(bucket)
+            }
+        }
+        if self.memoryBytes > self.budgetBytes { try self.spill() }
+    }
+
+    /// Returns the rows in a range of time.
+    func rows(in range: ClosedRange<Int64>) throws(QueryError) -> HeldRows {
+        var parts: [HeldRows] = []
+        for bucket in self.buckets(in: range) {
+            guard let bounds = bucket.bounds, bounds.overlaps(range) else { continue }
+            if bounds.clamped(to: range) == bounds {
+                parts += bucket.rows
+                continue
+            }
+            var batches: [ColumnBatch] = []
+            try self.select(range, from: bucket.rows) { batches.append($0.keeping($1)) }
+            parts.append(HeldRows(self.storages, batches: batches))
+        }
+        return HeldRows(self.storages, joining: parts)
+    }
+
+    /// Returns the number of rows in a range of time, or any number above the limit if there are more.
+    func count(in range: ClosedRange<Int64>, limit: Int) throws(QueryError) -> Int {
+        var count = 0
+        for bucket in self.buckets(in: range) {
+            guard count <= limit else { break }
+            guard let bounds = bucket.bounds, bounds.overlaps(range) else { continue }
+            if bounds.clamped(to: range) == bounds {
+                count += bucket.count
+            } else {
+                try self.select(range, from: bucket.rows) { count += $1.count }
+            }
+        }
+        return count
+    }
+
+    /// Removes the rows up to a time.
+    func remove(through time: Int64) throws(QueryError) {
+        self.removedThrough = max(self.removedThrough, time)
+        let last = self.index(of: time)
+        for bucket in self.buckets[..<last] { self.account(bucket, sign: -1) }
+        self.buckets.removeFirst(last)
+        self.starts.removeFirst(last)
+        guard let bounds = self.buckets[0].bounds, bounds.lowerBound <= time else { return }
+        let old = self.buckets[0]
+        self.account(old, sign: -1)
+        self.buckets[0] = Bucket(self.storages)
+        guard time < bounds.upperBound else { return }
+        for list in old.lists.indices {
+            try self.select(time + 1...Int64.max, from: [old.lists[list].rows]) {
+                self.append($0, $1, to: 0, list: list)
+            }
+        }
+    }
+
+    /// Combines the large buckets in a range that have doubled, which is worthwhile if they will be read repeatedly.
+    func combine(in range: ClosedRange<Int64>) throws(QueryError) {
+        for bucket in self.buckets(in: range) where bucket.count > Self.mixedRowLimit {
+            if bucket.memoryCount > 2 * bucket.combinedCount { try self.combine(bucket) }
+        }
+    }
+
+    /// Records that all rows have been written to a checkpoint.
+    func markWritten() {
+        for bucket in self.buckets where bucket.lists[Self.unwritten].count > 0 {
+            self.account(bucket, sign: -1)
+            var unwritten = bucket.lists.removeLast()
+            bucket.lists[Self.written].absorb(&unwritten)
+            bucket.lists.append(unwritten)
+            self.account(bucket, sign: 1)
+        }
+    }
+
+    private func account(_ bucket: Bucket, sign: Int) {
+        self.count += sign * bucket.count
+        self.memoryBytes += sign * bucket.memoryBytes
+        self.diskBytes += sign * bucket.diskBytes
+    }
+
+    @inline(__always) private func index(of time: Int64) -> Int {
+        var (low, high) = (0, self.starts.count)
+        while high &- low > 1 {
+            let middle = (low &+ high) &>> 1
+            if self.starts[middle] <= time { low = middle } else { high = middle }
+        }
+        return low
+    }
+
+    private func buckets(in range: ClosedRange<Int64>) -> ArraySlice<Bucket> {
+        self.buckets[self.index(of: range.lowerBound)...self.index(of: range.upperBound)]
+    }
+
+    /// Passes each batch that has rows in a range of time to `body`, with those rows.
+    private func select(
+        _ range: ClosedRange<Int64>,
+        from parts: [HeldRows],
+        _ body: (ColumnBatch, Selection) -> Void
+    ) throws(QueryError) {
+        for cursor in parts.map({ $0.makeCursor() }) {
+            while let batch = try cursor.next() {
+                let times = batch.columns[self.time].int64s
+                let width = UInt64(bitPattern: range.upperBound &- range.lowerBound)
+                let rows = Selection(batch.count) { UInt64(bitPattern: times[$0] &- range.lowerBound) <= width }
+                if rows.count > 0 { body(batch, rows) }
+                extendLifetime(batch)
+            }
+        }
+    }
+
+    /// Appends rows to their buckets, and returns the indexes of those in ascending order.
+    private func scatter(_ batch: ColumnBatch, list: Int) -> [Int] {
+        let (times, bounds) = (batch.columns[self.time].int64s, batch.columns[self.time].bounds)
+        let (first, last) = (self.index(of: bounds.lowerBound), self.index(of: bounds.upperBound))
+        guard first < last else {
+            self.append(batch, nil, to: first, list: list)
+            return [first]
+        }
+        let places = Column.generated(count: batch.count) { Int64(self.index(of: times[$0]) &- first) }
+        return places.rowsByValue(below: last - first + 1).map { place, rows in
+            self.append(batch, rows, to: first + place, list: list)
+            return first + place
+        }
+    }
+
+    private func append(_ batch: ColumnBatch, _ rows: Selection?, to index: Int, list: Int) {
+        let (bucket, times) = (self.buckets[index], batch.columns[self.time])
+        let added = (rows.map { times.gathered($0) } ?? times).bounds
+        let known = bucket.bounds ?? added
+        self.account(bucket, sign: -1)
+        bucket.lists[list].append(batch, rows)
+        bucket.bounds = min(known.lowerBound, added.lowerBound)...max(known.upperBound, added.upperBound)
+        self.account(bucket, sign: 1)
+    }
+
+    private func split(_ index: Int) throws(QueryError) {
+        let old = self.buckets[index]
+        var (batches, times) = ([(list: Int, rows: ColumnBatch)](), ColumnBuilder(.int64, capacity: old.count))
+        for list in old.lists.indices {
+            let cursor = old.lists[list].rows.makeCursor()
+            while let batch = try cursor.next() {
+                batches.append((list, batch))
+                times.append(batch.columns[self.time])
+            }
+        }
+        let end = index + 1 < self.starts.count ? self.starts[index + 1] - 1 : .max
+        let cuts = Self.cuts(times.column).filter { $0 > self.starts[index] && $0 <= end }
+        // The greatest time cannot have a bucket after it.
+        guard !cuts.isEmpty else { return }
+        self.account(old, sign: -1)
+        self.starts.insert(contentsOf: cuts, at: index + 1)
+        self.buckets.replaceSubrange(index...index, with: (0...cuts.count).map { _ in Bucket(self.storages) })
+        for (list, rows) in batches { _ = self.scatter(rows, list: list) }
+    }
+
+    /// Returns the times at which new buckets should start, in ascending order.
+    private static func cuts(_ times: Column) -> [Int64] {
+        let sorted = times.gathered(RadixSort.order([times], [KeyOrder()], count: times.count))
+        defer { extendLifetime(sorted) }
+        let values = sorted.int64s
+        var (cuts, start, filled) = ([Int64](), 0, 0)
+        while start < sorted.count {
+            var end = start + 1
+            while end < sorted.count, values[end] == values[start] { end += 1 }
+            let isFrequent = end - start >= self.splitRowCount
+            if isFrequent || filled >= self.splitRowCount {
+                if cuts.last != values[start] { cuts.append(values[start]) }
+                filled = 0
+            }
+            if isFrequent, values[start] < .max { cuts.append(values[start] + 1) } else { filled += end - start }
+            start = end
+        }
+        return cuts
+    }
+
+    /// Combines the rows in memory, separately for each list, so that the next checkpoint still writes only new rows.
+    private func combine(_ bucket: Bucket) throws(QueryError) {
+        guard let combiner = self.combiner, let bounds = bucket.bounds, bounds.lowerBound == bounds.upperBound else {
+            return
+        }
+        self.account(bucket, sign: -1)
+        for list in bucket.lists.indices where bucket.lists[list].memoryCount > 0 {
+            for batch in try combiner(bounds.lowerBound, bucket.lists[list].removeMemory()) {
+                bucket.lists[list].append(batch)
+            }
+        }
+        bucket.combinedCount = bucket.memoryCount
+        self.account(bucket, sign: 1)
+    }
+
+    /// Spills the largest buckets until half of the budget is free.
+    private func spill() throws(QueryError) {
+        for bucket in self.buckets.filter({ $0.memoryBytes > 0 }).sorted(by: { $0.memoryBytes > $1.memoryBytes }) {
+            guard self.memoryBytes > self.budgetBytes / 2 else { return }
+            self.account(bucket, sign: -1)
+            for list in bucket.lists.indices { try bucket.lists[list].spill(self.context.batch) }
+            bucket.combinedCount = 0
+            self.account(bucket, sign: 1)
+        }
+    }
+}

@@ -1,0 +1,297 @@
+internal import Columns
+internal import Expressions
+internal import QueryEngine
+internal import RowState
+internal import StreamQuery
+
+/// A join of rows whose event times differ by a bounded amount, which outputs each match as soon as it has both rows.
+///
+/// A key has an entry for each row that a later row could match, ordered by side, time and sequence number. Its value is
+/// a byte that says whether the row has had a match, followed by the row. A row expires when the watermark has passed the
+/// end of its interval. Every partner would then be late and is dropped, so a row that is output as unmatched stays so.
+final class IntervalJoinOperator: TimedOperator {
+    /// The properties of one input.
+    private struct Side {
+        let time: EventTime
+        let codec: RowCodec
+        var keys: StreamKeys
+
+        /// The key columns in which NULL matches nothing.
+        let strictKeys: [Int]
+
+        /// The range of a partner's time minus the row's own.
+        let reach: ClosedRange<Int64>
+
+        /// Whether a row without a match produces output.
+        let keepsUnmatched: Bool
+
+        /// Whether only the first match of a row matters.
+        let stopsAtMatch: Bool
+    }
+
+    /// The batch that is being joined.
+    private struct Probe {
+        let side: Int
+        let rows: ColumnBatch
+        let times: Column
+
+        /// The flags of the rows that have a NULL key, and of those that have had a match.
+        let unmatchable: Buffer?
+        let matched: Buffer
+        var row = 0
+        var isScanning = false
+    }
+
+    /// The number of entries and keys that one step visits.
+    private static let stepLimit = 4 * ColumnBatch.rowLimit
+
+    /// The number of candidates of one row after which they are tested, if its first match ends the search.
+    private static let trialCount = 32
+
+    let state: TimedState
+    private let store: OperatorState
+    private let join: StreamJoinStep
+    private let types: [SQLType]
+    private var sides: [Side] = []
+    private let residual: RowFilter?
+    private let cursor: RowState.RowCursor
+    private let (lower, upper) = (EntryKey(), EntryKey())
+    private var probe: Probe?
+    private var output: [ColumnBatch] = []
+
+    /// The stored rows that a step has read, and for candidates their entry keys.
+    private var found = [ByteRows(), ByteRows()]
+    private var entries = ByteRows()
+    private var values = ByteRows()
+
+    /// The key whose timer has fired, and the side whose expired rows the cursor is reading.
+    private var expiring: (key: RowKey, side: Int)?
+
+    init(
+        _ join: StreamJoinStep,
+        times: [EventTime],
+        difference: ClosedRange<Int64>,
+        _ stage: StreamQuery.Stage,
+        _ context: StreamContext
+    ) throws(QueryError) {
+        (self.join, self.types) = (join, stage.types)
+        self.store = OperatorState(context)
+        self.state = TimedState(context, keyed: self.store)
+        self.residual = try join.residual.map { condition throws(QueryError) in try RowFilter([condition]) }
+        self.cursor = RowCursor(self.store.store)
+        let reversed = Int64(clamping: -Int128(difference.upperBound))...Int64(clamping: -Int128(difference.lowerBound))
+        for (index, types) in stage.inputTypes.enumerated() {
+            let isLeft = index == 0
+            self.sides.append(
+                Side(
+                    time: times[index],
+                    codec: RowCodec(types),
+                    keys: StreamKeys(join.keys.map { isLeft ? $0.left : $0.right }, of: types),
+                    strictKeys: join.keys.filter { !$0.matchesNull }.map { isLeft ? $0.left : $0.right },
+                    reach: isLeft ? difference : reversed,
+                    keepsUnmatched: (isLeft ? [.left, .full, .anti, .mark] : [.right, .full]).contains(join.kind),
+                    stopsAtMatch: isLeft && [.semi, .anti, .mark].contains(join.kind)
+                )
+            )
+        }
+    }
+
+    /// The input watermark, held back by the longest time for which a row is stored.
+    var watermark: Int64 {
+        guard self.state.watermark != .max else { return .max }
+        let longest = self.sides.reduce(0) { max($0, $1.reach.upperBound) }
+        return self.state.watermark.clampedSum((-longest).flooredQuotient(1_000))
+    }
+
+    func take(_ batch: ChangeBatch, input: Int) throws(QueryError) {
+        let time = self.sides[input].time
+        let rows = try time.timelyRows(of: batch, at: self.state.watermark, lateCount: &self.state.lateCount)
+        guard rows.count > 0 else { return }
+        let values = rows.columns[time.column].int64s
+        self.sides[input].keys.load(rows)
+        self.probe = Probe(
+            side: input,
+            rows: rows,
+            times: .generated(count: rows.count) { values[$0].clampedSum(time.shift) },
+            unmatchable: Column.nulls(inAnyOf: self.sides[input].strictKeys.map { rows.columns[$0] }),
+            matched: Buffer(byteCount: rows.count, isZeroed: true)
+        )
+    }
+
+    func next() throws(QueryError) -> ChangeBatch? {
+        if let batch = self.output.popLast() { return ChangeBatch(batch) }
+        if var probe = self.probe.take() {
+            try self.match(&probe)
+            if probe.row < probe.rows.count { self.probe = probe } else { try self.insert(probe) }
+        } else if try !self.removeExpired() {
+            return nil
+        }
+        return self.output.popLast().map { ChangeBatch($0) } ?? .empty(self.types)
+    }
+
+    /// Reads the next candidates from the other side, and outputs the matches among them.
+    private func match(_ probe: inout Probe) throws(QueryError) {
+        let (side, other) = (self.sides[probe.side], UInt8(1 - probe.side))
+        let (times, matched, unmatchable) = (
+            probe.times.int64s, probe.matched.cells(UInt8.self), probe.unmatchable?.cells(UInt8.self)
+        )
+        let needsEntries = self.sides[Int(other)].keepsUnmatched || self.sides[Int(other)].stopsAtMatch
+        var (owners, rowStart) = (Selection(capacity: ColumnBatch.rowLimit), 0)
+        var candidates = ByteRows()
+        swap(&candidates, &self.found[0])
+        candidates.removeAll()
+        self.entries.removeAll()
+        while probe.row < probe.rows.count, !candidates.isFullBatch {
+            if !probe.isScanning {
+                self.store.prefetch(side.keys.hashes.values, at: probe.row, count: probe.rows.count)
+                let first = self.lower(other, times[probe.row].clampedSum(side.reach.lowerBound))
+                let last = self.upper.after(other, times[probe.row].clampedSum(side.reach.upperBound))
+                self.cursor.start(side.keys.key(probe.row), from: first, to: last)
+                (probe.isScanning, rowStart) = (true, owners.count)
+            }
+            let isDone = unmatchable?[probe.row] == 1 || (side.stopsAtMatch && matched[probe.row] == 1)
+            guard !isDone, try self.cursor.step() else {
+                (probe.row, probe.isScanning) = (probe.row + 1, false)
+                continue
+            }
+            if side.stopsAtMatch, self.residual == nil {
+                matched[probe.row] = 1
+                continue
+            }
+            let value = self.cursor.valueBytes
+            guard value.count > 0 else { throw .damagedState }
+            if needsEntries { self.entries.append(value[0] == 0 ? self.cursor.entryBytes : .empty) }
+            candidates.append(value.dropFirst(1))
+            owners.push(probe.row)
+            // Without a residual condition a candidate is a match, which the next rows need not read again.
+            if self.sides[Int(other)].stopsAtMatch, self.residual == nil {
+                try self.store.remove(side.keys.key(probe.row), self.cursor.entryBytes)
+            }
+            if side.stopsAtMatch, owners.count - rowStart >= Self.trialCount { break }
+        }
+        if owners.count > 0 { try self.test(self.sides[Int(other)].codec.decode(candidates), owners, probe) }
+        swap(&candidates, &self.found[0])
+    }
+
+    /// Applies the residual condition to candidates, of which `owners` has the rows in the probe batch.
+    private func test(_ candidates: ColumnBatch, _ owners: Selection, _ probe: Probe) throws(QueryError) {
+        let (own, other) = (probe.rows.gathered(owners), self.sides[1 - probe.side])
+        let pairs = probe.side == 0 ? own.adding(candidates.columns) : candidates.adding(own.columns)
+        let passed = try self.residual?.select(pairs) ?? Selection(range: 0..<pairs.count)
+        var firsts = Selection(capacity: passed.count)
+        let matched = probe.matched.cells(UInt8.self)
+        for index in 0..<passed.count {
+            let pair = Int(passed.rows[index])
+            let row = Int(owners.rows[pair])
+            matched[row] = 1
+            guard other.keepsUnmatched || other.stopsAtMatch, self.entries[pair].count > 0 else { continue }
+            let key = self.sides[probe.side].keys.key(row)
+            if try self.recordMatch(key, self.entries[pair], removes: other.stopsAtMatch) { firsts.push(pair) }
+        }
+        if !self.sides[0].stopsAtMatch {
+            let columns = ColumnBatch(self.join.output.map { pairs.columns[$0] }, count: pairs.count)
+            if passed.count > 0 { self.output.append(columns.keeping(passed)) }
+        } else if other.stopsAtMatch, self.join.kind != .anti {
+            self.emit(candidates.keeping(firsts), side: 0, isMatched: true)
+        }
+    }
+
+    /// Flags or removes a stored row that has a match, and returns whether that is its first one.
+    private func recordMatch(_ key: RowKey, _ entry: Bytes, removes: Bool) throws(QueryError) -> Bool {
+        do {
+            if removes { return self.residual == nil ? true : try unsafe self.store.store.remove(key, entry.raw) }
+            guard let value = try unsafe self.store.store.get(key, entry.raw), unsafe value[0] == 0 else {
+                return false
+            }
+            try unsafe self.store.store.update(key, entry.raw, byteCount: value.count).value[0] = 1
+            return true
+        } catch { throw .init(error) }
+    }
+
+    /// Stores the rows of a joined batch that a later row could match, and outputs those whose result is now known.
+    private func insert(_ probe: Probe) throws(QueryError) {
+        let (side, tag, count) = (self.sides[probe.side], UInt8(probe.side), probe.rows.count)
+        let (times, matched, unmatchable) = (
+            probe.times.int64s, probe.matched.cells(UInt8.self), probe.unmatchable?.cells(UInt8.self)
+        )
+        let passed = self.state.watermark.passedMicrosecond
+        var unmatched = Selection(capacity: count)
+        self.values.removeAll()
+        side.codec.append(probe.rows, to: &self.values)
+        for row in 0..<count where !side.stopsAtMatch || matched[row] == 0 {
+            guard unmatchable?[row] != 1, times[row].clampedSum(side.reach.upperBound) > passed else {
+                if matched[row] == 0 { unmatched.push(row) }
+                continue
+            }
+            let (key, encoded) = (side.keys.key(row), self.values[row])
+            // A side has a timer for its earliest row, which then sets the next one.
+            self.cursor.start(key, from: self.lower(tag), to: self.upper.after(tag, times[row]))
+            if try !self.cursor.step() { try self.store.setTimer(key, at: self.timer(times[row], side)) }
+            do {
+                let entry = self.lower(tag, times[row], self.state.sequence)
+                let value = try unsafe self.store.store.update(key, entry.raw, byteCount: encoded.count + 1).value
+                unsafe value[0] = matched[row]
+                unsafe UnsafeMutableRawBufferPointer(rebasing: value[1...]).copyMemory(from: encoded.raw)
+            } catch { throw .init(error) }
+            self.state.sequence &+= 1
+        }
+        if side.keepsUnmatched { self.emit(probe.rows.keeping(unmatched), side: probe.side, isMatched: false) }
+        guard side.stopsAtMatch, self.join.kind != .anti else { return }
+        self.emit(probe.rows.keeping(Selection(count) { matched[$0] == 1 }), side: 0, isMatched: true)
+    }
+
+    /// Returns the time at which a row is removed.
+    ///
+    /// If its removal produces no output, the time is rounded up, so that one timer removes many rows of a key.
+    @inline(__always) private func timer(_ time: Int64, _ side: Side) -> Int64 {
+        let expiry = time.clampedSum(side.reach.upperBound)
+        guard !side.keepsUnmatched, side.reach.upperBound > 0 else { return expiry }
+        return expiry | (Int64.max &>> side.reach.upperBound.leadingZeroBitCount) &>> 2
+    }
+
+    /// Removes some expired rows and outputs the unmatched ones, or returns false if no timer is due.
+    private func removeExpired() throws(QueryError) -> Bool {
+        let passed = self.state.watermark.passedMicrosecond
+        var stepCount = 0
+        for side in 0..<2 { self.found[side].removeAll() }
+        while stepCount < Self.stepLimit, !self.found[0].isFullBatch, !self.found[1].isFullBatch {
+            if self.expiring == nil, let key = try self.store.popTimer(through: passed) {
+                self.startExpiry(key, side: 0)
+            }
+            guard let (key, index) = self.expiring else { break }
+            stepCount += 1
+            let time = try self.cursor.step() ? try EntryKey.number(0, in: self.cursor.entryBytes) : nil
+            guard let time, time.clampedSum(self.sides[index].reach.upperBound) <= passed else {
+                if let time { try self.store.setTimer(key, at: self.timer(time, self.sides[index])) }
+                if index == 0 { self.startExpiry(key, side: 1) } else { self.expiring = nil }
+                continue
+            }
+            let value = self.cursor.valueBytes
+            guard value.count > 0 else { throw .damagedState }
+            if self.sides[index].keepsUnmatched, value[0] == 0 { self.found[index].append(value.dropFirst(1)) }
+            do { try self.cursor.remove() } catch { throw .init(error) }
+        }
+        for side in 0..<2 where !self.found[side].isEmpty {
+            self.emit(try self.sides[side].codec.decode(self.found[side]), side: side, isMatched: false)
+        }
+        return stepCount > 0
+    }
+
+    private func startExpiry(_ key: RowKey, side: Int) {
+        self.expiring = (key, side)
+        self.cursor.start(key, from: self.lower(UInt8(side)), to: self.upper(UInt8(side + 1)))
+    }
+
+    /// Outputs rows of one side, with NULL in the columns of the other.
+    private func emit(_ rows: ColumnBatch, side: Int, isMatched: Bool) {
+        guard rows.count > 0 else { return }
+        let (leftWidth, rightWidth) = (self.sides[0].codec.types.count, self.sides[1].codec.types.count)
+        let own = side == 0 ? 0..<leftWidth : leftWidth..<leftWidth + rightWidth
+        let columns = zip(self.join.output, self.types).map { position, type in
+            if own.contains(position) { return rows.columns[position - own.lowerBound] }
+            let value = position == leftWidth + rightWidth ? Scalar.boolean(isMatched) : .null
+            return Column(type.storage, repeating: value, count: rows.count)
+        }
+        self.output.append(ColumnBatch(columns, count: rows.count))
+    }
+}
