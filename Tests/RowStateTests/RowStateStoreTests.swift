@@ -130,7 +130,7 @@ import Testing
 
     @Test func `an entry of 16 MiB spills and is restored, and a larger one is refused`() throws {
         let (store, restored) = (RowStateStore(), RowStateStore())
-        let value = [UInt8](repeating: 3, count: RowStateStore.entryByteLimit)
+        let value = zeros(RowStateStore.entryByteLimit - 1) + [3]
         try store.set(Key(1), [], value)
         try store.set(Key(1), [1], [2])
         for chunk in try chunks(of: store.freeze(1)) { try restored.restore(chunk) }

@@ -1,3 +1,4 @@
+import Foundation
 import Synchronization
 
 @testable import RowState
@@ -6,28 +7,45 @@ import Synchronization
 final class MemoryFile: ScratchFile {
     struct Failure: Error {}
 
-    let state = Mutex((bytes: [UInt8](), readCount: 0, writeCount: 0, byteLimit: Int.max))
+    let state = Mutex((bytes: [UInt8](), readCount: 0, byteLimit: Int.max))
 
     func read(into bytes: UnsafeMutableRawBufferPointer, at offset: Int64) throws {
         let range = Int(offset)..<Int(offset) + bytes.count
         let part = try self.state.withLock { state in
             guard range.upperBound <= state.bytes.count else { throw Failure() }
             state.readCount += 1
-            return Array(state.bytes[range])
+            return unsafe state.bytes.withUnsafeBytes { unsafe copy(UnsafeRawBufferPointer(rebasing: $0[range])) }
         }
         unsafe part.withUnsafeBytes { unsafe bytes.copyMemory(from: $0) }
     }
 
     func write(_ bytes: UnsafeRawBufferPointer, at offset: Int64) throws {
-        let part = unsafe Array(bytes)
+        let part = unsafe copy(bytes)
         let range = Int(offset)..<Int(offset) + part.count
         try self.state.withLock { state in
             guard range.upperBound <= state.byteLimit else { throw Failure() }
-            state.bytes += [UInt8](repeating: 0, count: max(range.upperBound - state.bytes.count, 0))
-            state.bytes.replaceSubrange(range, with: part)
-            state.writeCount += 1
+            state.bytes += zeros(max(range.upperBound - state.bytes.count, 0))
+            unsafe state.bytes.withUnsafeMutableBytes { file in
+                unsafe part.withUnsafeBytes {
+                    unsafe UnsafeMutableRawBufferPointer(rebasing: file[range]).copyMemory(from: $0)
+                }
+            }
         }
     }
+}
+
+/// Returns zeros without a loop over bytes, which is slow in unoptimised tests.
+func zeros(_ count: Int) -> [UInt8] {
+    unsafe [UInt8](unsafeUninitializedCapacity: count) { bytes, initializedCount in
+        if let start = bytes.baseAddress { unsafe memset(start, 0, count) }
+        initializedCount = count
+    }
+}
+
+private func copy(_ bytes: UnsafeRawBufferPointer) -> [UInt8] {
+    var copy = zeros(bytes.count)
+    unsafe copy.withUnsafeMutableBytes { unsafe $0.copyMemory(from: bytes) }
+    return copy
 }
 
 /// A key that owns its bytes.

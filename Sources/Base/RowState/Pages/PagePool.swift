@@ -1,7 +1,7 @@
 /// The owner of the memory and the scratch file that the trees of one store share.
 @safe final class PagePool {
     /// The size above which a page is split while the index is small.
-    static var basePageBytes: Int { 1024 }
+    static var basePageBytes: Int { 512 }
     private static var pageByteLimit: Int { 1 << 20 }
     private static var allocatorOverheadBytes: Int { 16 }
 
