@@ -10,6 +10,9 @@ private struct ClockedCluster {
     var errors: [Int64]
     var down: Set<Int> = []
     var usesClocks = true
+
+    /// Whether the clocks are read only when the leader polls them, instead of at every step.
+    var waitsForPolls = false
     private(set) var now: Int64 = 0
     private(set) var leader = 0
     private var time = TickPolicy()
@@ -40,7 +43,8 @@ private struct ClockedCluster {
     mutating func run(steps: Int) throws {
         for _ in 0..<steps {
             self.now += 100
-            for node in self.errors.indices where !self.down.contains(node) {
+            let isPolled = !self.waitsForPolls || self.time.beginPoll(at: self.now)
+            for node in self.errors.indices where isPolled && !self.down.contains(node) {
                 self.time.record(
                     clock: self.clock(of: node),
                     of: UInt32(node),
@@ -107,6 +111,45 @@ private struct ClockedCluster {
         try cluster.put("a/x", milliseconds: 2_000)
 
         cluster.suspend(for: 2_500)
+        try cluster.run(steps: 1)
+
+        #expect(cluster.store["a/x"] == nil)
+    }
+
+    /// The other voters' clocks run 40 % faster than the leader's, and every step starts a deadline.
+    @Test(arguments: [false, true])
+    func `a tick adds no time that passed before the previous tick`(changesLeader: Bool) throws {
+        var cluster = try Self.started(errors: [0, 0, 0])
+        cluster.waitsForPolls = true
+        try cluster.put("a/x", milliseconds: 50)
+        try cluster.run(steps: 1)
+        var last = (time: cluster.store.time, at: cluster.now)
+        var excess = Int64.min
+
+        for step in 1...40 {
+            try cluster.put("a/x", milliseconds: 50)
+            if changesLeader, step == 20 { cluster.elect(1, after: 0) }
+            cluster.errors = [0, 40 * Int64(step), 40 * Int64(step)]
+            try cluster.run(steps: 1)
+            guard cluster.store.time > last.time else { continue }
+            excess = max(excess, cluster.store.time - last.time - (cluster.now - last.at) * 14 / 10)
+            last = (cluster.store.time, cluster.now)
+        }
+
+        #expect(excess <= 0)
+        #expect(cluster.store.time >= 4_000)
+    }
+
+    @Test func `a pause of the leader is measured with new readings of the other clocks`() throws {
+        var cluster = try Self.started(errors: [0, 0, 0])
+        cluster.waitsForPolls = true
+        try cluster.put("a/x", milliseconds: 4_000)
+        try cluster.run(steps: 1)
+
+        cluster.suspend(for: 4_000)
+        cluster.down = [1, 2]
+        try cluster.run(steps: 1)
+        cluster.down = []
         try cluster.run(steps: 1)
 
         #expect(cluster.store["a/x"] == nil)

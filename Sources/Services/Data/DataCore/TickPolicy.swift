@@ -39,7 +39,7 @@ package struct TickPolicy: Sendable {
     /// The maximum interval between ticks while any deadline is pending, in milliseconds.
     private static let silenceLimit: Int64 = 10_000
 
-    private static let pollMilliseconds: Int64 = 1_000
+    private static let pollMilliseconds: Int64 = 250
     private static let firstPollMilliseconds: Int64 = 100
     private static let sampleAgeLimit: Int64 = 5_000
 
@@ -78,7 +78,11 @@ package struct TickPolicy: Sendable {
             return nil
         }
         let since = self.leading.flatMap { now - $0.checkedAt <= Self.pauseLimit ? $0.since : nil }
-        if since == nil { self.hasCaughtUp = false }
+        if since == nil {
+            self.hasCaughtUp = false
+            // Samples from before a pause are too imprecise to measure it.
+            self.samples = self.samples.filter { now - $0.value.askedAt <= Self.pauseLimit }
+        }
         self.leading = (since ?? now, now)
         guard self.proposedAt == nil else { return nil }
         // A pause is treated like an election, so that deadlines which were not started before it lose no time.
@@ -156,13 +160,18 @@ package struct TickPolicy: Sendable {
         self.samples[node] = Sample(clock: clock, askedAt: askedAt, respondedAt: respondedAt)
     }
 
+    /// Returns the interval in which a voter's clock is now, given its last sample.
+    ///
+    /// The interval allows either clock to run up to 1.5 times as fast as the other. If it assumed equal rates, the next
+    /// sample of a faster clock would add time that had passed before this tick, and the deadlines that this tick starts
+    /// would expire early.
     private func reading(of node: UInt32, at now: Int64) -> ClockReading? {
         guard let sample = self.samples[node], now - sample.askedAt <= Self.sampleAgeLimit else { return nil }
         // The margins cover the truncation of both clocks to whole milliseconds.
         return ClockReading(
             node: node,
-            earliest: sample.clock + now - sample.respondedAt - 1,
-            latest: sample.clock + now - sample.askedAt + 2
+            earliest: sample.clock + (now - sample.respondedAt) * 2 / 3 - 1,
+            latest: sample.clock + (now - sample.askedAt) * 3 / 2 + 2
         )
     }
 }
