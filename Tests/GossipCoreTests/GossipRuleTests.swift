@@ -38,6 +38,18 @@ import Testing
         return messages
     }
 
+    @Test func `a join contacts each new member once, and exchanges the full state only at the start`() {
+        var member = GossipMember(id: Self.own, seed: 5)
+
+        let first = Self.sent(member.step(.join((1...50).map(Self.node))))
+        let second = Self.sent(member.step(.join((1...51).map(Self.node))))
+
+        #expect(first.map(\.receiver) == (1...50).map(Self.node))
+        #expect(first.count { $0.body == .sync(isReply: false) } == 3)
+        #expect(second.map(\.receiver) == [Self.node(51)])
+        #expect((first.dropFirst(3) + second).allSatisfy { $0.updates == [member.ownRecord] })
+    }
+
     /// SWIM §4.3.
     @Test func `every member is probed once before any is probed again`() {
         var member = Self.member(knowing: 7)

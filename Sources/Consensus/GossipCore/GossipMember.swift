@@ -17,7 +17,7 @@ package struct GossipMember: Sendable {
         /// Advances the clock to `now`, which is monotonic time in milliseconds.
         case tick(now: Int64)
         case received(GossipMessage)
-        /// Requests the member list from the given seed nodes, whose own status is still unknown.
+        /// Replaces the seed nodes, and contacts those that are new.
         case join([NodeID])
         /// Makes this node leave gracefully.
         case leave
@@ -100,7 +100,7 @@ package struct GossipMember: Sendable {
     private var probeOrder: [NodeID] = []
     private var nextProbeAt: Int64 = 0
     private var nextSyncAt: Int64 = 0
-    private var seeds: [NodeID] = []
+    private var seeds: Set<NodeID> = []
 
     /// Creates a member.
     ///
@@ -137,7 +137,7 @@ package struct GossipMember: Sendable {
         case .join(let seeds): self.join(seeds)
         case .leave: self.leave()
         case .refused(let node): self.declareUnreachable(node)
-        case .removed(let node): self.peers[node] = nil
+        case .removed(let node): (self.peers[node], self.seeds) = (nil, self.seeds.subtracting([node]))
         case .monitor(let nodes): self.heartbeats.monitor(nodes.filter { self.peers[$0] != nil })
         case .traffic(let node): self.heartbeats.noteTraffic(from: node)
         case .unverified(let record): self.verify(record)
@@ -273,10 +273,8 @@ package struct GossipMember: Sendable {
     }
 
     private mutating func expireSuspicions() {
-        for node in self.peers.keys.sorted() {
-            guard let suspicion = self.peers[node]?.suspicion, self.now >= suspicion.deadline else { continue }
-            self.declareUnreachable(node)
-        }
+        let expired = self.peers.filter { [now = self.now] in $0.value.suspicion.map { now >= $0.deadline } ?? false }
+        for node in expired.keys.sorted() { self.declareUnreachable(node) }
     }
 
     mutating func declareUnreachable(_ node: NodeID) {
@@ -306,13 +304,14 @@ package struct GossipMember: Sendable {
 
     private mutating func take(_ record: MemberRecord) {
         guard record.id != self.id else { return self.refute(record) }
-        // An earlier incarnation of a node is obsolete as soon as a later one is known.
-        guard !self.peers.keys.contains(where: { $0.node == record.id.node && $0.incarnation > record.id.incarnation })
-        else { return }
         guard let known = self.peers[record.id]?.record else {
             // An accusation must not introduce a member: it could name a later incarnation, and so evict the real one.
             guard record.status == .alive else { return }
-            for old in self.peers.keys where old.node == record.id.node { self.peers[old] = nil }
+            // An earlier incarnation of a node is obsolete as soon as a later one is known.
+            if let other = self.peers.keys.first(where: { $0.node == record.id.node }) {
+                guard other.incarnation < record.id.incarnation else { return }
+                self.peers[other] = nil
+            }
             return self.set(record)
         }
         if record.isAccusation {
@@ -357,10 +356,20 @@ package struct GossipMember: Sendable {
 
     // MARK: Joining and leaving
 
+    /// Contacts the seeds that are new.
+    ///
+    /// Only a member that has just started exchanges the full state, and only with a few seeds. The others get a ping
+    /// with this member's record, so that the cost of a join is linear in the number of members.
     private mutating func join(_ seeds: [NodeID]) {
-        self.seeds = seeds.filter { $0 != self.id }
-        for seed in self.seeds {
-            self.send(.sync(isReply: false), to: seed, updates: self.everything)
+        let new = seeds.filter { $0 != self.id && !self.seeds.contains($0) }
+        let syncCount = self.seeds.isEmpty ? self.configuration.indirectProbeCount : 0
+        self.seeds = Set(seeds).subtracting([self.id])
+        for (place, seed) in new.enumerated() {
+            if place < syncCount {
+                self.send(.sync(isReply: false), to: seed, updates: self.everything)
+            } else {
+                self.send(.ping(sequence: self.nextSequence()), to: seed, updates: [self.ownRecord])
+            }
             // Probe the seed even before it replies, so that a silent seed is detected too.
             self.take(MemberRecord(id: seed))
         }
@@ -381,7 +390,7 @@ package struct GossipMember: Sendable {
     /// Unreachable members and seeds are included, so that a network partition heals regardless of its duration.
     private mutating func syncWithRandomMember() {
         let known = self.peers.values.filter { $0.record.status != .left }.map(\.record.id)
-        let candidates = Set(known + self.seeds).sorted()
+        let candidates = self.seeds.union(known).sorted()
         guard !candidates.isEmpty else { return }
         let target = candidates[self.random.next(in: 0..<candidates.count)]
         self.send(.sync(isReply: false), to: target, updates: self.everything)
