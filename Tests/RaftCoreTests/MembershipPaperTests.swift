@@ -141,6 +141,31 @@ import Testing
         #expect(leader.matchIndex(of: ReplicaID(1)) == .zero)
     }
 
+    @Test func `a learner gets every tenth heartbeat only while it responds and is up to date`() {
+        var leader = RaftReplica.make(.founding(Membership(voters: [ReplicaID(1)], learners: [ReplicaID(2)])))
+        leader.win()
+        leader.storeAll()
+        leader.accept(2, from: 2)
+        func heartbeats(responds: Bool = true) -> Int {
+            (0..<20).count { _ in
+                let sent = leader.step(.tick(now: leader.now + 50)).sent
+                guard case .heartbeat(let session, _, let round)? = sent.first else { return false }
+                let reply = RaftMessage.Body.heartbeatReply(session: session, round: round)
+                if responds { leader.receive(reply, from: ReplicaID(2), term: leader.term.rawValue) }
+                return true
+            }
+        }
+
+        let idle = heartbeats()
+        let silent = heartbeats(responds: false)
+        let recovered = heartbeats()
+        _ = leader.step(.propose([Proposal(id: ProposalID(rawValue: 1), command: [1])]))
+        leader.storeAll()
+        let lagging = heartbeats()
+
+        #expect([idle, silent, recovered, lagging] == [2, 20, 2, 20])
+    }
+
     /// Returns a learner with an entry of term 2.
     ///
     /// Replica 2, which has an older log and regards the learner as a voter, has requested its vote.

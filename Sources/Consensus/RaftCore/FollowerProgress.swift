@@ -47,6 +47,9 @@ struct FollowerProgress: Sendable {
     /// The highest commit index that was sent to the follower in a dedicated notification.
     var notifiedCommit = LogIndex.zero
 
+    /// The time and the commit index of the last heartbeat, and whether a heartbeat has been acknowledged since.
+    var lastHeartbeat: (sentAt: Int64, commitIndex: LogIndex, isAcknowledged: Bool) = (0, .zero, false)
+
     /// The latest heartbeat round that the follower acknowledged.
     var acknowledgedRound: UInt64 = 0
 

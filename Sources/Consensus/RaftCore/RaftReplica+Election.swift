@@ -12,6 +12,10 @@ extension RaftReplica {
     ///
     /// The leader's process may have exited, so waiting would only delay the election.
     mutating func connectionLost(to member: ReplicaID) {
+        // A learner that restarts needs a heartbeat to learn the leader and the commit index.
+        if let index = self.leadership.followers.firstIndex(where: { $0.id == member }) {
+            self.leadership.followers[index].lastHeartbeat.isAcknowledged = false
+        }
         guard member == self.leader, self.role == .follower else { return }
         self.electionDeadline -= self.electionGrace
         self.electionGrace = 0

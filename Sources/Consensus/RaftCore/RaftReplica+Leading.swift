@@ -116,14 +116,32 @@ extension RaftReplica {
 
     mutating func broadcastHeartbeat() {
         self.leadership.heartbeatDeadline = self.now + self.configuration.heartbeatInterval
-        for follower in self.leadership.followers { self.sendHeartbeat(to: follower) }
+        for index in self.leadership.followers.indices where self.needsHeartbeat(self.leadership.followers[index]) {
+            self.sendHeartbeat(to: index)
+        }
     }
 
-    private mutating func sendHeartbeat(to follower: FollowerProgress) {
+    /// The number of heartbeat intervals between two heartbeats to a learner that is up to date.
+    private static let learnerHeartbeatIntervals: Int64 = 10
+
+    /// Returns whether a member must be included in a round of heartbeats.
+    ///
+    /// A learner neither starts elections nor confirms reads, so it needs few heartbeats once it has the whole log and
+    /// the commit index. Otherwise these heartbeats would be most of an idle leader's work.
+    private func needsHeartbeat(_ follower: FollowerProgress) -> Bool {
+        let last = follower.lastHeartbeat
+        return self.membership.isVoter(follower.id) || !last.isAcknowledged || last.commitIndex < self.log.lastIndex
+            || self.now - last.sentAt >= Self.learnerHeartbeatIntervals * self.configuration.heartbeatInterval
+    }
+
+    private mutating func sendHeartbeat(to index: Int) {
+        let follower = self.leadership.followers[index]
         // Limit the commit index to the match index, because the follower's later entries may differ from the leader's.
+        let commitIndex = min(follower.matchIndex, self.commitIndex)
+        self.leadership.followers[index].lastHeartbeat = (self.now, commitIndex, false)
         let body = RaftMessage.Body.heartbeat(
             session: follower.session,
-            commitIndex: min(follower.matchIndex, self.commitIndex),
+            commitIndex: commitIndex,
             round: self.leadership.round
         )
         self.send(body, to: follower.id)
@@ -263,6 +281,7 @@ extension RaftReplica {
     private mutating func heartbeatAcknowledged(_ index: Int, round: UInt64) {
         let answered = max(self.leadership.followers[index].acknowledgedRound, round)
         self.leadership.followers[index].acknowledgedRound = answered
+        self.leadership.followers[index].lastHeartbeat.isAcknowledged = true
         self.confirmReads()
         self.leadership.followers[index].isProbeSent = false
         guard self.leadership.followers[index].matchIndex < self.log.lastIndex else { return }
@@ -299,7 +318,7 @@ extension RaftReplica {
             let follower = self.leadership.followers[index]
             guard follower.matchIndex >= self.commitIndex, follower.notifiedCommit < self.commitIndex else { continue }
             self.leadership.followers[index].notifiedCommit = self.commitIndex
-            self.sendHeartbeat(to: follower)
+            self.sendHeartbeat(to: index)
         }
     }
 
