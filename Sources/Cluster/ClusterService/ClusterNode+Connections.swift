@@ -39,9 +39,11 @@ extension ClusterNode {
     /// messages.
     func send(_ payload: Weir_Cluster_ClusterMessage.OneOf_Payload, to node: ReplicaID, isBulk: Bool = false) {
         guard !self.isStopped, let address = self.addresses[node] else { return }
-        let links = isBulk ? self.bulkLinks : self.links
-        let link = links[node] ?? PeerLink(peer: node, address: address, isBulk: isBulk)
-        if isBulk { self.bulkLinks[node] = link } else { self.links[node] = link }
+        let known = isBulk ? self.bulkLinks[node] : self.links[node]
+        let link = known ?? PeerLink(peer: node, address: address, isBulk: isBulk)
+        if known == nil {
+            if isBulk { self.bulkLinks[node] = link } else { self.links[node] = link }
+        }
         var message = Weir_Cluster_ClusterMessage()
         message.payload = payload
         if case .gossip = payload {

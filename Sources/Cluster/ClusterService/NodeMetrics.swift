@@ -111,6 +111,29 @@ extension ClusterNode {
             .gauge,
             [("", UInt64(self.calls.count))]
         )
+        self.countTransport(into: &metrics)
+        for service in self.services { service.count(into: &metrics) }
+        return metrics
+    }
+
+    private func countTransport(into metrics: inout NodeMetrics) {
+        let links = Dictionary(grouping: [self.links, self.bulkLinks].flatMap(\.values), by: \.peer.node)
+            .sorted { $0.key < $1.key }
+        func totals(_ count: (PeerLink) -> Int) -> [(labels: String, value: Int)] {
+            links.map { ("node=\"\($0.key)\"", $0.value.map(count).reduce(0, +)) }
+        }
+        metrics.add(
+            "transport_sent_messages_total",
+            "The number of messages sent to another node.",
+            .counter,
+            totals(\.sentCount)
+        )
+        metrics.add(
+            "transport_sent_bytes_total",
+            "The size of the messages sent to another node, excluding the overhead of TLS and TCP.",
+            .counter,
+            totals(\.sentBytes)
+        )
         metrics.add(
             "transport_dropped_messages_total",
             "The number of messages dropped because no connection could accept them.",
@@ -123,8 +146,6 @@ extension ClusterNode {
             .counter,
             [("", UInt64(self.misbehavedCount))]
         )
-        for service in self.services { service.count(into: &metrics) }
-        return metrics
     }
 }
 

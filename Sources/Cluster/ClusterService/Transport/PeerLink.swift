@@ -37,6 +37,10 @@ final class PeerLink {
     var address: NodeAddress
     private(set) var state = State.idle
     private(set) var droppedCount = 0
+    private(set) var sentCount = 0
+
+    /// The size of the frames that were sent, excluding the overhead of TLS and TCP.
+    private(set) var sentBytes = 0
     private var pause = PeerLink.pauseMinimum
     private var isDirty = false
 
@@ -67,6 +71,8 @@ final class PeerLink {
             }
             channel.write(buffer, promise: nil)
             self.isDirty = true
+            self.sentCount += 1
+            self.sentBytes += buffer.readableBytes
             return false
         case .connecting(var waiting):
             if waiting.count < Self.waitingLimit { waiting.append(message) } else { self.droppedCount += 1 }
