@@ -35,7 +35,7 @@ SIMULATE := $(RELEASE)/release/simulate
 .DEFAULT_GOAL := help
 .PHONY: help setup test-broker build demo test verify lint layers test-jobs oracle fix fuzz bench flamegraph
 .PHONY: chaos-stream demo-stream bench-stream bench-kafka
-.PHONY: cluster submit chaos-cluster bench-cluster bench-actors bench-eventual soak
+.PHONY: cluster submit chaos-cluster bench-cluster bench-actors bench-eventual bench-scale soak
 .PHONY: simulate simulate-many mutants
 .PHONY: new-connector new-job accept-jobs
 
@@ -235,6 +235,9 @@ bench-cluster: build ## Benchmark replicated writes against etcd, and data excha
 bench-actors: build ## Benchmark actors against Erlang and etcd, and measure failover (FILTER=send selects rows)
 	@scripts/setup --bench-cluster
 	scripts/bench-actors $(WEIR) $(if $(FILTER),--filter '$(FILTER)')
+
+bench-scale: build simulator ## Measure joins, failure detection and idle costs with up to 25 real and 200 simulated nodes
+	scripts/bench-scale $(WEIR) --simulator $(SIMULATE)
 
 bench-eventual: build ## Benchmark calls per second on eventually consistent data, and the idle cost of a large map
 	scripts/bench-eventual $(WEIR)

@@ -447,7 +447,7 @@ let testTargets: [Target] = [
         "SimulationTests",
         ["Simulation", "RaftCore", "Linearizability", "CoreTypes", "ClusterCore", "DataCore"]
     ),
-    testTool("Simulate", ["Simulation", "RaftCore", "Linearizability", "ClusterCore", "DataCore"]),
+    testTool("Simulate", ["Simulation", "RaftCore", "GossipCore", "Linearizability", "ClusterCore", "DataCore"]),
     testTool("Exchange", ["WorkerService", "SecureChannels", "Platform"]),
     tests("WireFormatTests", ["WireFormat", "CoreTypes"]),
     testKit("ReferenceInterpreter", ["CoreTypes", "FluentSyntax", "RegularExpressions", "Engine"]),

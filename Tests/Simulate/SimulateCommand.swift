@@ -9,7 +9,7 @@ import Simulation
 /// names the seed.
 ///
 /// usage: simulate seeds FIRST COUNT [WHAT], simulate show SEED [WHAT], simulate shrink SEED [WHAT], simulate replay
-/// FILE, simulate mutants FIRST COUNT [SERVICE]
+/// FILE, simulate mutants FIRST COUNT [SERVICE], simulate scale NODES SEED
 ///
 /// A violation is printed with the schedule that replays it, and the exit status is 1. WHAT is a service (`registers`,
 /// `data`), or one of the planted bugs, which `simulate mutants` lists.
@@ -17,7 +17,7 @@ import Simulation
 enum SimulateCommand {
     private static let usage = """
         usage: simulate seeds FIRST COUNT [WHAT], simulate show SEED [WHAT], simulate shrink SEED [WHAT],
-               simulate replay FILE, simulate mutants FIRST COUNT [SERVICE]
+               simulate replay FILE, simulate mutants FIRST COUNT [SERVICE], simulate scale NODES SEED
         """
 
     /// One in this many seeds is run twice, to check that both runs are identical.
@@ -47,6 +47,7 @@ enum SimulateCommand {
         case ("shrink", 1): Self.shrink(numbers[0], Self.subject(arguments, at: 2))
         case ("mutants", 2): Self.huntAll(numbers[0]..<numbers[0] + numbers[1], arguments.dropFirst(3).first)
         case ("replay", _) where arguments.count == 2: Self.replay(arguments[1])
+        case ("scale", 2): Self.measure(nodeCount: numbers[0], seed: numbers[1])
         default: Self.fail(Self.usage, status: 64)
         }
     }
@@ -132,6 +133,14 @@ enum SimulateCommand {
             }
         }
         if missedCount > 0 { Self.fail("\(missedCount) planted bugs were not found", status: 1) }
+    }
+
+    private static func measure(nodeCount: UInt64, seed: UInt64) {
+        guard (3...1_000).contains(nodeCount) else { Self.fail("simulate: NODES must be from 3 to 1000", status: 64) }
+        guard let measurement = ScaleMeasurement(count: Int(nodeCount), seed: seed) else {
+            Self.fail("simulate: a node did not join, or failure detection gave a wrong result", status: 1)
+        }
+        Self.notify(measurement.json)
     }
 
     // MARK: Input and output

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// Tests of the simulated transactional store, which exists only in the program `simulate`.
+/// Tests of the simulations that exist only in the program `simulate`.
 @Suite struct DataSimulationTests {
     @Test func `the transactional store keeps its guarantees under faults`() throws {
         let run = try Self.simulate("seeds", "0", "16", "data")
@@ -14,6 +14,12 @@ import Testing
         let run = try Self.simulate("seeds", "0", "40", bug)
 
         #expect(run.code == 1 && run.text.contains("violation: "), "\(run.text.suffix(500))")
+    }
+
+    @Test func `a simulated cluster of 30 nodes detects a frozen node and suspects no other`() throws {
+        let run = try Self.simulate("scale", "30", "0")
+
+        #expect(run.code == 0 && run.text.contains("\"replicas\": 27"), "\(run.text.suffix(500))")
     }
 
     private static func simulate(_ arguments: String...) throws -> (code: Int32, text: String) {
