@@ -1,4 +1,4 @@
-/// A block of heap memory that is freed with its last reference.
+/// A block of heap memory that is freed when its last reference is released.
 ///
 /// Beyond `byteCount`, ``padding`` more bytes may be read and written, so that kernels can use wide loads and stores.
 // SAFETY: a buffer is written by one thread before it is shared, and is only read afterwards.
@@ -51,7 +51,7 @@ package struct Cells<Element: BitwiseCopyable> {
     }
 }
 
-/// A list of row numbers, in any order and possibly with repetitions.
+/// A list of row numbers, in any order and possibly with duplicates.
 @usableFromInline
 package struct Selection: Sendable {
     @usableFromInline package let buffer: Buffer
@@ -94,7 +94,7 @@ package struct Selection: Sendable {
         self.count = count
     }
 
-    /// The entries, with one spare entry beyond the capacity for loops that write before they decide.
+    /// The entries, plus one spare slot for branch-free loops that write an entry before deciding whether to keep it.
     @inlinable package var rows: Cells<UInt32> { self.buffer.cells() }
 
     /// Returns the entries at the given positions.

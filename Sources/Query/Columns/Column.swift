@@ -1,7 +1,7 @@
 /// The values of one column for consecutive rows.
 ///
-/// The creator of a column fills it, and it is immutable after that. A NULL has a zero value (false, 0 or empty text), so
-/// kernels may compute on it and hash it without a branch.
+/// The code that creates a column fills it, and the column is immutable after that. A NULL is stored as a zero value
+/// (false, 0 or empty text), so kernels can process and hash it without a branch.
 @usableFromInline
 package struct Column: Sendable {
     @usableFromInline package let storage: Storage
@@ -9,7 +9,7 @@ package struct Column: Sendable {
 
     /// The number of rows.
     ///
-    /// It may be lowered to take a prefix without a copy.
+    /// Reducing the count truncates the column without copying it.
     @usableFromInline package var count: Int
 
     /// One byte for each row, which is 1 for NULL and 0 otherwise, or nil if no row is NULL.
@@ -108,7 +108,7 @@ package struct Column: Sendable {
         return total
     }
 
-    /// Sets the nulls of a newly computed column, and replaces their values with zero.
+    /// Sets the null flags of a newly computed column, and zeroes the value of each NULL row.
     package mutating func setNulls(_ nulls: Buffer?) {
         self.nulls = nulls
         guard let flags = self.nullFlags else { return }

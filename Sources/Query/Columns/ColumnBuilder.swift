@@ -1,6 +1,6 @@
-/// A growing column that owns copies of its text, so that it keeps no input block alive.
+/// A growable column that copies its text, so that it does not keep any input block alive.
 ///
-/// A builder is used by one thread, and a copy of it must not be appended to.
+/// Only one thread may use a builder. Do not append to a copy of a builder.
 package struct ColumnBuilder {
     package let storage: Storage
     package private(set) var count = 0
@@ -64,7 +64,7 @@ package struct ColumnBuilder {
     }
 }
 
-/// A growing batch that owns copies of its text.
+/// A growable batch that copies its text.
 package struct BatchBuilder {
     private var builders: [ColumnBuilder]
     package private(set) var count = 0

@@ -19,11 +19,11 @@ package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
     /// Advice on what to do, or an empty string.
     package var help: String
 
-    /// The bytes of the SQL text that the error is about.
+    /// The byte range of the SQL text that caused the error.
     package var range: Range<Int>?
     package var cause: Cause
 
-    /// The row of the batch that an expression failed on, from which a scan derives the file and line.
+    /// The batch row on which an expression failed, which a scan uses to find the file and line.
     package var row: Int?
 
     package init(

@@ -1,6 +1,6 @@
 /// A 64-bit hash of the key columns of each row.
 ///
-/// The hash is the same in every process. Equal keys have equal hashes: both zeros are equal, and so are all NaNs.
+/// The hash is the same in every process. Equal keys have equal hashes: 0.0 equals -0.0, and all NaNs are equal.
 @usableFromInline
 package struct RowHashes {
     @usableFromInline package let buffer: Buffer
@@ -25,7 +25,7 @@ package struct RowHashes {
         return (product.high ^ product.low) &* 0xD6E8_FEB8_6659_FD93
     }
 
-    /// Returns the bits of a double, with one zero and one NaN.
+    /// Returns the bit pattern of a double, after normalising negative zero and all NaNs.
     @inlinable @inline(__always) package static func canonicalBits(_ value: Double) -> UInt64 {
         value.isNaN ? Double.nan.bitPattern : (value + 0.0).bitPattern
     }

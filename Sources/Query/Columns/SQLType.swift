@@ -7,7 +7,7 @@ package enum SQLType: Hashable, Sendable, CustomStringConvertible {
     case integer
     case bigint
     case double
-    /// An integer of at most `precision` digits that is divided by 10 to the power of `scale`.
+    /// A fixed-point number, stored as an integer of at most `precision` digits of which `scale` follow the point.
     case decimal(precision: Int, scale: Int)
     /// UTF-8 text, compared by bytes.
     case text
@@ -111,7 +111,7 @@ package struct Interval: Hashable, Sendable {
     @usableFromInline package let months: Int32
     @usableFromInline package let days: Int32
 
-    /// The whole length, with a month taken as 30 days.
+    /// The total length of the interval, assuming that a month has 30 days.
     ///
     /// Intervals are compared by this value.
     @usableFromInline package let totalMicroseconds: Int64

@@ -5,7 +5,7 @@ package struct Field: Hashable, Sendable {
 
     /// Whether the column may contain NULL.
     ///
-    /// False is a promise that the optimiser relies on.
+    /// If this is false, the optimiser assumes that the column contains no NULL.
     package var isNullable: Bool
 
     /// The structure of the values of a JSON column, if it is known.
@@ -27,12 +27,12 @@ package struct Field: Hashable, Sendable {
 
 /// A finite input of a query, such as a set of files.
 package protocol Table: AnyObject, Sendable {
-    /// The name of the table in plans and messages, which contains no secret.
+    /// The name of the table in plans and messages, which must not contain credentials or other secrets.
     var summary: String { get }
     var fields: [Field] { get }
     var statistics: TableStatistics { get }
 
-    /// Lists the splits in the order of their rows, omitting any that the request's bounds prove irrelevant.
+    /// Lists the splits in row order, omitting those that the request's bounds rule out.
     func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit]
 
     /// Creates a reader for one thread.
@@ -49,13 +49,17 @@ package protocol Table: AnyObject, Sendable {
 package protocol TableReader: AnyObject {
     func open(_ split: TableSplit) throws(QueryError)
 
-    /// Moves to the next rows and returns their number, at most ``ColumnBatch/rowLimit``, or 0 at the end of the split.
+    /// Advances to the next batch and returns its row count, or 0 at the end of the split.
+    ///
+    /// The count is at most ``ColumnBatch/rowLimit``.
     func advance() throws(QueryError) -> Int
 
-    /// Returns the current rows of the column at `position` in the request, or only the selected rows, which ascend.
+    /// Returns the current batch's values for the column at `position` in the request.
+    ///
+    /// If `rows` is given, it must be in ascending order, and only those rows are returned.
     func column(_ position: Int, rows: Selection?) throws(QueryError) -> Column
 
-    /// Returns where a current row is stored, such as `orders.csv, line 7`, for an error message.
+    /// Returns the location of a row of the current batch, such as `orders.csv, line 7`, for an error message.
     func location(ofRow row: Int) -> String?
 
     /// The number of input bytes that this reader has consumed, measured as in ``TableSplit/weightBytes``.
@@ -82,9 +86,9 @@ package struct TableSplit: Hashable, Sendable {
     }
 }
 
-/// The columns that a scan reads, and what it requires of their values.
+/// The columns that a scan reads, and the conditions on their values.
 package struct ScanRequest: Hashable, Sendable {
-    /// The distinct indexes of the fields to read, which may be none.
+    /// The distinct indexes of the fields to read, which may be an empty list.
     package var columns: [Int]
 
     /// Conditions that every row of the result meets.
@@ -100,7 +104,7 @@ package struct ScanRequest: Hashable, Sendable {
 
 /// The condition that a field is not NULL and lies in a closed range.
 ///
-/// The limits have the storage of the field's type, and nil means unlimited. NaN is greater than every other double.
+/// The limits use the storage of the field's type, and nil means unbounded. NaN is greater than every other double.
 package struct ColumnBound: Hashable, Sendable {
     package let field: Int
     package let lower: Scalar?

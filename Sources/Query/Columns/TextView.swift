@@ -1,8 +1,8 @@
 /// The 16 bytes that represent a text or binary value in a column.
 ///
 /// `head` holds the length in its low half and the first four bytes in its high half. If the value has at most 12
-/// bytes, `tail` holds the rest, padded with zeros. Otherwise `tail` is the address of the whole value, in a buffer that
-/// the column keeps alive. Two views of at most 12 bytes are therefore equal exactly if their words are.
+/// bytes, `tail` holds the rest, padded with zeros. Otherwise `tail` is the address of the whole value, in a buffer
+/// that the column keeps alive. Two values of at most 12 bytes are therefore equal if and only if both words match.
 @usableFromInline
 package struct TextView: BitwiseCopyable, Sendable {
     @usableFromInline package var head: UInt64
@@ -79,7 +79,8 @@ package struct Bytes {
 
     @inlinable package func equals(_ other: Bytes) -> Bool { self.count == other.count && self.compare(other) == 0 }
 
-    /// Returns a negative number, zero or a positive number if these bytes sort before, with or after the others.
+    /// Returns a negative number, zero or a positive number if these bytes are less than, equal to or greater than
+    /// `other`.
     @inlinable package func compare(_ other: Bytes) -> Int {
         let common = min(self.count, other.count)
         var offset = 0

@@ -17,7 +17,7 @@ package struct AggregateCall: Hashable, Sendable {
     /// The condition of `FILTER (WHERE …)`.
     package var filter: Expression?
 
-    /// The order in which the function sees its input, which is empty if it does not matter.
+    /// The order in which the function receives its input, or an empty list if the order does not matter.
     package var order: [SortKey] = []
 
     package init(_ function: String, _ arguments: [Expression], type: SQLType) {
@@ -70,7 +70,9 @@ package struct WindowCall: Hashable, Sendable {
         case currentRow
         /// A number of rows or peer groups after the current one, which is negative for `PRECEDING`.
         case offset(Int64)
-        /// In a `RANGE` frame, the value of the single sort key at this end, such as `price - 5`, with the key's type.
+        /// In a `RANGE` frame, the sort key's value at this bound, such as `price - 5`.
+        ///
+        /// The frame has a single sort key, and the expression has the type of that key.
         case value(Expression)
     }
 

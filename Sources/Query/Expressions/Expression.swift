@@ -6,13 +6,13 @@ package import Columns
 /// ignores the source range.
 package struct Expression: Hashable, Sendable {
     package enum Kind: Hashable, Sendable {
-        /// A column: its identifier in a logical plan, and its position in the input batch in a stage.
+        /// A column reference, which is an identifier in a logical plan and a position in the input batch in a stage.
         case column(Int)
         case literal(Scalar)
         /// A conjunction of two or more arguments.
         ///
-        /// An argument that can fail is evaluated only for the rows that the earlier ones have not decided. The same holds
-        /// for `or`, `conditional` and `coalesce`.
+        /// An argument that can fail is evaluated only for the rows whose result the earlier arguments have not
+        /// determined. The same applies to `or`, `conditional` and `coalesce`.
         case and
         case or
         case not
@@ -31,7 +31,7 @@ package struct Expression: Hashable, Sendable {
         case cast(isLenient: Bool)
         /// A call of the scalar function with this canonical name.
         case call(String)
-        /// A call of a function that the user has defined.
+        /// A call of a user-defined function.
         case external(ExternalFunction)
     }
 
@@ -78,7 +78,7 @@ package struct Expression: Hashable, Sendable {
     package var arguments: [Expression]
     package var type: SQLType
 
-    /// The bytes of the SQL text that the expression was written as, if any.
+    /// The byte range of the expression in the SQL text, if any.
     package var range: Range<Int>?
 
     package init(_ kind: Kind, _ arguments: [Expression] = [], type: SQLType, at range: Range<Int>? = nil) {

@@ -1,11 +1,11 @@
-/// The rules for which JSON values have which SQL type.
+/// The rules that map JSON values to SQL types.
 package enum JSONLeaf {
     /// The number of digits that a double always preserves.
     private static let exactDigitLimit = 15
 
-    /// Returns the part of a value that is parsed as a type, or nil if the value is of another kind or would be rounded.
+    /// Returns the part of a value to parse as `type`, or nil if the value is of another kind or would be rounded.
     ///
-    /// A string keeps its quotes. The parser of the type may still reject the result.
+    /// A string keeps its quotes. The type's parser may still reject the result.
     package static func exact(_ value: Bytes, as type: SQLType) -> Bytes? {
         let isString = value[0] == UInt8(ascii: "\"")
         switch type {
@@ -20,7 +20,7 @@ package enum JSONLeaf {
         }
     }
 
-    /// Whether a sampled number or string is evidence for a type.
+    /// Whether a sampled number or string suggests that its column has the given type.
     static func suggests(_ value: Bytes, _ type: SQLType) -> Bool {
         guard let exact = self.exact(value, as: type) else { return false }
         let powers = PowersOfTen.words.cells(UInt64.self)
@@ -37,7 +37,9 @@ package enum JSONLeaf {
         }
     }
 
-    /// Returns a number without an exponent, less the zeros beyond a number of decimal places.
+    /// Returns the text of a number, or nil if it has an exponent or a non-zero digit beyond `scale` decimal places.
+    ///
+    /// If `scale` is 0, the fraction is removed.
     private static func number(_ value: Bytes, scale: Int) -> Bytes? {
         var cursor = TextCursor(value)
         _ = cursor.take("-")
@@ -52,7 +54,9 @@ package enum JSONLeaf {
         (min(start, digits.count)..<digits.count).allSatisfy { digits[$0] == UInt8(ascii: "0") }
     }
 
-    /// A number with a fraction or an exponent is a double by convention, but a whole number must be exact.
+    /// Whether a value can be read as a double.
+    ///
+    /// A number with a fraction or an exponent is a double by convention, but a whole number must convert exactly.
     private static func isDouble(_ value: Bytes) -> Bool {
         var cursor = TextCursor(value)
         _ = cursor.take("-")
@@ -68,7 +72,7 @@ package enum JSONLeaf {
         return Int128(exactly: Double(whole)) == whole
     }
 
-    /// Whether a string has no digits beyond microseconds, and has a time zone exactly if one is expected.
+    /// Whether a string has at most microsecond precision, and has a time zone if and only if one is expected.
     private static func isTimestamp(_ string: Bytes, hasZone: Bool) -> Bool {
         var cursor = TextCursor(string[1..<string.count - 1])
         while !cursor.isAtEnd, !cursor.take(":") { cursor.offset &+= 1 }

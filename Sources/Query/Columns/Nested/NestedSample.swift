@@ -1,9 +1,11 @@
-/// The evidence from which the nested type of a JSON column is inferred.
+/// A summary of sampled values, from which the nested type of a JSON column is inferred.
 package struct NestedSample {
-    /// The number of different members beyond which an object is plain JSON, because its keys are probably data.
+    /// The maximum number of distinct members of a structure.
+    ///
+    /// An object with more members is treated as plain JSON, because its keys are probably data.
     private static let memberLimit = 256
 
-    /// The number of members and elements at all levels, beyond which further ones are not described.
+    /// The maximum number of members and elements that are tracked, across all nesting levels.
     private static let nodeLimit = 4_096
 
     private static let numberTypes: [SQLType] = [
@@ -20,7 +22,7 @@ package struct NestedSample {
         case mixed
     }
 
-    /// What the values at one path have in common.
+    /// The properties that all values at one path share.
     private struct Node {
         var kind = Kind.none
 
@@ -38,13 +40,13 @@ package struct NestedSample {
 
     package init() {}
 
-    /// The type of the values so far, or nil unless they are all objects or all arrays.
+    /// The type of the values sampled so far, or nil unless they are all objects or all arrays.
     package var type: NestedType? {
         let type = self.type(of: 0)
         return type.isContainer ? type : nil
     }
 
-    /// Adds a column of JSON text, in which anything malformed is ignored.
+    /// Adds a column of JSON text to the sample, ignoring malformed JSON.
     package mutating func add(_ values: Column) {
         let texts = values.texts
         for row in 0..<values.count where texts[row].count > 0 {
@@ -110,7 +112,7 @@ package struct NestedSample {
         return self.nodes[node].positions[bytes] ?? self.add(bytes, to: node)
     }
 
-    /// Adds a child to a node, or returns nil at the limit.
+    /// Adds a child to a node, or returns nil if the limit has been reached.
     private mutating func add(_ name: [UInt8], to node: Int) -> Int? {
         let child = self.nodes.count
         guard child < Self.nodeLimit else { return nil }

@@ -20,14 +20,14 @@ package struct NestedType: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// The number of levels that are described, below which values are plain JSON.
+    /// The maximum nesting depth of a type, below which values are treated as plain JSON.
     package static let depthLimit = 32
 
     package static let unknown = NestedType(.leaf(.json), isInferred: true)
 
     package var shape: Shape
 
-    /// Whether a value may contradict the type or have other members, because no schema guarantees it.
+    /// Whether the type was inferred rather than taken from a schema, so that values may differ or have other members.
     package var isInferred: Bool
 
     package init(_ shape: Shape, isInferred: Bool) {
@@ -40,7 +40,7 @@ package struct NestedType: Hashable, Sendable, CustomStringConvertible {
 
     package var isContainer: Bool { if case .leaf = self.shape { false } else { true } }
 
-    /// The same type for values that nothing guarantees to have it.
+    /// A copy of this type that is marked as inferred, for values that are not guaranteed to match it.
     package var unverified: NestedType {
         let shape: Shape =
             switch self.shape {
@@ -52,7 +52,9 @@ package struct NestedType: Hashable, Sendable, CustomStringConvertible {
         return NestedType(shape, isInferred: true)
     }
 
-    /// Returns a type for the values of both types, given the common type of two leaves or nil if they have none.
+    /// Returns a type that covers the values of both types.
+    ///
+    /// `common` returns the common type of two leaves, or nil if they have none.
     package func merged(with other: NestedType, common: (SQLType, SQLType) -> SQLType?) -> NestedType {
         guard self != other else { return self }
         guard self.isInferred == other.isInferred else {

@@ -1,13 +1,13 @@
 /// A date in the proleptic Gregorian calendar, in which the year 0 is 1 BC.
 ///
-/// The arithmetic wraps, so a damaged day number gives a meaningless date and never a trap.
+/// The arithmetic wraps on overflow, so a corrupt day number produces a meaningless date instead of a crash.
 @usableFromInline
 package struct CivilDate: Hashable, Sendable {
     @usableFromInline package var year: Int64
     @usableFromInline package var month: Int64
     @usableFromInline package var day: Int64
 
-    /// The largest magnitude of a year, which keeps day numbers within 32 bits.
+    /// The maximum absolute value of a year, which keeps day numbers within 32 bits.
     @inlinable package static var yearLimit: Int64 { 5_800_000 }
 
     @inlinable package init(year: Int64, month: Int64, day: Int64) {

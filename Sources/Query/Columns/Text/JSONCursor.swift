@@ -1,5 +1,5 @@
 extension TextCursor {
-    /// The maximum nesting of JSON, beyond which a text is treated as invalid.
+    /// The maximum nesting depth of JSON, beyond which a document is treated as invalid.
     package static let jsonDepthLimit = 256
 
     /// Whether the text is one JSON value.
@@ -77,7 +77,7 @@ extension TextCursor {
         return true
     }
 
-    /// Consumes what follows a backslash, and returns its UTF-16 code unit.
+    /// Consumes the escape sequence after a backslash, and returns its UTF-16 code unit.
     fileprivate mutating func takeEscape() -> UInt32? {
         let letter = self.next
         guard !self.isAtEnd else { return nil }

@@ -1,8 +1,8 @@
-/// Parsers of numbers, which read up to 8 bytes beyond the text.
+/// Number parsers, which may read up to 8 bytes past the end of the text.
 ///
-/// Each has a fast path for the plain form that handles eight digits at a time.
+/// Each parser has a fast path for plain notation, which handles eight digits at a time.
 enum NumberParser {
-    /// Returns the value and the number of the leading digits of a word, of which it considers at most `limit`.
+    /// Returns the value and the count of the leading digits in a 64-bit word, reading at most `limit` digits.
     @inline(__always) static func digits(_ word: UInt64, limit: Int) -> (value: UInt64, count: Int) {
         let values = word ^ 0x3030_3030_3030_3030
         // A carry only leaves a byte that is not a digit, so it cannot hide the first such byte.
@@ -19,7 +19,7 @@ enum NumberParser {
         return (quads &* 42_949_672_960_001) &>> 32
     }
 
-    /// Reads a number of 1 to 8 bytes without a sign, by removing its point from the word.
+    /// Parses an unsigned number of 1 to 8 bytes as one word, from which the decimal point is removed.
     @inline(__always) private static func short(_ text: Bytes) -> Plain? {
         let values = (text.word(at: 0) ^ 0x3030_3030_3030_3030) &<< (64 &- 8 &* text.count)
         let others = ((values &+ 0x7676_7676_7676_7676) | values) & 0x8080_8080_8080_8080
@@ -114,14 +114,14 @@ enum NumberParser {
         return Int64(truncatingIfNeeded: plain.isNegative ? 0 &- value : value)
     }
 
-    /// A number in any form, whose digits are those of `whole` followed by those of `fraction`.
+    /// A number in any notation, whose digits are those of `whole` followed by those of `fraction`.
     private struct General {
         let isNegative: Bool
         let whole: Bytes
         let fraction: Bytes
         var exponent = 0
 
-        /// The magnitude at which an exponent saturates, which exceeds the length of any text.
+        /// The absolute value at which an exponent is clamped, which exceeds the length of any text.
         static let exponentLimit = 1 << 40
 
         var count: Int { self.whole.count &+ self.fraction.count }

@@ -1,10 +1,11 @@
 /// Conversions between columns of text and columns of any type, which casts and text file formats share.
 package enum TextConversion {
-    /// Parses each text as a value of a type.
+    /// Parses each text value as the given type.
     ///
     /// White space around a value is ignored, except in text and bytes. A date must not have a time of day.
     ///
-    /// - Throws: An error with the row of the first invalid text, unless `isLenient` is set, which makes it NULL.
+    /// - Throws: An error with the row of the first invalid value. If `isLenient` is set, such values become NULL
+    ///   instead.
     package static func parse(_ text: Column, as type: SQLType, isLenient: Bool) throws(QueryError) -> Column {
         guard type != .text else { return text }
         var parser = ColumnParser(text: text, type: type, isLenient: isLenient)
@@ -17,7 +18,7 @@ package enum TextConversion {
         return parser.result
     }
 
-    /// Returns the error for a text that is not a value of a type.
+    /// Returns the error for text that is not a valid value of the given type.
     package static func error(_ text: Bytes, _ type: SQLType) -> QueryError {
         let isNumber = NumberParser.isNumber(text)
         let isWhole = isNumber && !text.array.contains { $0 == UInt8(ascii: ".") || $0 | 32 == UInt8(ascii: "e") }
@@ -37,14 +38,16 @@ package enum TextConversion {
         return QueryError("invalid-cast", "cannot convert \(text.quoted) to \(type): \(reason)")
     }
 
-    /// Returns each value as text, which is at most about twice as long as the longest value.
+    /// Returns each value as text.
+    ///
+    /// No result is more than about twice as long as the longest value.
     package static func format(_ column: Column, _ type: SQLType) -> Column {
         type == .text || type == .json ? column : self.write(column, type, isJSON: false, limit: Int(UInt32.max)).texts
     }
 
-    /// Returns each value as JSON text, and NULL for NULL.
+    /// Returns each value as JSON text, leaving NULL as NULL.
     ///
-    /// Values that JSON has no form for, including NaN and the infinities, become strings.
+    /// Values that JSON cannot represent, including NaN and the infinities, become strings.
     ///
     /// - Throws: An error with the row of the first value whose JSON text is longer than `lengthLimit`.
     package static func json(
@@ -75,7 +78,7 @@ package enum TextConversion {
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    /// Returns the texts, and the first row whose text was cut off at the limit.
+    /// Returns the formatted values, and the first row whose text was truncated at the limit.
     private static func write(
         _ column: Column,
         _ type: SQLType,

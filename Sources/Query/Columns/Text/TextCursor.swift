@@ -37,7 +37,9 @@ package struct TextCursor {
         return true
     }
 
-    /// Consumes a word, which is given in lower case, if it is next in any case.
+    /// Consumes a word if it comes next, ignoring case.
+    ///
+    /// `word` must be in lower case.
     package mutating func take(word: StaticString) -> Bool {
         let expected = Bytes(word)
         guard expected.count <= self.bytes.count &- self.offset else { return false }
@@ -70,7 +72,7 @@ package struct TextCursor {
         return self.bytes[start..<self.offset]
     }
 
-    /// Consumes the digits of a fraction, and returns it in millionths, rounded to the nearest.
+    /// Consumes the digits of a fraction, and returns its value rounded to the nearest millionth.
     package mutating func takeMillionths() -> Int64 {
         let digits = self.takeDigits()
         var value: Int64 = 0
@@ -90,7 +92,7 @@ extension Bytes {
         unsafe self.init(literal.utf8Start, count: literal.utf8CodeUnitCount)
     }
 
-    /// The bytes in quotes for a message, shortened if they are long.
+    /// The bytes as a quoted string for a message, shortened if they are long.
     package var quoted: String {
         let limit = 60
         var end = min(self.count, limit)

@@ -19,7 +19,7 @@ package struct TextWriter {
     /// The text so far, which is valid until the next change.
     @inlinable package var bytes: Bytes { unsafe Bytes(self.cells.base, count: self.count) }
 
-    /// Makes space for more bytes, and returns false if they would exceed the limit.
+    /// Reserves space for more bytes, or returns false if they would exceed the limit.
     @inlinable package mutating func reserve(_ added: Int) -> Bool {
         added <= self.cells.count &- self.count || self.grow(added)
     }

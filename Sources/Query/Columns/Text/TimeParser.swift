@@ -106,7 +106,7 @@ struct IntervalParser {
     /// The maximum length of an interval's text, which also bounds the sums.
     private static let lengthLimit = 1_000
 
-    /// The denominator of quantities.
+    /// The fixed-point representation of the quantity 1.
     private static let one: Int128 = 1_000_000_000_000
 
     private static let units: [(names: [StaticString], unit: Unit)] = [
@@ -218,7 +218,7 @@ struct IntervalParser {
         return whole == nil && digits.count == 0 ? nil : value
     }
 
-    /// Consumes a unit, which is seconds at the end of the text and days before a time of day.
+    /// Consumes a unit, which defaults to seconds at the end of the text and to days before a time of day.
     private mutating func unit() -> Unit? {
         if self.cursor.isAtEnd { return .microseconds(1_000_000) }
         var ahead = self.cursor
@@ -237,7 +237,7 @@ struct IntervalParser {
         return nil
     }
 
-    /// Adds a quantity, whose fraction spills into the smaller units, and returns false if it is far out of range.
+    /// Adds a quantity and carries its fraction into smaller units, or returns false if it is far out of range.
     @discardableResult
     private mutating func add(_ quantity: Int128, _ unit: Unit) -> Bool {
         switch unit {

@@ -5,10 +5,10 @@ package enum AggregateFunctions {
     /// The names of all aggregate and window functions, including aliases.
     package static let names = (Array(aggregates.keys) + Array(aliases.keys) + Array(windowFunctions.keys)).sorted()
 
-    /// Whether a name in lower case is that of an aggregate function.
+    /// Whether a lower-case name refers to an aggregate function.
     package static func isAggregate(_ name: String) -> Bool { self.aggregates[self.aliases[name] ?? name] != nil }
 
-    /// Whether a name in lower case is that of a function that requires `OVER`.
+    /// Whether a lower-case name refers to a function that requires `OVER`.
     package static func isWindowFunction(_ name: String) -> Bool { self.windowFunctions[name] != nil }
 
     /// The number of arguments of each aggregate function.
@@ -72,7 +72,7 @@ extension AggregateCall {
 
 /// The type checker of one call of an aggregate or window function.
 private struct AggregateSignature {
-    /// The name as the query spells it.
+    /// The function name as written in the query.
     let name: String
     let function: String
     let arguments: [Expression]
@@ -183,7 +183,7 @@ private struct AggregateSignature {
         return self.preserving([try self.cast(self.arguments[0], to: type), separator])
     }
 
-    /// Returns the first argument in a type that has values between any two others, or nil if there is none.
+    /// Returns the first argument converted to a type that supports interpolation, or nil if there is no such type.
     private func interpolated() throws(QueryError) -> Expression? {
         let value = self.arguments[0]
         switch value.type {

@@ -2,8 +2,8 @@ package import Columns
 
 /// An intermediate result from which one or more aggregate functions are computed.
 ///
-/// Each input row yields a state of its own, and the states of a group are merged in the order of their rows. A state
-/// whose first column is NULL represents no rows.
+/// Each input row produces its own state, and the states of a group are merged in row order. A state whose first column
+/// is NULL represents an empty input.
 package struct AggregateState: Hashable, Sendable {
     package enum Kind: Hashable, Sendable {
         /// The number of rows in which the argument, if there is one, is not NULL.
@@ -18,17 +18,17 @@ package struct AggregateState: Hashable, Sendable {
         case bitParity
         /// The count, the mean and the sum of squared deviations.
         case moments
-        /// The count, both means, both sums of squared deviations and the sum of the deviations' products.
+        /// The count, both means, both sums of squared deviations and the sum of the products of the deviations.
         case comoments
-        /// The value that a rule prefers among those that are not NULL.
+        /// The non-NULL value that the rule selects.
         case value(Rule)
-        /// The encoded `order` that a rule prefers, followed by the first argument in that row.
+        /// The encoded `order` key of the row that the rule selects, followed by the first argument in that row.
         case row(Rule, skipsNulls: Bool)
         /// A HyperLogLog sketch.
         case sketch
         /// Every value, for a function that reads them in sorted order.
         case sortedValues(isDescending: Bool)
-        /// Every value as text with its separator or as JSON, followed by the encoded `order` if there is one.
+        /// All values, either as text with separators or as JSON, followed by the encoded `order` key if there is one.
         case pieces(isJSON: Bool)
     }
 
@@ -104,7 +104,7 @@ package struct AggregateLayout: Sendable {
 }
 
 extension AggregateCall {
-    /// The states of the call, of which there are none if the function is not an aggregate.
+    /// The states that the call needs, or an empty list if the function is not an aggregate.
     fileprivate var states: [AggregateState] {
         let value = Array(self.arguments.prefix(1))
         func state(_ kind: AggregateState.Kind, _ arguments: [Expression], order: [SortKey] = []) -> [AggregateState] {

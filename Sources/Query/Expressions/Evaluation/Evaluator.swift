@@ -1,8 +1,8 @@
 package import Columns
 
-/// A compiled list of expressions, which one thread evaluates for batch after batch.
+/// A compiled list of expressions, which one thread evaluates on successive batches.
 ///
-/// It reads only the columns that the expressions name, and computes equal subexpressions once.
+/// It reads only the columns that the expressions refer to, and computes common subexpressions once.
 package final class Evaluator {
     private let roots: [Node]
 
@@ -31,9 +31,9 @@ package final class Evaluator {
     }
 }
 
-/// A compiled list of conditions, which one thread applies to batch after batch.
+/// A compiled list of conditions, which one thread applies to successive batches.
 ///
-/// A condition that can fail is evaluated only for the rows that meet all earlier ones.
+/// A condition that can fail is evaluated only for the rows that satisfy all earlier conditions.
 package final class RowFilter {
     private let conditions: [Node]
 

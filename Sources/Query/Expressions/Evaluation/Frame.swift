@@ -1,13 +1,13 @@
 internal import Columns
 
-/// The rows of a batch on which nodes are evaluated, with the results that are needed again.
+/// The rows of a batch on which nodes are evaluated, with the cached results of shared nodes.
 ///
 /// A frame for a subset of the rows gathers only the columns that its nodes read.
 final class Frame {
     let count: Int
     private let batch: ColumnBatch
 
-    /// The rows of the batch, or nil for all of them.
+    /// The selected rows of the batch, or nil if all rows are selected.
     private let rows: Selection?
     private var results: [Int: Column] = [:]
 
@@ -20,15 +20,16 @@ final class Frame {
         self.count = rows?.count ?? batch.count
     }
 
-    /// Returns the rows of the batch for rows of this frame.
+    /// Converts row numbers in this frame to row numbers in the batch.
     func batchRows(_ selection: Selection) -> Selection { self.rows?.selecting(selection) ?? selection }
 
-    /// Returns a frame for distinct ascending rows of this one.
+    /// Returns a frame for a subset of this frame's rows, which must be distinct and in ascending order.
     func narrowed(to selection: Selection) -> Frame {
         selection.count == self.count ? self : Frame(self.batch, rows: self.batchRows(selection))
     }
 
-    /// Whether a node that only some rows need must, or should, be evaluated on those rows alone.
+    /// Whether to evaluate a node only on the `count` rows that need it, because it can fail or because that is
+    /// cheaper.
     func isWorthNarrowing(for node: Node, to count: Int) -> Bool {
         count < self.count && (node.canFail || count * (node.cost + Self.gatheringCost) < self.count * node.cost)
     }

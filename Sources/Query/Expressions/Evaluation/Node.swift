@@ -28,13 +28,13 @@ final class Node {
     let range: Range<Int>?
     let canFail: Bool
 
-    /// The estimated time for one row, in units of a vectorised comparison.
+    /// The estimated cost per row, relative to a vectorised comparison.
     let cost: Int
 
-    /// Whether the node occurs more than once, so that its result is worth keeping during a batch.
+    /// Whether the node occurs more than once, so that its result is cached for the current batch.
     var isShared = false
 
-    /// Whether a literal keeps its column from batch to batch.
+    /// Whether the column of a literal is cached across batches.
     var keepsColumn = false
     private var keptColumn: Column?
 
@@ -59,7 +59,7 @@ final class Node {
         self.cost = min(arguments.reduce(own) { $0 + $1.cost }, Self.costLimit)
     }
 
-    /// Returns a literal for a number of rows, in 64 bits if it is a decimal that fits.
+    /// Returns a column that repeats a literal `count` times, using 64 bits for a decimal that fits.
     func repeated(_ value: Scalar, count: Int) -> Column {
         if let kept = self.keptColumn, kept.count >= count { return kept[0..<count] }
         let narrow = self.type.isDecimal ? value.narrowed : value
@@ -81,7 +81,9 @@ struct NodeCompiler {
         let isNegative: Bool
     }
 
-    /// The number of literals that keep their columns, at up to 32 KiB each; further ones are filled for each batch.
+    /// The maximum number of literals whose columns are cached, at up to 32 KiB each.
+    ///
+    /// The columns of any further literals are rebuilt for each batch.
     private static let keptLiteralLimit = 128
 
     private var nodes: [Key: Node] = [:]
@@ -168,7 +170,7 @@ struct NodeCompiler {
         }
     }
 
-    /// Returns `x IN (a, b)` for `x = a OR x = b`.
+    /// Rewrites `x = a OR x = b` as `x IN (a, b)`.
     @inline(never) private static func list(_ alternatives: Expression) -> Expression? {
         guard let value = alternatives.arguments.first?.arguments.first, !value.isVolatile else { return nil }
         var arguments = [value]

@@ -1,6 +1,6 @@
 internal import Columns
 
-/// The functions that choose among arguments of any one type.
+/// The functions that return one of their arguments, which may have any common type.
 enum ChoiceFunctions {
     static let all: [ScalarFunction] = [
         ScalarFunction(

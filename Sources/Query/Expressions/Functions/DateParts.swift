@@ -13,7 +13,7 @@ enum DatePart: String, CaseIterable, Sendable {
         "doy": .dayofyear,
     ]
 
-    /// Finds a part by its name, its plural or an abbreviation, in any case.
+    /// Finds a part by its name, its plural or an abbreviation, ignoring case.
     init?(named written: String) {
         let name = written.lowercased()
         let singular = name.last == "s" ? String(name.dropLast()) : name
@@ -23,7 +23,7 @@ enum DatePart: String, CaseIterable, Sendable {
         self = part
     }
 
-    /// The length in months of a unit that is made of months.
+    /// The length of the unit in months, if it is a whole number of months.
     var months: Int64? {
         switch self {
         case .millennium: 12_000
@@ -36,7 +36,7 @@ enum DatePart: String, CaseIterable, Sendable {
         }
     }
 
-    /// The length of a unit that is not made of months.
+    /// The length of the unit in microseconds, if it is not measured in months.
     var microseconds: Int64? {
         switch self {
         case .week: 7 * Interval.dayMicroseconds
@@ -53,7 +53,7 @@ enum DatePart: String, CaseIterable, Sendable {
     var isUnit: Bool { self.months != nil || self.microseconds != nil }
     var isOfTime: Bool { self.microseconds ?? .max < Interval.dayMicroseconds }
 
-    /// Returns this part of a date, in which the year before 1 is -1.
+    /// Extracts this part from a date, numbering 1 BC as the year -1.
     func value(days: Int64) -> Int64 {
         let weekday = (days &+ 3).flooredRemainder(7)
         let thursday = days &- weekday &+ 3
@@ -75,7 +75,9 @@ enum DatePart: String, CaseIterable, Sendable {
         }
     }
 
-    /// Returns this part of a number of microseconds, in which the seconds are included in the smaller parts.
+    /// Extracts this part from a time in microseconds.
+    ///
+    /// The millisecond and microsecond parts include the whole seconds.
     func value(time: Int64) -> Int64 {
         switch self {
         case .hour: time / 3_600_000_000
@@ -160,7 +162,7 @@ enum DateParts {
         ),
     ]
 
-    /// The seconds and milliseconds with their fractions, which are microseconds with a decimal point.
+    /// The functions for fractional seconds and milliseconds, which return the microseconds as a scaled decimal.
     private static let seconds: [ScalarFunction] = Self.functions(.microsecond).flatMap { function in
         [
             ScalarFunction("exact_second", function.parameters, .decimal(precision: 8, scale: 6), [], function.kernel),

@@ -59,7 +59,7 @@ struct Row {
 
     func overflow<Value>() -> Value? { self.fail("the result is out of range for \(self.call.type)", code: "overflow") }
 
-    /// Returns what `compile` makes of the options, which is kept until a row has different ones.
+    /// Returns the options as compiled by `compile`, caching the result until a row has different options.
     func prepared<Prepared: AnyObject>(_ compile: (Row) -> Prepared?) -> Prepared? {
         let call = self.call
         if let prepared = call.prepared, call.hasConstantOptions || call.hasPreparedOptions(self) {
@@ -76,7 +76,7 @@ struct Row {
 final class FunctionCall {
     static let invalidOptionCode = "invalid-argument"
 
-    /// The maximum total length of the texts that one call produces for a batch, beyond which it fails.
+    /// The maximum total length of the text that one call may produce for a batch.
     static let batchBytesLimit = 2 << 30
 
     let type: SQLType
@@ -184,7 +184,7 @@ final class FunctionCall {
         }
     }
 
-    /// Raises an error for the current batch, unless there is an earlier one.
+    /// Records an error for the current batch, unless one has already been recorded.
     func fail(_ error: QueryError) { self.error = self.error ?? error }
 
     fileprivate func fail(row: Int, _ reason: String, code: String) {

@@ -73,7 +73,7 @@ enum JSONFunctions {
         return try ScalarFunctions.resolve(name, parts, at: range)
     }
 
-    /// Returns the value at the path in the second argument, or the whole document without one.
+    /// Returns the value at the path in the second argument, or the whole document if no path is given.
     private static func value(_ row: Row) -> Bytes? {
         guard row.count == 2 else { return TextCursor(trimming: row.text(0)).rest }
         return row.prepared { JSONPath($0.text(1)) ?? $0.reject("a path has the form $.key[0].\"other key\"") }?.find(
@@ -146,9 +146,10 @@ enum JSONFunctions {
     }
 }
 
-/// Access to the parts of JSON text, in which anything malformed is treated as missing.
+/// Functions that extract parts of JSON text, and treat malformed parts as missing.
 enum JSONValues {
-    /// Calls `body` with each element of an array until it returns false, and returns whether the value is an array.
+    /// Calls `body` with each element of an array until `body` returns false, and returns whether the value is an
+    /// array.
     private static func forEachElement(_ array: Bytes, _ body: (Bytes) -> Bool) -> Bool {
         var cursor = TextCursor(array)
         cursor.skipJSONSpaces()
@@ -181,7 +182,7 @@ enum JSONValues {
         return found
     }
 
-    /// Returns the last member of an object with a key.
+    /// Returns the last member of an object that has the given key.
     static func member(_ object: Bytes, _ key: Bytes, scratch: inout TextWriter) -> Bytes? {
         var cursor = TextCursor(object)
         var found: Bytes?
@@ -203,7 +204,7 @@ enum JSONValues {
         return found
     }
 
-    /// Writes a string without its quotes and any other value as it is, and returns false for null.
+    /// Writes a string without its quotes, or any other value unchanged, and returns false for null.
     static func write(_ value: Bytes?, _ output: inout TextWriter) -> Bool {
         guard let value, !value.equals(Bytes("null")) else { return false }
         if value.count >= 2, value[0] == UInt8(ascii: "\"") {
@@ -232,7 +233,7 @@ enum JSONValues {
     }
 }
 
-/// A compiled path such as `$.a[0]`, or one key if the text is not a path.
+/// A compiled path such as `$.a[0]`, or a single key if the text is not a path.
 private final class JSONPath {
     private enum Step {
         case key(Buffer)

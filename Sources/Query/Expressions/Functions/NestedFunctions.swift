@@ -1,9 +1,9 @@
 package import Columns
 
 extension Expression {
-    /// Returns a JSON value converted to the type that it is known to have, in which `null` becomes NULL.
+    /// Returns an expression that converts a JSON value to its known type, and JSON `null` to NULL.
     ///
-    /// Unlike a cast, the conversion fails for a value that contradicts an inferred type, and never rounds it.
+    /// Unlike a cast, the conversion never rounds, and it fails if a value does not match an inferred type.
     package func read(as nested: NestedType, at range: Range<Int>?) -> Expression {
         let label =
             switch nested.shape {
@@ -21,7 +21,7 @@ extension Expression {
     }
 }
 
-/// The conversions of parts of nested values, which SQL text cannot call by name.
+/// Internal functions that convert parts of nested values, and that cannot be called by name from SQL.
 ///
 /// The result has the type of the call. The second argument names that type, or is `array` or `object`.
 enum NestedFunctions {

@@ -50,7 +50,7 @@ enum NumberFunctions {
             ScalarFunction("isfinite", [.double], .boolean, [], .boolean { $0.double(0).isFinite }),
         ]
 
-    /// Changes the signs of exact numbers, in 64 bits unless a value is the lowest of its type.
+    /// Changes the signs of integers or decimals, using 64-bit arithmetic unless a value is the minimum of its type.
     @inline(__always)
     private static func resign(_ call: FunctionCall, _ change: @escaping @Sendable (Int128) -> Int128) -> Column {
         let column = call.arguments[0]
@@ -85,7 +85,9 @@ enum NumberFunctions {
         ]
     }
 
-    /// Returns a decimal type with the requested scale if that is constant and lower, and a digit for a carry.
+    /// Returns the result type for rounding a decimal, which has one more whole digit for a carry.
+    ///
+    /// The type has the requested scale if that scale is constant and less than the argument's.
     private static func roundedType(_ arguments: [Expression]) -> SQLType {
         let type = arguments[0].type
         var scale = arguments.count == 1 ? 0 : type.scale
@@ -95,7 +97,7 @@ enum NumberFunctions {
         return .decimal(wholeDigits: type.wholeDigits + 1, scale: scale)
     }
 
-    /// Rounds 64-bit values to the scale of the result, or returns nil if the call asks for anything else.
+    /// Rounds 64-bit values to the scale of the result, or returns nil if this fast path does not apply.
     private static func roundNarrow(_ call: FunctionCall, _ rule: FloatingPointRoundingRule) -> Column? {
         let (column, scale) = (call.arguments[0], Int128(call.type.scale))
         guard column.storage == .int64, call.arguments.count == 1 || call.arguments[1].isWithin(scale...scale),
@@ -183,7 +185,7 @@ enum NumberFunctions {
         return ScalarFunction(name, [.double, .double], .double, [.fallible], kernel)
     }
 
-    /// Fails for a NaN or an infinity that was not among the arguments.
+    /// Raises an error if the result is NaN and no argument is NaN, or if it is infinite and all arguments are finite.
     private static func checked(_ result: Double, _ row: Row) -> Double? {
         guard !result.isFinite else { return result }
         let (first, last) = (row.double(0), row.double(row.count - 1))

@@ -180,7 +180,7 @@ private final class Regex {
         return outcome == .matched
     }
 
-    /// Calls `body` with the first match or with all, and returns false after an error.
+    /// Calls `body` with the first match or with every match, and returns false if an error occurs.
     func forEachMatch(_ row: Row, isRepeated: Bool, _ body: (Range<Int>) -> Void) -> Bool {
         var offset = 0
         while offset <= row.text(0).count {

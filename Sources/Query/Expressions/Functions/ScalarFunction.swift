@@ -42,7 +42,7 @@ struct ScalarFunction: Sendable {
     }
 
     enum Trait: Hashable, Sendable {
-        /// Some values cause an error.
+        /// The function raises an error for some values.
         case fallible
         /// The arguments at these positions, such as a pattern, can be invalid, and are checked early if they are constant.
         case options([Int])
@@ -90,7 +90,7 @@ struct ScalarFunction: Sendable {
         return "\(self.name)(\(list.joined(separator: ", ")))"
     }
 
-    /// Returns the parameter of each argument, or nil if the function does not take that many.
+    /// Returns the parameter for each of `count` arguments, or nil if the function does not accept that many.
     func parameters(count: Int) -> [Parameter]? {
         if count == self.parameters.count - 1, self.traits.contains(.optionalLast) { return self.parameters.dropLast() }
         guard self.traits.contains(.variadic), count > self.parameters.count, let last = self.parameters.last else {

@@ -120,7 +120,7 @@ enum TextFunctions {
         ScalarFunction("decode", [.text, .text], .bytea, [.options([1]), .fallible], .text(Self.decode)),
     ]
 
-    /// Limits a position to a size at which sums cannot overflow and that is beyond the end of any text.
+    /// Clamps a position to a limit that exceeds the length of any text but is small enough that sums cannot overflow.
     private static func bounded(_ value: Int) -> Int { min(max(value, -(1 << 61)), 1 << 61) }
 
     private static func position(_ row: Row) -> Int64? {
@@ -203,7 +203,7 @@ enum TextFunctions {
         case initial
     }
 
-    /// Maps each character to one character, so that `ß` stays as it is in upper case.
+    /// Converts case by mapping each character to exactly one character, so that `ß` is unchanged in upper case.
     private static func changeCase(_ text: Bytes, _ wanted: LetterCase, _ output: inout TextWriter) -> Bool {
         if wanted != .initial, self.changeASCIICase(text, isUpper: wanted == .upper, &output) { return true }
         var (offset, isInWord) = (0, false)
@@ -233,7 +233,7 @@ enum TextFunctions {
         return true
     }
 
-    /// Changes eight bytes at a time, and returns false without output if the text is not ASCII.
+    /// Converts case eight bytes at a time, or returns false without writing anything if the text is not ASCII.
     private static func changeASCIICase(_ text: Bytes, isUpper: Bool, _ output: inout TextWriter) -> Bool {
         guard output.count == 0, output.reserve(text.count) else { return false }
         let ones: UInt64 = 0x0101_0101_0101_0101

@@ -1,10 +1,10 @@
 internal import CColumnKernels
 internal import Columns
 
-/// An arithmetic operator for given types.
+/// An arithmetic operator for given operand types.
 ///
-/// Exact numbers are computed in 64 bits without a test for each row. If any row overflows, the batch is computed again
-/// in 128 bits, which also finds the row of an error.
+/// Integers and decimals are computed in 64 bits without a branch per row. If any row overflows, the batch is
+/// recomputed in 128 bits, which also identifies the row that causes an error.
 struct ArithmeticKernel {
     let operation: Expression.Arithmetic
     let types: (left: SQLType, right: SQLType)
@@ -181,7 +181,7 @@ extension Interval {
 
     /// Adds the months, then the days and then the time to a timestamp, or subtracts them if `sign` is -1.
     ///
-    /// A day that the new month does not have becomes its last day.
+    /// If the day does not exist in the resulting month, the last day of that month is used.
     func added(to timestamp: Int64, sign: Int64) -> Int64? {
         guard self.months != 0 else {
             let (sum, overflow) =

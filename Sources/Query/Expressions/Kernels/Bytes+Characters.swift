@@ -1,7 +1,7 @@
 internal import CColumnKernels
 internal import Columns
 
-/// Operations on UTF-8 text, in which a character is a first byte with the continuation bytes that follow it.
+/// Operations on UTF-8 text, in which a character is a leading byte and the continuation bytes that follow it.
 extension Bytes {
     var characterCount: Int {
         var (count, offset) = (self.count, 0)
@@ -31,7 +31,7 @@ extension Bytes {
         return start
     }
 
-    /// Returns the length in bytes of the first `characters` characters, or of all if there are fewer.
+    /// Returns the length in bytes of the first `characters` characters, or of the whole text if it is shorter.
     func length(ofFirst characters: Int) -> Int {
         guard characters < self.count else { return self.count }
         var (offset, left) = (0, characters)
@@ -72,7 +72,7 @@ extension Bytes {
         return Unicode.Scalar(code)
     }
 
-    /// Returns whether the bytes spell a word, which is given in lower case.
+    /// Returns whether the bytes match a lower-case word, ignoring case.
     func spells(_ word: StaticString) -> Bool {
         var cursor = TextCursor(self)
         return cursor.take(word: word) && cursor.isAtEnd

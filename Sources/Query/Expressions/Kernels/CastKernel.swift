@@ -2,7 +2,8 @@ internal import Columns
 
 /// A conversion between two types.
 ///
-/// Decimals round half away from zero. A double rounds half to even if it becomes an integer, as in PostgreSQL.
+/// Decimals are rounded half away from zero. A double that is cast to an integer is rounded half to even, as in
+/// PostgreSQL.
 struct CastKernel {
     let from: SQLType
     let to: SQLType
@@ -38,13 +39,13 @@ struct CastKernel {
         }
     }
 
-    /// Converts leniently in two steps.
+    /// Converts a column through an intermediate type, turning invalid values into NULL.
     private func convert(_ column: Column, from: SQLType = .text, through type: SQLType) throws(QueryError) -> Column {
         let middle = try CastKernel(from: from, to: type, isLenient: true).run(column)
         return try CastKernel(from: type, to: self.to, isLenient: true).run(middle)
     }
 
-    /// Raises the error of the first value that a lenient conversion made NULL, unless this one is lenient too.
+    /// Throws the error for the first value that a lenient conversion turned into NULL, unless this cast is lenient.
     private func checked(_ result: Column, _ input: Column) throws(QueryError) -> Column {
         guard !self.isLenient, let nulls = result.nullFlags else { return result }
         for row in 0..<input.count where nulls[row] == 1 && !input.isNull(row) { throw self.error(input, row) }

@@ -5,7 +5,7 @@ extension Column {
     /// The number of rows in which a boolean column is true.
     var trueCount: Int { unsafe weir_column_count(self.flags.base, self.count) }
 
-    /// Returns the rows in which a boolean column has a value, where NULL is false.
+    /// Returns the rows in which a boolean column has the given value, treating NULL as false.
     func rows(where value: Bool) -> Selection {
         var selection = Selection(capacity: self.count)
         selection.count = unsafe weir_column_select(self.flags.base, self.count, value ? 1 : 0, selection.rows.base)
@@ -48,7 +48,9 @@ extension Column {
         return result
     }
 
-    /// Combines parts that together cover all rows, of which a later one overwrites an earlier one.
+    /// Combines parts that together cover all rows.
+    ///
+    /// If parts overlap, the later part takes precedence.
     init(merging parts: [(rows: Selection, values: Column)], count: Int, _ type: SQLType) {
         guard parts.count != 1 else {
             self = parts[0].values
@@ -99,7 +101,7 @@ extension Column {
 }
 
 extension Scalar {
-    /// The value in 64 bits if it is a 128-bit integer that fits, or else unchanged.
+    /// The value as a 64-bit integer if it is a 128-bit integer that fits, and otherwise the unchanged value.
     var narrowed: Scalar {
         guard case .int128(let wide) = self, let narrow = Int64(exactly: wide) else { return self }
         return .int64(narrow)
@@ -115,7 +117,7 @@ extension QueryError {
 }
 
 extension Int128 {
-    /// Returns the quotient by a positive divisor, rounded half away from zero.
+    /// Divides by a positive divisor, rounding half away from zero.
     func dividedAndRounded(by divisor: Int128) -> Int128 {
         let (quotient, remainder) = self.quotientAndRemainder(dividingBy: divisor)
         return remainder.magnitude >= divisor.magnitude - remainder.magnitude ? quotient + self.signum() : quotient
@@ -123,9 +125,9 @@ extension Int128 {
 }
 
 extension Int64 {
-    /// Returns the quotient by a positive divisor, rounded down.
+    /// Divides by a positive divisor, rounding down.
     func flooredQuotient(_ divisor: Int64) -> Int64 { self / divisor &- (self % divisor < 0 ? 1 : 0) }
 
-    /// Returns the remainder by a positive divisor, which is never negative.
+    /// Returns the non-negative remainder of division by a positive divisor.
     func flooredRemainder(_ divisor: Int64) -> Int64 { self % divisor &+ (self % divisor < 0 ? divisor : 0) }
 }

@@ -1,11 +1,12 @@
 internal import Columns
 
-/// A compiled pattern of `LIKE`.
+/// A compiled `LIKE` pattern.
 ///
-/// The pattern is split into segments at each `%`. The first and last segment are anchored, and each other one takes its
-/// leftmost match, so nothing is tried twice and the time is at most the product of the two lengths.
+/// The pattern is split into segments at each `%`. The first and last segments are anchored, and every other segment
+/// takes its leftmost match. Matching never backtracks, so its time is at most proportional to the length of the
+/// pattern times the length of the text.
 final class LikePattern {
-    /// A number of `_` followed by literal bytes.
+    /// A run of `_` wildcards followed by literal bytes.
     private struct Piece: BitwiseCopyable {
         var skipped = 0
         var start: Int
@@ -18,7 +19,7 @@ final class LikePattern {
         let end: Int
     }
 
-    /// The views that the loop over rows reads.
+    /// Views of the compiled pattern, for use in the loop over rows.
     private struct Program {
         let literals: Bytes
         let pieces: Cells<Piece>
@@ -28,7 +29,9 @@ final class LikePattern {
     private let buffers: [Buffer]
     private let program: Program
 
-    /// Compiles a pattern, or returns nil if it ends with the escape character, which may be empty.
+    /// Compiles a pattern, or returns nil if it ends with the escape character.
+    ///
+    /// `escape` may be empty.
     init?(_ pattern: Bytes, escape: Bytes) {
         var literals: [UInt8] = []
         var pieces = [Piece(start: 0, end: 0)]

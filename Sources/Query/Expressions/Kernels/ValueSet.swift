@@ -3,7 +3,7 @@ internal import Columns
 
 /// The constants of an `IN` list.
 ///
-/// A few values are tested in one pass each, and more are found through a hash table.
+/// A short list is tested with one pass over the column per value. A longer list uses a hash table.
 final class ValueSet {
     private static let passLimit = 8
 
@@ -12,7 +12,7 @@ final class ValueSet {
     private let hasNull: Bool
     private let keys: Column
 
-    /// An open-addressed table of positions in `keys` plus one, or nil if the values are tested in passes.
+    /// An open-addressing hash table whose slots hold an index into `keys` plus one, or nil for a short list.
     private var slots: Buffer?
 
     init(_ values: [Scalar], _ type: SQLType, isNegated: Bool) {

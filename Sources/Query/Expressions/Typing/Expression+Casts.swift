@@ -1,7 +1,7 @@
 package import Columns
 
 extension Expression {
-    /// Returns an explicit conversion, which is computed at once for a literal.
+    /// Returns an explicit cast, which is evaluated immediately if the operand is a literal.
     package static func makeCast(
         _ value: Expression,
         to type: SQLType,
@@ -26,7 +26,7 @@ extension Expression {
         return Expression(.cast(isLenient: isLenient), [value], type: type, at: range)
     }
 
-    /// Returns a conversion that the query need not spell out.
+    /// Returns an implicit cast.
     ///
     /// Numbers convert to each other, as do dates and timestamps. A text literal converts to any type.
     package static func makeImplicitCast(
@@ -72,7 +72,7 @@ extension Expression {
     /// Whether this is a text literal, whose type depends on its context.
     var isUntypedText: Bool { self.type == .text && self.literalValue != nil }
 
-    /// Gives a text literal the type of its context, except that a decimal keeps all of its digits.
+    /// Converts a text literal to the type of its context, widening a decimal type so that no digits are lost.
     func typed(like type: SQLType) throws(QueryError) -> Expression {
         guard self.isUntypedText, type != .null else { return self }
         guard type.isDecimal, case .bytes(let bytes) = self.literalValue else {
@@ -84,15 +84,17 @@ extension Expression {
         return try Self.makeCast(self, to: isPlain ? .decimal(wholeDigits: whole, scale: digits - whole) : .double)
     }
 
-    /// Returns the literal that an expression without columns evaluates to, or else the expression.
+    /// The literal that the expression evaluates to if it reads no columns, and otherwise the expression itself.
     var foldedIfConstant: Expression {
         self.arguments.isEmpty || self.readsColumn ? self : self.folded()
     }
 
-    /// The last argument is tested first because a chain of operators is deep on its left.
+    /// Whether the expression reads any column.
+    ///
+    /// The last argument is tested first, because a chain of operators forms a left-deep tree.
     private var readsColumn: Bool { self.columnID != nil || self.arguments.reversed().contains { $0.readsColumn } }
 
-    /// Returns a literal as another type if it compares with every value of that type as it did before.
+    /// Converts a literal to another type, provided that no comparison with a value of that type changes its result.
     func exactLiteral(as type: SQLType) -> Expression? {
         guard let scalar = self.literalValue, let common = SQLType.common(self.type, type) else { return nil }
         guard self.type != type else { return self }

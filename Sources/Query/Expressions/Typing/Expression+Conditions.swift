@@ -1,7 +1,7 @@
 package import Columns
 
 extension Expression {
-    /// Returns a comparison, in which a constant takes the type of the other operand if that is exact.
+    /// Returns a comparison, in which a constant is converted to the other operand's type if the conversion is exact.
     package static func makeComparison(
         _ comparison: Comparison,
         _ left: Expression,
@@ -51,7 +51,7 @@ extension Expression {
         return result
     }
 
-    /// Returns `CASE` for pairs of a condition and its result, which a default result may follow.
+    /// Returns a `CASE` expression from pairs of conditions and results, optionally followed by a default result.
     package static func makeConditional(
         _ arguments: [Expression],
         at range: Range<Int>? = nil

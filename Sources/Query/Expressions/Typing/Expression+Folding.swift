@@ -1,9 +1,9 @@
 internal import Columns
 
 extension Expression {
-    /// Returns the expression with its constant parts computed, and its conditions simplified.
+    /// Returns the expression with its constants folded and its conditions simplified.
     ///
-    /// A constant that fails is kept, because no row may need it.
+    /// A constant subexpression that raises an error is left unfolded, because it may never be evaluated.
     package func folded() -> Expression {
         var result = self
         for index in result.arguments.indices { result.arguments[index] = result.arguments[index].folded() }

@@ -46,7 +46,7 @@ extension Expression {
         }
     }
 
-    /// Whether an operator among the arguments needs no parentheses.
+    /// Whether the given argument of this operator can be written without parentheses.
     private func binds(_ argument: Expression) -> Bool {
         switch (self.kind, argument.kind) {
         case (_, .and), (_, .or): false
