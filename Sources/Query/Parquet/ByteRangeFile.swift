@@ -4,7 +4,7 @@ package import Columns
 ///
 /// One thread uses a file at a time. The file is closed when its last reference is released.
 package protocol ByteRangeFile: AnyObject {
-    /// The name of the file in messages, which contains no secret.
+    /// The name of the file in messages, which must not contain credentials or other secrets.
     var name: String { get }
 
     /// The size in bytes when the file was opened.

@@ -1,7 +1,7 @@
 internal import Columns
 
 extension Bytes {
-    /// A view of no bytes.
+    /// An empty view.
     static var none: Bytes { unsafe Bytes(("" as StaticString).utf8Start, count: 0) }
 
     /// Returns the little-endian value at an offset, which may extend into the padding of the buffer.
@@ -93,13 +93,15 @@ extension Buffer {
     }
 }
 
-/// A growing sequence of bytes that is followed by the padding of a ``Buffer``.
+/// A growable sequence of bytes that is followed by the padding of a ``Buffer``.
 ///
-/// A copy of it must not be appended to.
+/// Do not append to a copy of a sink.
 struct ByteSink {
     private(set) var buffer = Buffer(byteCount: 0)
 
-    /// The number of bytes, which may be lowered, or raised over space that ``reserve(_:)`` returned.
+    /// The number of bytes.
+    ///
+    /// The caller may reduce it, or increase it to include space that ``reserve(_:)`` returned.
     var count = 0
 
     var bytes: Bytes { self.buffer.prefix(self.count) }

@@ -20,7 +20,7 @@ extension QueryError {
         .unsupported("Parquet encryption is not supported", help: "decrypt the file with the program that wrote it")
     }
 
-    /// Returns this error with the place where it occurred, unless it comes from the file and so names it already.
+    /// Returns this error with its location added, unless it is a file access error, which already names the file.
     func located(file: String, column: String? = nil, rowGroup: Int? = nil) -> QueryError {
         guard self.code.utf8.starts(with: "parquet-".utf8) else { return self }
         var place = "`\(file)`"

@@ -35,7 +35,7 @@ struct DeltaSequence {
         self.last = Int64(first)
     }
 
-    /// Returns the bytes after a sequence of which nothing has been read.
+    /// Returns the bytes that follow the sequence, which must not have been read yet.
     func rest() throws(QueryError) -> Bytes {
         var copy = self
         copy.left -= 1
@@ -129,7 +129,7 @@ final class DeltaIntegerDecoder: ValueDecoder {
 
 /// A decoder for byte strings in the `DELTA_LENGTH_BYTE_ARRAY` and `DELTA_BYTE_ARRAY` encodings.
 final class DeltaStringDecoder: ValueDecoder {
-    /// The maximum size that the values of one batch may expand to, beyond which the file is refused.
+    /// The maximum expanded size of the values of one batch, beyond which the file is rejected.
     private static let expansionLimit = 256 << 20
 
     private let values: EncodedValues
@@ -195,7 +195,7 @@ final class DeltaStringDecoder: ValueDecoder {
         return Int(total)
     }
 
-    /// Joins prefixes and suffixes, and returns the buffer that the views of the wanted values point into.
+    /// Joins prefixes and suffixes, and returns the buffer that the views of the selected values point into.
     private func expand(
         _ suffixes: Bytes,
         _ count: Int,

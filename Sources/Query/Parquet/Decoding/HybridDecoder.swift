@@ -1,19 +1,19 @@
 internal import Columns
 
-/// The ascending positions that are wanted from a run of values.
+/// The positions, in ascending order, to select from a run of values.
 struct Picks {
     let rows: Cells<UInt32>
     let count: Int
 
-    /// The entry of `rows` that stands for the first value of the run.
+    /// The value in `rows` that corresponds to the first value of the run.
     let base: Int
 
     @inline(__always) subscript(index: Int) -> Int { Int(self.rows[index]) &- self.base }
 }
 
-/// A decoder for the mixture of repeated and bit-packed runs in which levels and dictionary indexes are stored.
+/// A decoder for the RLE/bit-packing hybrid encoding, in which levels and dictionary indexes are stored.
 ///
-/// The bytes must be followed by the padding of a ``Buffer``, and so must the cells that receive values.
+/// Both the input bytes and the output cells must be followed by the padding of a ``Buffer``.
 ///
 /// Source: `Encodings.md` in the Apache Parquet format repository.
 struct HybridDecoder {
@@ -74,7 +74,7 @@ struct HybridDecoder {
         self.bit &+= count &* self.width
     }
 
-    /// Skips the next `count` values if one run repeats `value` for all of them, and returns whether it does.
+    /// Skips the next `count` values if they lie in one repeated run of `value`, and returns whether they were skipped.
     mutating func take(_ count: Int, ifAll value: Int) throws(QueryError) -> Bool {
         if self.left == 0 { try self.startRun() }
         guard self.left >= count, self.repeated == UInt32(value) else { return false }
@@ -92,7 +92,7 @@ struct HybridDecoder {
         }
     }
 
-    /// Consumes `count` values, and stores all of them or only the picked ones.
+    /// Consumes `count` values, and stores either all of them or only those that `picks` selects.
     mutating func read(_ count: Int, _ picks: Picks? = nil, into values: Cells<UInt32>) throws(QueryError) {
         var (done, picked) = (0, 0)
         while done < count {
@@ -110,7 +110,7 @@ struct HybridDecoder {
         }
     }
 
-    /// Stores the picks that lie in the current run, and returns the index of the first pick after them.
+    /// Stores the selected values of the current run, and returns the index of the next entry of `picks`.
     private func pick(_ picks: Picks, from first: Int, in range: Range<Int>, into values: Cells<UInt32>) -> Int {
         var index = first
         if let value = self.repeated {
@@ -170,7 +170,7 @@ struct HybridDecoder {
         }
     }
 
-    /// Unpacks groups of eight values, in code whose shifts are constants after inlining.
+    /// Unpacks groups of eight values, using shifts that become constants after inlining.
     @inline(__always) private static func unpack(_ groups: Int, _ width: Int, _ from: Bytes, _ to: Cells<UInt32>) {
         for group in 0..<groups {
             let (source, target) = (from.dropping(group &* width), to.dropping(group &* 8))

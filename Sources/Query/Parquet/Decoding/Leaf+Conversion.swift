@@ -83,7 +83,7 @@ extension Leaf {
 
     /// Converts stored byte strings and writes them to a column, starting at `offset`.
     ///
-    /// If the leaf ``keepsBytes``, the views are in the column already, and are only validated.
+    /// If ``keepsBytes`` is true, the views are already in the column and are only validated.
     func convert(
         views: Cells<TextView>,
         count: Int,

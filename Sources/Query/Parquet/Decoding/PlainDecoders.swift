@@ -40,7 +40,7 @@ final class PlainFixedDecoder: ValueDecoder {
     }
 }
 
-/// A decoder for byte strings that each follow their length.
+/// A decoder for length-prefixed byte strings.
 final class PlainStringDecoder: ValueDecoder {
     private let values: EncodedValues
     private var position = 0
@@ -90,7 +90,7 @@ final class PlainStringDecoder: ValueDecoder {
     }
 }
 
-/// A decoder for values of fixed width whose bytes are stored in one stream for each position.
+/// A decoder for the `BYTE_STREAM_SPLIT` encoding, which stores each byte of a fixed-width value in its own stream.
 final class ByteStreamSplitDecoder: ValueDecoder {
     private let values: EncodedValues
     private let total: Int

@@ -13,7 +13,7 @@ final class Workspace {
     let views = Buffer(byteCount: ColumnBatch.rowLimit * 16)
 }
 
-/// The encoded values of one page, with what their decoder needs to convert them.
+/// The encoded values of one page, with the context that their decoder needs to convert them.
 struct EncodedValues {
     let leaf: Leaf
     let bytes: Bytes
@@ -24,7 +24,7 @@ struct EncodedValues {
 
     static var truncated: QueryError { .damaged("a page has fewer values than its header states") }
 
-    /// Returns the place for the views of stored byte strings, which is the column if they need no conversion.
+    /// Returns the destination for views of stored byte strings, which is the column itself if they need no conversion.
     func views(for column: Column, at offset: Int) -> Cells<TextView> {
         self.leaf.keepsBytes ? column.texts.dropping(offset) : self.workspace.views.cells()
     }
@@ -43,7 +43,7 @@ struct EncodedValues {
         if self.leaf.keepsBytes, column.owners.last !== owner { column.owners.append(owner) }
     }
 
-    /// Converts all or the picked values of fixed width in `source`, which is part of `owner`.
+    /// Converts the fixed-width values in `source`, which is part of `owner`, or only the selected ones.
     func finishFixed(
         _ source: Bytes,
         _ picks: Picks?,
@@ -94,6 +94,8 @@ struct EncodedValues {
 protocol ValueDecoder: AnyObject {
     func skip(_ count: Int) throws(QueryError)
 
-    /// Consumes `count` values, at most ``ColumnBatch/rowLimit``, and writes all or the picked ones from `offset` on.
+    /// Consumes `count` values, at most ``ColumnBatch/rowLimit``, and writes them to a column starting at `offset`.
+    ///
+    /// If `picks` is given, only the selected values are written.
     func read(_ count: Int, _ picks: Picks?, into column: inout Column, at offset: Int) throws(QueryError)
 }

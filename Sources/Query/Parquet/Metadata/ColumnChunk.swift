@@ -12,7 +12,7 @@ struct ChunkStatistics {
     var minimum: Range<Int>?
     var maximum: Range<Int>?
 
-    /// Whether the limits come from the deprecated fields, which were computed by signed comparison.
+    /// Whether the minimum and maximum come from the deprecated fields, which were computed by signed comparison.
     var isDeprecated = false
     var isMaximumExact = false
     var nullCount: Int?
@@ -55,7 +55,7 @@ struct ColumnChunk {
     private(set) var physicalType: PhysicalType?
     private(set) var statistics = ChunkStatistics()
 
-    /// The total length of the values of variable length, if the writer recorded it.
+    /// The total length of the variable-length values, if the writer recorded it.
     private(set) var valueBytes: Int?
 
     /// Whether some data page is known not to use the dictionary.
@@ -124,7 +124,7 @@ struct ColumnChunk {
 
 /// Consecutive rows of a file, with one chunk for each leaf.
 struct RowGroup {
-    /// The maximum number of rows, beyond which the file is taken to be damaged.
+    /// The maximum number of rows, beyond which the file is considered corrupt.
     static let rowLimit = 1 << 32
 
     private(set) var rowCount = -1

@@ -3,7 +3,7 @@ private import Compression
 
 /// The bytes of a file's footer, before they are parsed.
 struct FooterBytes {
-    /// The maximum size of a footer, beyond which the file is refused.
+    /// The maximum size of a footer, beyond which the file is rejected.
     static let byteLimit = 256 << 20
     static let magic = Array("PAR1".utf8)
 
@@ -51,7 +51,7 @@ final class Footer: Sendable {
     let columnOrders: [Int]
     let createdBy: String
 
-    /// Parses a footer, and throws an error that names the file.
+    /// Parses a footer, or throws an error that names the file.
     init(_ source: FooterBytes, fileName: String) throws(QueryError) {
         var reader = ThriftReader(source.buffer.bytes)
         var (elements, groups, orders): ([SchemaElement], [RowGroup], [Int]) = ([], [], [])

@@ -7,7 +7,7 @@ struct Leaf {
 
     let physicalType: PhysicalType
 
-    /// The size of a stored value in bytes, or 0 for booleans and for values of variable length.
+    /// The size of a stored value in bytes, or 0 for booleans and variable-length values.
     let width: Int
 
     /// The annotation, or `.none` if it does not apply to the physical type.

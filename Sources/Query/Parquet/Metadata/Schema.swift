@@ -14,9 +14,9 @@ struct SchemaNode: Sendable {
     let kind: Kind
     let name: String
 
-    /// The definition level from which the value is not NULL.
+    /// The lowest definition level at which the value is not NULL.
     ///
-    /// A list or a map has elements from the next level on.
+    /// A list or a map is non-empty at any higher level.
     let definitionLevel: Int
 
     /// The repetition level that continues a list or a map.
@@ -27,7 +27,7 @@ struct SchemaNode: Sendable {
 
 /// The columns of one file.
 struct Schema: Sendable {
-    /// The maximum nesting of groups, beyond which the file is refused.
+    /// The maximum nesting depth of groups, beyond which the file is rejected.
     static let depthLimit = 100
 
     /// The top-level columns, whose names are distinct.
@@ -87,9 +87,9 @@ struct Schema: Sendable {
         self.columns[index].kind == .leaf ? self.columns[index].leaves.lowerBound : nil
     }
 
-    /// Returns the column for each field name, or nil if the file has none.
+    /// Returns the column for each field name, or nil if the file has no such column.
     ///
-    /// A name without an exact match takes the first unmatched column that differs from it only in case.
+    /// A name without an exact match is matched to the first unmatched column that differs from it only in case.
     func match(_ fieldNames: [String]) -> [Int?] {
         guard fieldNames != self.names else { return self.names.indices.map { $0 } }
         var exact = Dictionary(self.names.enumerated().map { ($1, $0) }) { first, _ in first }

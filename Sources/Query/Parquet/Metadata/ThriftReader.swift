@@ -8,7 +8,8 @@ enum ThriftType: UInt8 {
 
 /// A reader of Thrift's compact protocol.
 ///
-/// After the first error it returns zeros and no more fields, so the caller checks ``failure`` once at the end.
+/// After the first error, the reader returns zeros and reports no more fields, so the caller only needs to check
+/// ``failure`` once at the end.
 ///
 /// Source: `thrift-compact-protocol.md` in the Apache Thrift repository.
 struct ThriftReader {
@@ -19,7 +20,7 @@ struct ThriftReader {
     private(set) var offset = 0
     private(set) var failure: String?
 
-    /// Whether the failure is that the bytes ended, so that more bytes may fix it.
+    /// Whether the failure was an unexpected end of input, so that a retry with more bytes may succeed.
     private(set) var isTruncated = false
 
     /// The type of the next value.

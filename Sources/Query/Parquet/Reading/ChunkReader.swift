@@ -44,7 +44,9 @@ final class ChunkReader {
         self.buffers = buffers
     }
 
-    /// Returns all or the selected rows of a range, which must not start before the end of an earlier one.
+    /// Returns the rows of a range, or only the selected ones.
+    ///
+    /// The range must not start before the end of a previously read range.
     func read(rows: Range<Int>, _ selection: Selection?) throws(QueryError) -> Column {
         var column = Column(self.leaf.type.storage, count: selection?.count ?? rows.count)
         var done = 0
@@ -153,7 +155,7 @@ final class ChunkReader {
         }
     }
 
-    /// Moves consecutive values to the rows that are not NULL, and uses `masked` to make the other rows zero.
+    /// Moves densely packed values to the non-NULL rows, and uses `masked` to zero the NULL rows.
     @inline(__always) private static func spread<Value>(
         _ values: Cells<Value>,
         _ valueCount: Int,
@@ -206,7 +208,7 @@ final class ChunkReader {
         self.encoded = (values, header.encoding)
     }
 
-    /// Removes one kind of levels from the start of a page, and returns their decoder.
+    /// Consumes the repetition or definition levels at the start of a page, and returns their decoder.
     private func levels(
         _ header: PageHeader,
         isRepetition: Bool,

@@ -65,7 +65,7 @@ final class LeafCursor {
 ///
 /// Source: Melnik and others, "Dremel: Interactive Analysis of Web-Scale Datasets" (2010), section 4.
 final class NestedReader {
-    /// The maximum size of the JSON text of one batch, beyond which the file is refused.
+    /// The maximum size of the JSON text of one batch, beyond which the file is rejected.
     private static let batchByteLimit = 256 << 20
 
     /// A schema node, prepared for writing.
@@ -114,7 +114,9 @@ final class NestedReader {
         }
     }
 
-    /// Returns all or the selected rows of a range, which must not start before the end of an earlier one.
+    /// Returns the rows of a range, or only the selected ones.
+    ///
+    /// The range must not start before the end of a previously read range.
     func read(rows: Range<Int>, _ selection: Selection?) throws(QueryError) -> Column {
         let count = selection?.count ?? rows.count
         var column = Column(.bytes, count: count)
@@ -219,7 +221,7 @@ final class NestedReader {
         }
     }
 
-    /// Turns the JSON text at the end of the output into a string, because the key of an object must be one.
+    /// Turns the JSON text at the end of the output into a string, because JSON object keys must be strings.
     private func quote(from start: Int) {
         let length = self.output.count - start
         _ = self.output.reserve(length * 2 + 2)
@@ -242,7 +244,7 @@ final class NestedReader {
 }
 
 extension Leaf {
-    /// Checks that the values of a JSON column are JSON, on which the JSON functions rely.
+    /// Checks that a JSON column contains valid JSON, because the JSON functions rely on that.
     func validated(_ column: Column) throws(QueryError) -> Column {
         guard self.type == .json else { return column }
         do {

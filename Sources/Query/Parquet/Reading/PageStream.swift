@@ -3,7 +3,7 @@ internal import Compression
 
 /// The pages of one column chunk, whose bodies are read and decompressed only on request.
 struct PageStream {
-    /// The maximum size of a page, beyond which the file is refused.
+    /// The maximum size of a page, beyond which the file is rejected.
     static let pageByteLimit = 1 << 30
 
     /// The maximum size of a page header, which may contain long statistics.

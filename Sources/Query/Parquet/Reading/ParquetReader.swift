@@ -2,7 +2,7 @@ internal import Columns
 
 /// A reader of the row groups of a ``ParquetTable``, which keeps at most one file open.
 final class ParquetReader: TableReader {
-    /// The size of decoded values that a batch aims for, which shortens the batches of very wide rows.
+    /// The target size of a decoded batch in bytes, so that batches of very wide rows have fewer rows.
     private static let batchBytes = 4 << 20
 
     /// The reader of one requested column in the current row group.

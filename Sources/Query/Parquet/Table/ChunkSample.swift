@@ -1,6 +1,6 @@
 internal import Columns
 
-/// What the metadata and the dictionary header of one column chunk show about the values of a column.
+/// Statistics of a column that are derived from the metadata and the dictionary header of one column chunk.
 struct ChunkSample {
     let rowCount: Int
     private(set) var averageBytes: Double?
@@ -36,8 +36,8 @@ struct ChunkSample {
 
     /// Estimates the number of distinct values in a table with the given number of rows and range of values.
     ///
-    /// The chunk is taken to be a uniform sample of the values in its own range. If that range is a part of the
-    /// table's, as it is for sorted data, the other parts are taken to be equally dense.
+    /// The chunk is assumed to be a uniform sample of the values in its own range. If that range covers only part of
+    /// the table's range, as it does for sorted data, the rest is assumed to be equally dense.
     func distinctCount(rowCount: Double, range: ClosedRange<Double>?) -> Double? {
         guard let seen = self.distinctCount.map({ min($0, self.valueCount) }) else { return nil }
         let total = max(rowCount * self.valueCount / Double(self.rowCount), self.valueCount)

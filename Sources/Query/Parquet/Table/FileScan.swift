@@ -31,7 +31,7 @@ struct FileScan {
         self.leaves = request.columns.compactMap { matches[$0] }.flatMap { footer.schema.columns[$0].leaves }
     }
 
-    /// Returns the compressed size of the requested columns, plus a share for each row so that it is never 0.
+    /// Returns the compressed size of the requested columns, plus a small amount per row so that the weight is never 0.
     func weight(ofRowGroup index: Int) -> Int64 {
         let group = self.footer.rowGroups[index]
         let bytes = self.leaves.reduce(0) { min($0 + group.chunks[$1].compressedBytes, self.footer.source.fileSize) }

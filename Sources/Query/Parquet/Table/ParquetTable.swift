@@ -3,12 +3,14 @@ private import Synchronization
 
 /// A table that consists of Parquet files, whose columns are matched by name.
 ///
-/// The table keeps no file open. A split is a run of row groups, and its limits are their numbers.
+/// The table keeps no file open. A split is a range of consecutive row groups, identified by their numbers.
 package final class ParquetTable: Table {
-    /// The memory for parsed footers, beyond which a footer is parsed again when it is needed.
+    /// The size of the cache of parsed footers.
+    ///
+    /// A footer that does not fit is parsed again whenever it is needed.
     private static let footerCacheBytes = 16 << 20
 
-    /// The size up to which consecutive row groups are combined in one split.
+    /// The number of rows up to which consecutive row groups are combined in one split.
     private static let splitRowCount = 65_536
     private static let splitBytes: Int64 = 4 << 20
 
@@ -22,7 +24,7 @@ package final class ParquetTable: Table {
     private let opener: ByteRangeOpener
     private let cache: Mutex<FooterCache>
 
-    /// The footers of the first files that fit, and the most recent one.
+    /// A cache of as many of the first files' footers as fit, plus the most recently used footer.
     ///
     /// Scans visit the files in order, so evicting the oldest footer would evict each one before its next use.
     private struct FooterCache {
@@ -122,7 +124,7 @@ package final class ParquetTable: Table {
         return splits
     }
 
-    /// Returns the numbers of a split's rows in its file, starting at 0.
+    /// Returns the zero-based range of a split's rows within its file.
     package func rows(of split: TableSplit) throws(QueryError) -> Range<Int64> {
         let cached = self.cache.withLock { $0[split.resource] }
         let footer = if let cached { cached } else { try self.open(split.resource).footer }

@@ -2,7 +2,7 @@ internal import Columns
 
 /// The fields and statistics of a table, which are accumulated from the footers of its files.
 struct TableSummary {
-    /// What the files have shown about one field.
+    /// The information that has been collected about one field.
     private struct Entry {
         let name: String
         var type = SQLType.null
@@ -13,7 +13,7 @@ struct TableSummary {
         var isNullable = false
         var nested: NestedType?
 
-        /// The range of the values, which is divided by the unit of their type so that it survives widening.
+        /// The range of the values, divided by the unit of their type so that it remains valid if the type is widened.
         var range: ClosedRange<Double>?
         var isRangeKnown = true
         var sample: ChunkSample?
@@ -23,7 +23,9 @@ struct TableSummary {
     private var rowCount = 0.0
     private var hasFiles = false
 
-    /// Whether a column was matched to a field of another case, which a field that is added later may take over.
+    /// Whether a column was matched to a field whose name differs in case.
+    ///
+    /// A field that is added later may replace such a match.
     private var hasInexactMatch = false
 
     /// Whether the matches of earlier files may have changed, so that the files must be added to a new summary.

@@ -29,7 +29,7 @@ enum Widening {
         }
     }
 
-    /// Converts a column to a type that is the ``common(_:_:)`` type of both.
+    /// Converts a column to a wider type, which must be the result of ``common(_:_:)`` for the two types.
     static func convert(_ column: Column, from: SQLType, to: SQLType) throws(QueryError) -> Column {
         guard from != to, from.storage != to.storage || from.scale != to.scale || from == .date else { return column }
         var result = Column(to.storage, count: column.count)

@@ -1,7 +1,7 @@
 internal import Columns
 
 extension ByteSink {
-    /// The shortest repetition that is worth interrupting a bit-packed run for.
+    /// The minimum length of a repeated run that justifies interrupting a bit-packed run.
     private static var shortestRepeatedRun: Int { 16 }
 
     /// Appends values in the encoding that ``HybridDecoder`` reads.
@@ -52,7 +52,7 @@ extension ByteSink {
         self.count += size
     }
 
-    /// Returns space for `count` more values after the current ones, and includes it in the sink.
+    /// Extends the sink by `count` values, and returns the new space.
     mutating func extend<Element>(by count: Int, of _: Element.Type) -> Cells<Element> {
         let size = count * MemoryLayout<Element>.stride
         let space = unsafe Cells<Element>(UnsafeMutableRawPointer(self.reserve(size).base), count: count)

@@ -21,7 +21,7 @@ final class ChunkWriter {
     private var compressedBytes = 0
     private var uncompressedBytes = 0
 
-    /// The total length of the values of variable length.
+    /// The total length of the variable-length values.
     private var textBytes = 0
 
     /// The rows of the current page, whose definition levels are stored only if one of them is NULL.
@@ -56,7 +56,7 @@ final class ChunkWriter {
         if isDictionaryFull { try self.finishDictionary() }
     }
 
-    /// Records which rows are NULL, and returns the others.
+    /// Records which rows are NULL, and returns the non-NULL rows.
     private func appendLevels(_ column: Column) -> Column {
         defer {
             self.pendingRowCount += column.count

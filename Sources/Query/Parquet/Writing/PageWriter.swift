@@ -23,7 +23,7 @@ final class PageWriter {
         self.compressor = method.map(BlockCompressor.init)
     }
 
-    /// Compresses and clears ``body``, and returns it with its header and with the size that both had before.
+    /// Compresses and clears ``body``, and returns the page with its header, together with its uncompressed size.
     func finish(
         _ kind: PageHeader.Kind,
         entryCount: Int,

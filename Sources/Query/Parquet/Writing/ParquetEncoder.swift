@@ -17,7 +17,7 @@ package final class ParquetEncoder: TableEncoder {
         /// The maximum number of rows in a row group.
         package var rowGroupRowCount: Int
 
-        /// The memory of the encoder at which it completes a row group.
+        /// The memory use, in bytes, at which the encoder completes a row group.
         package var rowGroupBytes: Int
 
         package init(

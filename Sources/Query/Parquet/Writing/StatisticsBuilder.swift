@@ -2,7 +2,7 @@ internal import Columns
 
 /// The statistics of the column chunk that is being written.
 struct StatisticsBuilder {
-    /// The maximum length of a stored limit, beyond which it is truncated.
+    /// The maximum length of a stored minimum or maximum, beyond which it is truncated.
     private static let limitBytes = 64
 
     var nullCount = 0
@@ -10,7 +10,7 @@ struct StatisticsBuilder {
     private(set) var minimum = Scalar.null
     private(set) var maximum = Scalar.null
 
-    /// Includes the values of a column without NULLs, from the given row on.
+    /// Updates the statistics with the values of a column that has no NULLs, starting at the given row.
     mutating func add(_ column: Column, from first: Int = 0) {
         guard first < column.count else { return }
         let rows = first..<column.count
@@ -91,7 +91,9 @@ struct StatisticsBuilder {
         return (stored.physicalType == .fixedLengthByteArray ? bytes.reversed() : bytes, true)
     }
 
-    /// Returns a short bound of a long value, which is valid UTF-8 for text, or nil if there is none.
+    /// Returns a short lower or upper bound for a long value, or nil if there is none.
+    ///
+    /// The bound of a text value is valid UTF-8.
     private static func truncate(_ bytes: [UInt8], isText: Bool, isMaximum: Bool) -> [UInt8]? {
         for length in (1...self.limitBytes).reversed() where !isText || bytes[length] & 0xC0 != 0x80 {
             guard isMaximum else { return Array(bytes[..<length]) }

@@ -5,7 +5,7 @@ struct StoredType {
     let type: SQLType
     let physicalType: PhysicalType
 
-    /// The size of a stored value in bytes, or 0 for booleans and for values of variable length.
+    /// The size of a stored value in bytes, or 0 for booleans and variable-length values.
     let width: Int
 
     init(_ type: SQLType) {
