@@ -1,11 +1,11 @@
 internal import Columns
 internal import Expressions
 
-/// Estimates of row counts, from the statistics of tables and fixed guesses.
+/// An estimator of row counts, based on table statistics and fixed heuristics.
 ///
 /// Columns are assumed to be independent and uniformly distributed.
 struct Estimator {
-    /// What is known of a column where it is defined.
+    /// The estimated statistics of a column at the operator that defines it.
     struct Profile {
         var distinctCount: Double
 
@@ -19,7 +19,7 @@ struct Estimator {
 
     var profiles: [Int: Profile] = [:]
 
-    /// The highest estimate, which keeps products finite.
+    /// The upper limit on estimates, which keeps their products finite.
     static let rowLimit = 1e18
     private static let unknownSelectivity = 0.25
 
@@ -184,9 +184,9 @@ struct Estimator {
             ?? Profile(distinctCount: 1, rowCount: 1, byteCount: 8)
     }
 
-    /// Returns the number of values that keys which are all equal are drawn from.
+    /// Estimates the size of the domain from which a set of equated keys draw their values.
     ///
-    /// A unique key is taken to be a primary key, which contains the values of the others.
+    /// A unique key is assumed to be a primary key, which contains all values of the other keys.
     static func domainSize(of keys: [Profile]) -> Double {
         keys.filter(\.isUnique).map(\.distinctCount).min() ?? keys.map(\.distinctCount).max() ?? 1
     }

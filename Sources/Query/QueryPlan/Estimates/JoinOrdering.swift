@@ -46,7 +46,7 @@ private struct JoinSearch {
         static func < (left: Pair, right: Pair) -> Bool { (left.first, left.second) < (right.first, right.second) }
     }
 
-    /// A column of a set of equal columns.
+    /// One column in an equivalence class of columns.
     private struct Member {
         let column: PlanColumn
         let relation: Int
@@ -62,17 +62,17 @@ private struct JoinSearch {
 
     private let estimator: Estimator
 
-    /// The partial results, with nil for those that have become part of another.
+    /// The partial results, with nil for those that have been merged into another result.
     private var plans: [LogicalPlan?]
 
     /// The partial result that contains each relation.
     private var homes: [Int]
 
-    /// The sets of equal columns, with one member for each partial result that has any.
+    /// The equivalence classes of columns, with one member for each partial result that has a column in the class.
     private var classes: [[Member]] = []
     private var conditions: [(condition: Expression, relations: [Int], selectivity: Double)] = []
 
-    /// The number of members up to which every pair of a set of equal columns is a candidate.
+    /// The maximum size of an equivalence class in which every pair of members is a join candidate.
     private static let pairedMemberLimit = 12
 
     init(_ region: JoinRegion, relations: [LogicalPlan], estimator: Estimator) {

@@ -1,4 +1,4 @@
-/// What one stage did when it ran, for `EXPLAIN ANALYZE`.
+/// The measurements of one executed stage, for `EXPLAIN ANALYZE`.
 package struct StageMeasurement: Hashable, Sendable {
     /// The number of rows from the source and from each operator.
     package var rowCounts: [Int64]

@@ -2,7 +2,7 @@ internal import Columns
 internal import Expressions
 
 extension StagePlanner {
-    /// A join with its sides assigned.
+    /// A join whose build and probe sides have been chosen.
     private struct OrientedJoin {
         let kind: JoinStep.Kind
         let probe: LogicalPlan
@@ -129,7 +129,7 @@ extension StagePlanner {
         return self.partitionCount(rows: max(build.estimatedRows, self.rows(of: join.probe) / 4), layout: build.layout)
     }
 
-    /// Returns the hints that the keys of a build side give the scans of the probe side.
+    /// Returns the key hints that the build side provides to the scans of the probe side.
     private func hints(of join: OrientedJoin, _ edge: Edge, _ keys: [Int]) -> [KeyHint] {
         guard self.options.optimises, join.dropsUnmatchedProbeRows else { return [] }
         return zip(join.keys, keys).compactMap { key, position in
@@ -180,6 +180,6 @@ extension StagePlanner {
         return Array(all.suffix(self.hintLimit))
     }
 
-    /// The number of hints that are carried down a plan.
+    /// The maximum number of hints that are pushed down a plan.
     private static let hintLimit = 32
 }

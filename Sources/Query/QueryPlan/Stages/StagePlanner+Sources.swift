@@ -14,7 +14,7 @@ extension StagePlanner {
         return Fragment(.values(batches), "values", layout: layout, parallelism: 1, rows: Double(rows.count))
     }
 
-    /// Returns the values as literals, if they only name literals and the columns of a single literal row.
+    /// Returns the values as literals, if they refer only to literals and to the columns of a single literal row.
     func literalRow(_ values: [Expression], over fragment: Fragment) -> [Expression]? {
         guard fragment.stages.count == 1, let batches = fragment.stages[0].literalRows, batches.count == 1,
             batches[0].count == 1,
@@ -78,7 +78,9 @@ extension StagePlanner {
         return Fragment(.scan(step), label, layout: output.map { columns[$0] }, parallelism: parallelism, rows: rows)
     }
 
-    /// Puts cheap, selective conditions first, and leaves those that can fail after all others, in their order.
+    /// Orders conditions so that cheap, selective ones come first.
+    ///
+    /// Conditions that can fail come last, in their original order.
     private func ordered(_ filters: [Expression]) -> [Expression] {
         guard self.options.optimises, filters.count > 1 else { return filters }
         var free = filters
@@ -97,7 +99,9 @@ extension StagePlanner {
 
     private static let rankedFilterLimit = 64
 
-    /// Returns the range of a field that a condition over the positions of `fields` requires, if there is one.
+    /// Returns the bound that a condition implies for a field, if there is one.
+    ///
+    /// The condition refers to columns by their positions in `fields`.
     private static func bound(of filter: Expression, fields: [Int]) -> ColumnBound? {
         guard filter.arguments.first?.type != .interval else { return nil }
         if filter.kind == .inList, let position = filter.arguments[0].columnID {

@@ -1,9 +1,9 @@
 internal import Columns
 internal import Expressions
 
-/// The planner that divides optimised logical plans into stages, and drops the columns that nothing needs.
+/// The planner that divides optimised logical plans into stages, and prunes unused columns.
 final class StagePlanner {
-    /// The knowledge that a row is needed only if a column equals a join key in an earlier stage's output.
+    /// A hint that a row is needed only if one of its columns equals a join key in an earlier stage's output.
     struct KeyHint {
         var column: Int
         let edge: Edge
@@ -25,7 +25,7 @@ final class StagePlanner {
     /// The number of rows below which threads and partitions cost more than they save.
     static let smallRowLimit = 4_000.0
 
-    /// The number of rows up to which each subtask selects its first rows before they are sorted.
+    /// The maximum row limit for which each subtask selects its own top rows before the final sort.
     private static let topRowLimit = 100_000
 
     init(_ roots: [LogicalPlan], shared: SharedPlans, estimator: Estimator, options: PlannerOptions) {
@@ -58,7 +58,7 @@ final class StagePlanner {
 
     func rows(of plan: LogicalPlan) -> Double { plan.estimatedRows * self.options.estimateScale }
 
-    /// Returns the number of partitions for an edge, which is enough for each to fit in an operator's memory.
+    /// Returns a partition count for an edge that is large enough for each partition to fit in an operator's memory.
     func partitionCount(rows: Double, layout: [PlanColumn]) -> Int {
         guard rows >= Self.smallRowLimit else { return 1 }
         let bytes = rows * self.estimator.byteCount(ofRow: layout)
@@ -97,9 +97,9 @@ final class StagePlanner {
         )
     }
 
-    /// Closes a fragment into partitions that several subtasks can read, keeping the order of a single subtask's rows.
+    /// Ends a fragment with partitions that several subtasks can read, preserving the order of a single subtask's rows.
     ///
-    /// The partitions are chosen by hash, so that a recomputed stage puts each row into the same one.
+    /// Rows are partitioned by hash, so that a recomputed stage puts each row into the same partition.
     private func spread(_ fragment: Fragment) -> Edge {
         let count = fragment.isSingle ? 1 : self.partitionCount(rows: fragment.estimatedRows, layout: fragment.layout)
         return self.close(fragment, keys: Array(fragment.layout.indices.prefix(2)), partitionCount: count)
@@ -163,7 +163,7 @@ final class StagePlanner {
         fragment.append(.project(outputs.map(\.value).map(self.binding(to: fragment.layout))), label, layout: layout)
     }
 
-    /// Keeps the needed columns, makes a column of each value, and returns those columns' positions.
+    /// Keeps the needed columns, adds a column for each value, and returns the positions of the values' columns.
     func project(_ fragment: inout Fragment, keeping needed: Set<Int>, adding values: [Expression]) -> [Int] {
         let wanted = needed.union(values.compactMap(\.columnID))
         var outputs = fragment.layout.filter { wanted.contains($0.id) }.map { (column: $0, value: $0.expression) }
@@ -260,7 +260,7 @@ final class StagePlanner {
         return fragment
     }
 
-    /// Translates hints on defined columns to the columns that they copy.
+    /// Translates hints on a projection's output columns into hints on the input columns that they copy.
     private static func renaming(_ hints: [KeyHint], by definitions: [(PlanColumn, Expression)]) -> [KeyHint] {
         hints.compactMap { hint in
             guard let value = definitions.first(where: { $0.0.id == hint.column })?.1 else { return hint }

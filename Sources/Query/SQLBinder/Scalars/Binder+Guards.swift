@@ -3,16 +3,17 @@ internal import Expressions
 internal import QueryPlan
 
 extension Binder {
-    /// The number of nodes up to which a condition is repeated in the join of a subquery.
+    /// The maximum size, in nodes, of a condition that is copied into the join of a subquery.
     private static let guardNodeLimit = 64
 
-    /// The number of conditions that are repeated for one subquery.
+    /// The maximum number of conditions that are copied for one subquery.
     private static let guardLimit = 32
 
     /// Restricts the scalar subqueries in a `CASE` or `COALESCE` to the rows that reach them.
     ///
-    /// Otherwise a subquery with several rows would fail in a branch that is not taken. Only columns from `firstID` on
-    /// are affected, because an earlier one is also used outside the expression. Omitting a condition is always safe.
+    /// Otherwise a subquery that returns several rows would fail in a branch that is not taken. Only columns with an
+    /// identifier of `firstID` or higher are affected, because earlier columns are also used outside the expression.
+    /// Omitting a condition is always safe.
     func guardSubqueries(in choice: Expression, from firstID: Int, _ scope: Scope) {
         // A guard could make a subquery depend on both sides of an outer join.
         guard scope.clause.name != "ON" else { return }
