@@ -80,9 +80,9 @@ extension DataflowLowering {
         return self.addStage(.keyed(keyed), named: "\(flow)/\(name)", reading: branches, emission, at: stage.range)
     }
 
-    /// Adds a `top`.
+    /// Adds a `top` step.
     ///
-    /// All results of one window have the same event time, so a window of one millisecond collects exactly these.
+    /// All results of one window have the same event time, so a one-millisecond window collects exactly those results.
     private mutating func add(
         _ top: DataflowDefinition.Top,
         of flow: String,

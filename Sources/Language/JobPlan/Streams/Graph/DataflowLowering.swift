@@ -122,7 +122,8 @@ struct DataflowLowering {
         self.flows[name] = readers.count { $0 == name } > 1 ? self.shared(branches, in: name, at: range) : branches
     }
 
-    /// Returns branches that several consumers can read, without decoding a record or applying a step twice.
+    /// Returns branches that several consumers can read, so that no record is decoded twice and no step is applied
+    /// twice.
     mutating func shared(_ branches: [Branch], in flow: String, at range: SourceRange) -> [Branch] {
         guard branches.contains(where: { !$0.steps.isEmpty || $0.isSource }) else { return branches }
         return [self.passed(branches, named: "\(flow)/branch", at: range)]

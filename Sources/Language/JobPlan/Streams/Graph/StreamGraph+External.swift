@@ -1,13 +1,13 @@
 package import FluentSyntax
 
-/// The construction of the sources, stages and edges that are implemented outside the engine.
+/// Functions that add the sources, stages and edges that are implemented outside the engine.
 extension StreamGraph {
-    /// A graph to which parts can be added.
+    /// An empty graph, to which sources, stages and edges can be added.
     package static var empty: StreamGraph { StreamGraph() }
 
     /// Adds an external source with one connector.
     ///
-    /// `settings` provides its watermark and error policy.
+    /// `settings` provides the source's watermark and error policy.
     package mutating func addExternalSource(
         named name: String,
         settings: StreamDefinition.Settings,
@@ -28,14 +28,14 @@ extension StreamGraph {
         )
     }
 
-    /// Adds an external stage, after the edges that lead to it.
+    /// Adds an external stage, whose incoming edges must already have been added.
     package mutating func addStage(_ external: External, named name: String, at range: SourceRange) {
         self.stages.append(Stage(name: name, kind: .external(external), range: range))
     }
 
-    /// Adds an edge that its producer applies.
+    /// Adds an edge whose steps are applied by its producer.
     ///
-    /// The producer and, unless it is a sink, the consumer must be external.
+    /// The producer must be external, and so must the consumer unless it is a sink.
     package mutating func addExternalEdge(from producer: Producer, to consumer: Consumer, at range: SourceRange) {
         let map = Self.unusedMap(at: range)
         self.edges.append(

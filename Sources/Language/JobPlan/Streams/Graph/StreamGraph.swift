@@ -14,12 +14,14 @@ package struct StreamGraph: Sendable {
         package let settings: StreamDefinition.Settings
         package internal(set) var decode: DecodeStep
 
-        /// The map function of the source's edge, which takes fields if ``decode`` projects them.
+        /// The map function of the source's edge, which takes individual fields as arguments if ``decode`` projects
+        /// them.
         package internal(set) var map: MapFunction
         package internal(set) var time: TimeFunction?
         /// Whether the stream's extension decodes the records, in which case ``decode`` and ``map`` are not used.
         package internal(set) var isExternal = false
-        /// Whether one subtask reads all splits, and files one after another, because the order of the records matters.
+        /// Whether a single subtask reads all splits, and reads files one at a time, because the order of records
+        /// matters.
         package internal(set) var isOrdered = false
     }
 
@@ -101,7 +103,7 @@ package struct StreamGraph: Sendable {
         package let hasSteps: Bool
         package internal(set) var probe: StepProbe?
         var trace: StepTrace?
-        /// Whether the producer, which is then external, applies the steps itself, in which case ``map`` is not used.
+        /// Whether the producer is external and applies the steps itself, in which case ``map`` is not used.
         ///
         /// Such an edge carries opaque batches to an external stage, or formatted records to a sink.
         package internal(set) var isExternal = false
@@ -116,7 +118,7 @@ package struct StreamGraph: Sendable {
 
     /// The maximum number of edges.
     ///
-    /// Nested unions could otherwise multiply them.
+    /// Without a limit, nested unions could multiply the number of edges.
     package static let edgeLimit = 1_024
 
     /// Returns the positions of the edges into a stage or sink, in the order of its ports.
@@ -188,7 +190,7 @@ extension StreamGraph.Stage {
 extension StreamPlan {
     /// The optimised graph.
     ///
-    /// For a form other than `define-dataflow`, it is a chain.
+    /// For any form other than `define-dataflow`, the graph is a linear chain.
     package var graph: StreamGraph { self.dataflow ?? StreamGraph(chain: self) }
 }
 
