@@ -17,6 +17,8 @@ package struct PlannerOptions: Hashable, Sendable {
     package var estimateScale = 1.0
 
     /// Whether the other columns break the ties of a top-N query, as they do in a stream.
+    ///
+    /// The results are equal if the same statements are planned together.
     package var breaksTies = false
 
     package init(parallelism: Int, memoryBytes: Int) {
@@ -37,8 +39,10 @@ package enum QueryPlanner {
         options: PlannerOptions
     ) throws(QueryError) -> QueryGraph {
         let shared = SharedPlans(identifiers)
-        var normaliser = Normaliser(roots.map(\.plan), shared: shared)
-        var plans = roots.map { normaliser.positional($0.plan) }
+        var bound = roots.map(\.plan)
+        if options.breaksTies { bound = TieBreaking.rewrite(bound, identifiers: identifiers) }
+        var normaliser = Normaliser(bound, shared: shared)
+        var plans = bound.map { normaliser.positional($0) }
         // The outer rows of a subquery are filtered before they are shared.
         if options.optimises { shared.rewrite(&plans, with: FilterPushdown.rewrite) }
         shared.rewrite(&plans, with: Decorrelation(shared: shared).rewrite)

@@ -21,6 +21,9 @@ final class Binder {
     var externalTables: [TableReference: any Table] = [:]
     var tableCount = 0
 
+    /// Whether the statement reads a table that does not end.
+    var isUnbounded = false
+
     /// The known structure of JSON columns and of their parts.
     var nestedTypes: [Expression: NestedType] = [:]
 

@@ -15,6 +15,9 @@ package struct BindingContext {
     /// The value of `now()` in microseconds since 1970-01-01 00:00 UTC.
     package var nowMicroseconds: Int64
 
+    /// The current time in microseconds, which `now()` reads for each row in a statement whose input does not end.
+    package var clock: (@Sendable () -> Int64)?
+
     /// The plans that a statement can read like tables, by name in lower case.
     package var plans: [String: (plan: SharedPlan, fields: [Field])] = [:]
 

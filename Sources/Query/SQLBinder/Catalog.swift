@@ -1,4 +1,5 @@
 package import Columns
+internal import Expressions
 package import SQLSyntax
 
 /// The tables and views of a session, whose names match without regard to case.
@@ -50,6 +51,12 @@ package struct TableDefinition: Sendable {
 
     /// The location of an external table, or nil for a table in memory.
     package var external: TableReference?
+
+    /// The computed columns with their positions among all columns, as expressions over the indexes of ``fields``.
+    var computed: [(position: Int, field: Field, value: Expression)] = []
+
+    /// The indexes of the metadata fields that are only read.
+    var virtualFields: Set<Int> = []
 
     package init(name: String, fields: [Field], primaryKey: [Int] = [], external: TableReference? = nil) {
         self.name = name

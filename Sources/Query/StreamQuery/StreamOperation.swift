@@ -1,4 +1,3 @@
-package import Columns
 package import Expressions
 
 /// The operator of a stage of a streaming query.

@@ -18,6 +18,13 @@ enum DateFormatFunctions {
             .text { Self.write($0, DateFormat.template, &$1) }
         ),
         ScalarFunction(
+            "date_format",
+            [.timestamp, .text],
+            .text,
+            [.options([1])],
+            .text { Self.write($0, DateFormat.java, &$1) }
+        ),
+        ScalarFunction(
             "strptime",
             [.text, .text],
             .timestamp,
@@ -73,7 +80,7 @@ enum DateFormatFunctions {
     }
 }
 
-/// A compiled pattern for timestamps, in the syntax of `strftime` or of `to_char`.
+/// A compiled pattern for timestamps, in the syntax of `strftime`, `to_char` or `date_format`.
 private final class DateFormat {
     private enum Letters: Sendable {
         case upper, lower, capitalised
@@ -147,6 +154,40 @@ private final class DateFormat {
                 format.items.append((.byte(cursor.next), false))
             }
             cursor.offset += 1
+        }
+        return format
+    }
+
+    /// The runs of letters in a pattern of `date_format`.
+    private static let runs: [String: Item] = [
+        "yyyy": .number(.year, width: 4), "yy": .shortYear, "MMMM": .name(.month, isShort: false, .capitalised),
+        "MMM": .name(.month, isShort: true, .capitalised), "MM": .number(.month, width: 2),
+        "dd": .number(.day, width: 2), "DDD": .number(.dayofyear, width: 3), "HH": .number(.hour, width: 2),
+        "hh": .hour12, "mm": .number(.minute, width: 2), "ss": .number(.second, width: 2), "SSS": .fraction(digits: 3),
+        "SSSSSS": .fraction(digits: 6), "EEEE": .name(.dayofweek, isShort: false, .capitalised),
+        "EEE": .name(.dayofweek, isShort: true, .capitalised), "a": .meridiem(.upper),
+    ]
+
+    /// Compiles the second argument as a pattern of `date_format`, in which text between single quotes is literal.
+    static func java(_ row: Row) -> DateFormat? {
+        let (format, pattern) = (DateFormat(), row.text(1).array)
+        var (index, isQuoted) = (0, false)
+        while index < pattern.count {
+            let byte = pattern[index]
+            var count = pattern[index...].prefix { $0 == byte }.count
+            if byte == 39 {
+                count = min(count, 2)
+                if count == 2 { format.items.append((.byte(byte), false)) } else { isQuoted.toggle() }
+            } else if isQuoted || !(97...122).contains(byte | 32) {
+                for _ in 0..<count { format.items.append((.byte(byte), false)) }
+            } else {
+                let run = String(decoding: pattern[index..<index + count], as: UTF8.self)
+                guard let item = self.runs[run] ?? (count == 1 && byte != 121 ? self.runs[run + run] : nil) else {
+                    return row.reject("the pattern \(run) is not supported; put literal text in single quotes")
+                }
+                format.items.append((item, count > 1 && !self.isName(item)))
+            }
+            index += count
         }
         return format
     }

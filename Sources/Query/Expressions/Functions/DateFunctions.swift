@@ -20,6 +20,13 @@ enum DateFunctions {
             .batch(Self.difference)
         ),
         ScalarFunction(
+            "timestampdiff",
+            [.text, .timestamp, .timestamp],
+            .bigint,
+            [.options([0]), .fallible],
+            .batch(Self.wholeUnits)
+        ),
+        ScalarFunction(
             "date_bin",
             [.interval, .timestamp, .timestamp],
             typed: Self.typeOfSecond,
@@ -127,6 +134,22 @@ enum DateFunctions {
             let step = part == .week ? Interval.dayMicroseconds : part.microseconds ?? 1
             let (count, overflow) = end.flooredQuotient(step).subtractingReportingOverflow(start.flooredQuotient(step))
             return overflow ? row.overflow() : part == .week ? count / 7 : count
+        }
+    }
+
+    /// Counts the complete units between two timestamps, rounding towards zero.
+    private static func wholeUnits(_ call: FunctionCall) -> Column {
+        self.run(call) { row, part in
+            let (start, end) = (row.int64(1), row.int64(2))
+            guard let months = part.months else {
+                return Int64(exactly: (Int128(end) - Int128(start)) / Int128(part.microseconds ?? 1)) ?? row.overflow()
+            }
+            let (first, last) = (self.month(of: min(start, end)), self.month(of: max(start, end)))
+            guard let from = self.start(ofMonth: first), let to = self.start(ofMonth: last) else {
+                return row.overflow()
+            }
+            let count = (last - first - (max(start, end) - to < min(start, end) - from ? 1 : 0)) / months
+            return start <= end ? count : -count
         }
     }
 

@@ -19,7 +19,9 @@ struct FunctionRewrite: Sendable {
     }
 
     static let all: [String: FunctionRewrite] = Dictionary(
-        uniqueKeysWithValues: (Self.general + Self.texts + DateParts.rewrites + JSONFunctions.rewrites).map {
+        uniqueKeysWithValues: [
+            Self.general, Self.texts, DateParts.rewrites, JSONFunctions.rewrites, FlinkFunctions.rewrites,
+        ].joined().map {
             ($0.name, $0)
         }
     )

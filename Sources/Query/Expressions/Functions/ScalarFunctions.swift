@@ -8,11 +8,16 @@ package enum ScalarFunctions {
         Array(Self.functions.keys) + Array(Self.aliases.keys) + Array(FunctionRewrite.all.keys)
     ).filter { $0.first?.isLetter == true }.sorted()
 
+    /// The functions that a user's function of the same name replaces, because released programs may define one.
+    package static let replaceableNames: Set = [
+        "date_format", "split_index", "timestampadd", "timestampdiff", "to_timestamp_ltz",
+    ]
+
     /// The signatures of each canonical name, of which the earlier one wins if two fit equally well.
     static let functions: [String: [ScalarFunction]] = Dictionary(
         grouping: [
             NumberFunctions.all, TextFunctions.all, PatternFunctions.all, DateParts.all, DateFunctions.all,
-            DateFormatFunctions.all, JSONFunctions.all, ChoiceFunctions.all, NestedFunctions.all,
+            DateFormatFunctions.all, JSONFunctions.all, ChoiceFunctions.all, NestedFunctions.all, FlinkFunctions.all,
         ].joined(),
         by: \.name
     )

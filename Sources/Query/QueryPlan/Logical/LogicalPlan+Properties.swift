@@ -22,7 +22,7 @@ extension LogicalPlan {
     }
 
     /// The output columns that are known to contain no NULL.
-    var nonNullColumnIDs: Set<Int> {
+    package var nonNullColumnIDs: Set<Int> {
         let known = self.inputs.map(\.nonNullColumnIDs)
         func defined(_ columns: [PlanColumn], by values: [Expression]) -> [Int] {
             zip(columns, values).filter { $1.isNeverNull(given: known[0]) }.map(\.0.id)

@@ -1,14 +1,14 @@
 internal import Columns
-internal import Expressions
+package import Expressions
 
 extension LogicalPlan {
     /// The only input of a unary operator, or the left input of a join.
-    var input: LogicalPlan { self.inputs[0] }
+    package var input: LogicalPlan { self.inputs[0] }
 
-    var columnIDs: Set<Int> { Set(self.columns.map(\.id)) }
+    package var columnIDs: Set<Int> { Set(self.columns.map(\.id)) }
 
     /// The expressions of this operator, without those of its inputs.
-    var expressions: [Expression] {
+    package var expressions: [Expression] {
         switch self.operation {
         case .scan, .limit, .unionAll, .shared, .values: []
         case .filter(let condition): [condition]
@@ -25,7 +25,7 @@ extension LogicalPlan {
     }
 
     /// The columns that an `extend`, a `window`, a `timeWindow` or an `unnest` adds to those of its input.
-    var addedColumns: [PlanColumn] {
+    package var addedColumns: [PlanColumn] {
         switch self.operation {
         case .extend(let values): self.columns.suffix(values.count)
         case .window(let specification): self.columns.suffix(specification.calls.count)
@@ -57,7 +57,7 @@ extension LogicalPlan {
     }
 
     /// Returns the same operator over other inputs, whose columns it passes on if it passed on the old ones.
-    func over(_ inputs: [LogicalPlan]) -> LogicalPlan {
+    package func over(_ inputs: [LogicalPlan]) -> LogicalPlan {
         var copy = self
         copy.inputs = inputs
         switch self.operation {
@@ -87,13 +87,13 @@ extension LogicalPlan {
     }
 
     /// Calls `body` for this operator and all operators below it, without entering shared plans.
-    func forEach(_ body: (LogicalPlan) -> Void) {
+    package func forEach(_ body: (LogicalPlan) -> Void) {
         body(self)
         for input in self.inputs { input.forEach(body) }
     }
 
     /// The columns that the expressions of this operator read.
-    var readColumnIDs: Set<Int> {
+    package var readColumnIDs: Set<Int> {
         var ids: Set<Int> = []
         for expression in self.expressions { expression.addColumnIDs(to: &ids) }
         return ids
@@ -141,15 +141,15 @@ extension PlanIdentifiers {
 
     var isExhausted: Bool { self.names.count > Self.columnLimit }
 
-    func makeCopy(of column: PlanColumn) -> PlanColumn { self.makeColumn(self.names[column.id], column.type) }
+    package func makeCopy(of column: PlanColumn) -> PlanColumn { self.makeColumn(self.names[column.id], column.type) }
 
     /// Returns a new column for the value of an expression.
-    func makeColumn(for value: Expression) -> PlanColumn { self.makeColumn(self.text(value), value.type) }
+    package func makeColumn(for value: Expression) -> PlanColumn { self.makeColumn(self.text(value), value.type) }
 
     /// The maximum length of an expression in a displayed plan.
     private static let textLimit = 200
 
-    func text(_ expression: Expression) -> String {
+    package func text(_ expression: Expression) -> String {
         let text = expression.text { self.names[$0] }
         return text.utf8.count > Self.textLimit ? "\(text.prefix(Self.textLimit))…" : text
     }

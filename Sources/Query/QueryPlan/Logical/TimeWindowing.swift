@@ -9,6 +9,8 @@ package struct TimeWindowing: Hashable, Sendable {
         case fixed(size: Int64, slide: Int64, offset: Int64)
         /// Windows that end `gap` after their last row, so that a row at that time starts the next one.
         case session(gap: Int64)
+
+        package var isSession: Bool { if case .session = self { true } else { false } }
     }
 
     package var kind: Kind

@@ -8,8 +8,11 @@ internal import Expressions
 struct Decorrelation {
     let shared: SharedPlans
 
-    func rewrite(_ original: LogicalPlan) -> LogicalPlan {
-        let plan = original.mapInputs(self.rewrite)
+    func rewrite(_ plan: LogicalPlan) -> LogicalPlan {
+        self.decorrelate(plan.mapInputs(self.rewrite)).placed(like: plan)
+    }
+
+    private func decorrelate(_ plan: LogicalPlan) -> LogicalPlan {
         guard case .join(let kind, let condition) = plan.operation, !self.shared.identifiers.isExhausted else {
             return plan
         }

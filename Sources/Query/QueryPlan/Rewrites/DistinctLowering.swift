@@ -20,8 +20,9 @@ struct DistinctLowering {
         }
     }
 
-    func rewrite(_ original: LogicalPlan) -> LogicalPlan {
-        let plan = original.mapInputs(self.rewrite)
+    func rewrite(_ plan: LogicalPlan) -> LogicalPlan { self.lower(plan.mapInputs(self.rewrite)) }
+
+    func lower(_ plan: LogicalPlan) -> LogicalPlan {
         guard case .aggregate(let keys, let calls) = plan.operation, calls.contains(where: \.isDistinct) else {
             return plan
         }

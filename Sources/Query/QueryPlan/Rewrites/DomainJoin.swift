@@ -66,6 +66,9 @@ struct DomainJoin {
         case .window(var specification):
             specification.partition += values.map(\.expression)
             return (LogicalPlan(.window(specification), [input], columns: plan.columns), values)
+        case .timeWindow(var windowing):
+            if case .session = windowing.kind { windowing.partition += values.map(\.expression) }
+            return (LogicalPlan(.timeWindow(windowing), [input], columns: plan.columns).placed(like: plan), values)
         case .aggregate(let keys, let calls): return self.group(plan, keys, calls, by: values)
         default: return (plan, values)
         }

@@ -1,4 +1,4 @@
-internal import Columns
+package import Columns
 package import Expressions
 
 extension Expression {
@@ -16,13 +16,15 @@ extension Expression {
         self.replacingColumns { id, _ in columns[id]?.expression }
     }
 
-    func replacing(_ values: [Int: Expression]) -> Expression { self.replacingColumns { id, _ in values[id] } }
+    package func replacing(_ values: [Int: Expression]) -> Expression { self.replacingColumns { id, _ in values[id] } }
 
-    func readsOnly(_ ids: Set<Int>) -> Bool { !self.contains { $0.columnID.map { !ids.contains($0) } ?? false } }
+    package func readsOnly(_ ids: Set<Int>) -> Bool {
+        !self.contains { $0.columnID.map { !ids.contains($0) } ?? false }
+    }
 
-    func readsAny(_ ids: Set<Int>) -> Bool { self.contains { $0.columnID.map(ids.contains) ?? false } }
+    package func readsAny(_ ids: Set<Int>) -> Bool { self.contains { $0.columnID.map(ids.contains) ?? false } }
 
-    var nodeCount: Int { self.arguments.reduce(1) { $0 + $1.nodeCount } }
+    package var nodeCount: Int { self.arguments.reduce(1) { $0 + $1.nodeCount } }
 
     /// Functions that fail only for an invalid constant or an oversized result.
     private static let tolerantFunctions: Set<String> = [
@@ -74,7 +76,7 @@ extension Expression {
     }
 
     /// Whether the expression is never NULL, given the columns that never are.
-    func isNeverNull(given ids: Set<Int>) -> Bool {
+    package func isNeverNull(given ids: Set<Int>) -> Bool {
         switch self.kind {
         case .column(let id): ids.contains(id)
         case .literal(let value): value != .null
@@ -88,7 +90,7 @@ extension Expression {
     }
 
     /// Returns the operands of an equality if one reads only `left` and the other only `right`, in that order.
-    func keyPair(left: Set<Int>, right: Set<Int>) -> (left: Expression, right: Expression)? {
+    package func keyPair(left: Set<Int>, right: Set<Int>) -> (left: Expression, right: Expression)? {
         // Equal intervals, such as 1 month and 30 days, may differ in their stored form.
         guard self.kind == .compare(.equal) || self.kind == .isSame, self.arguments[0].type != .interval,
             !self.isVolatile
@@ -101,7 +103,7 @@ extension Expression {
     }
 
     /// The columns of an equality between two columns whose equal values are identical.
-    var equatedColumns: (Int, Int)? {
+    package var equatedColumns: (Int, Int)? {
         guard self.kind == .compare(.equal), let left = self.arguments[0].columnID,
             let right = self.arguments[1].columnID,
             left != right, self.arguments[0].type == self.arguments[1].type,
@@ -169,7 +171,7 @@ extension Expression {
     }
 
     /// A comparison of a column with a literal, with the column on the left.
-    var columnComparison: (column: Int, comparison: Comparison, value: Scalar)? {
+    package var columnComparison: (column: Int, comparison: Comparison, value: Scalar)? {
         guard case .compare(let comparison) = self.kind,
             self.arguments[0].type.storage == self.arguments[1].type.storage
         else { return nil }

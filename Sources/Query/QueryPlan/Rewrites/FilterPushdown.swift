@@ -9,11 +9,18 @@ struct FilterPushdown {
     /// The number of times that expressions read each column.
     private var readCounts: [Int: Int] = [:]
 
+    /// Whether the plan is that of a stream, in which inner joins keep their nesting instead of becoming a chain.
+    private var isStream = false
+
     /// The size up to which a condition may grow when a computed column is replaced by its expression.
     private static let substitutedNodeLimit = 256
 
-    static func rewrite(_ plan: LogicalPlan) -> LogicalPlan {
-        var pass = FilterPushdown()
+    static func rewrite(_ plan: LogicalPlan) -> LogicalPlan { self.rewrite(plan, isStream: false) }
+
+    static func rewriteInWrittenOrder(_ plan: LogicalPlan) -> LogicalPlan { self.rewrite(plan, isStream: true) }
+
+    private static func rewrite(_ plan: LogicalPlan, isStream: Bool) -> LogicalPlan {
+        var pass = FilterPushdown(isStream: isStream)
         plan.forEach { plan in
             for expression in plan.expressions { pass.count(expression) }
         }
@@ -46,7 +53,10 @@ struct FilterPushdown {
         case .window(let specification):
             let keys = specification.partition.filter { $0.type != .double }.compactMap(\.columnID)
             return self.push(conditions, through: plan, defining: [], passing: Set(keys))
-        case .unnest:
+        case .timeWindow(let windowing) where windowing.kind.isSession:
+            let keys = windowing.partition.filter { $0.type != .double }.compactMap(\.columnID)
+            return self.push(conditions, through: plan, defining: [], passing: Set(keys))
+        case .unnest, .timeWindow:
             var above = conditions
             let added = Set(plan.addedColumns.map(\.id))
             let below = above.extract { !$0.readsAny(added) && !$0.needsGuard }
@@ -56,9 +66,9 @@ struct FilterPushdown {
                 let columns = Dictionary(zip(plan.columns.map(\.id), input.columns)) { first, _ in first }
                 return self.push(conditions.map { $0.replacing(columns) }, into: input)
             }
-        case .join where JoinRegion.isMember(plan): return self.push(conditions, into: JoinRegion(plan))
+        case .join where JoinRegion.isMember(plan): return self.push(conditions, intoRegion: plan)
         case .join(let kind, let condition): return self.push(conditions, into: plan, kind, condition)
-        case .scan, .values, .shared, .limit, .expand, .transform, .aggregate, .timeWindow:
+        case .scan, .values, .shared, .limit, .expand, .transform, .aggregate:
             return plan.mapInputs { self.push([], into: $0) }.filtered(conditions)
         }
     }
@@ -74,7 +84,10 @@ struct FilterPushdown {
         let blocked = plan.columnIDs.subtracting(passed).subtracting(values.keys)
         var (below, above) = ([Expression](), [Expression]())
         for condition in conditions {
-            let moved = condition.readsAny(blocked) ? nil : condition.replacing(values)
+            // Decorrelation cannot lift a condition over a guarded value, and its general method would make the stream update.
+            let isHeld =
+                self.isStream && !condition.readsOnly(plan.columnIDs) && plan.expressions.contains(where: \.needsGuard)
+            let moved = isHeld || condition.readsAny(blocked) ? nil : condition.replacing(values)
             guard let moved, !moved.isVolatile, above.isEmpty || !moved.needsGuard,
                 moved.nodeCount <= max(Self.substitutedNodeLimit, 2 * condition.nodeCount),
                 // A mark join can be simplified only if its mark is read once, so a mark is never copied.
@@ -90,8 +103,8 @@ struct FilterPushdown {
 
     // MARK: Inner joins
 
-    private func push(_ conditions: [Expression], into region: JoinRegion) -> LogicalPlan {
-        var region = region
+    private func push(_ conditions: [Expression], intoRegion root: LogicalPlan) -> LogicalPlan {
+        var region = JoinRegion(root)
         region.conditions += conditions
         region.conditions = (region.conditions + Self.derived(in: region)).withoutDuplicates
         var local = region.relations.map { _ in [Expression]() }
@@ -107,6 +120,20 @@ struct FilterPushdown {
             } else {
                 joining[owners[owners.count - 1]].append(condition)
             }
+        }
+        if self.isStream {
+            var (next, pending) = (0, joining.flatMap(\.self))
+            func rebuild(_ plan: LogicalPlan) -> LogicalPlan {
+                let first = next
+                guard JoinRegion.isMember(plan) else {
+                    next += 1
+                    return self.push(local[first], into: plan)
+                }
+                let inputs = plan.inputs.map(rebuild)
+                let own = pending.extract { region.owners(of: $0).allSatisfy((first..<next).contains) }
+                return inputs[0].joined(.inner, inputs[1], on: .all(own)).placed(like: plan)
+            }
+            return rebuild(root).filtered(last)
         }
         var plan = self.push(local[0], into: region.relations[0])
         for index in region.relations.indices.dropFirst() {
@@ -154,7 +181,7 @@ struct FilterPushdown {
     ) -> LogicalPlan {
         var above = conditions
         if let simpler = self.simplified(plan, kind, condition, under: &above) {
-            return self.push(above, into: simpler)
+            return self.push(above, into: simpler.placed(like: plan))
         }
         guard kind != .full else { return plan.mapInputs { self.push([], into: $0) }.filtered(above) }
         let (left, right) = (plan.inputs[0], plan.inputs[1])
@@ -169,9 +196,8 @@ struct FilterPushdown {
             guard leftIDs.contains(from), let target = right.columns.first(where: { $0.id == to }) else { continue }
             toRight += toLeft.filter { Self.transferableColumn(of: $0) == from }.map { $0.replacing([from: target]) }
         }
-        return self.push(toLeft, into: left).joined(kind, self.push(toRight, into: right), on: .all(own)).filtered(
-            above
-        )
+        return self.push(toLeft, into: left).joined(kind, self.push(toRight, into: right), on: .all(own))
+            .placed(like: plan).filtered(above)
     }
 
     /// Returns a cheaper join that has the same result under the conditions, and removes any condition that it includes.

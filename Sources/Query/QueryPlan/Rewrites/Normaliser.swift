@@ -8,13 +8,15 @@ internal import Expressions
 /// matched by position: at a root, in a shared plan and below a union.
 struct Normaliser {
     private let shared: SharedPlans
+    private let isStream: Bool
     private var referenceCounts: [Int: Int] = [:]
 
     /// The column that each renamed column stands for.
     private var aliases: [Int: PlanColumn] = [:]
 
-    init(_ roots: [LogicalPlan], shared: SharedPlans) {
+    init(_ roots: [LogicalPlan], shared: SharedPlans, isStream: Bool = false) {
         self.shared = shared
+        self.isStream = isStream
         for root in roots { self.countReferences(in: root) }
     }
 
@@ -45,12 +47,14 @@ struct Normaliser {
         switch plan.operation {
         case .project(let values): return self.extend(plan.input, with: Array(zip(plan.columns, values)))
         case .limit: return Self.limit(plan, over: plan.input)
-        case .join(.right, let condition): return inputs[1].joined(.left, inputs[0], on: condition)
+        case .join(.right, let condition): return inputs[1].joined(.left, inputs[0], on: condition).placed(like: plan)
         case .join(.single, let condition) where inputs[1].hasAtMostOneRow:
-            return inputs[0].joined(.left, inputs[1], on: condition)
+            return inputs[0].joined(.left, inputs[1], on: condition).placed(like: plan)
         case .join(.mark(let column, .always), .always):
-            return inputs[0].joined(.mark(column, test: .always), Self.existence(of: inputs[1]))
+            return inputs[0].joined(.mark(column, test: .always), Self.existence(of: inputs[1])).placed(like: plan)
         case .expand(let rows): return self.separating(plan, rows)
+        case .timeWindow(let windowing) where !self.isStream:
+            return TimeWindowLowering(identifiers: self.shared.identifiers).lower(plan, windowing)
         default: return plan
         }
     }
@@ -94,6 +98,7 @@ struct Normaliser {
     private mutating func reference(_ reference: LogicalPlan, to shared: SharedPlan) -> LogicalPlan {
         let isInlined =
             self.referenceCounts[shared.id] == 1 || (shared.isMaterialised != true && Self.isCheap(shared.plan))
+            || (self.isStream && !self.shared.identifiers.isExhausted && Self.needsConsumer(shared.plan))
         guard isInlined else {
             if self.shared.definitions[shared.id] == nil {
                 let definition = self.positional(shared.plan.copy(self.shared.identifiers))
@@ -107,6 +112,18 @@ struct Normaliser {
             self.aliases[outer.id] = self.aliases[inner.id] ?? inner
         }
         return plan
+    }
+
+    /// Whether a stream can compute a plan only, or much better, together with the filter or aggregate that reads it.
+    private static func needsConsumer(_ plan: LogicalPlan) -> Bool {
+        switch plan.operation {
+        case .project: self.needsConsumer(plan.input)
+        case .shared(let shared): self.needsConsumer(shared.plan)
+        case .timeWindow(let windowing): if case .fixed = windowing.kind { self.isCheap(plan.input) } else { false }
+        case .window(let specification):
+            specification.calls.allSatisfy { ["row_number", "rank", "dense_rank"].contains($0.call.function) }
+        default: false
+        }
     }
 
     /// The number of operators up to which a plan may be inlined several times.

@@ -2,7 +2,7 @@ internal import Expressions
 
 extension LogicalPlan {
     /// Returns the columns that each input must provide if the given output columns are needed.
-    func neededInputColumns(for needed: Set<Int>) -> [Set<Int>] {
+    package func neededInputColumns(for needed: Set<Int>) -> [Set<Int>] {
         func read(_ columns: [PlanColumn], _ values: [[Expression]]) -> Set<Int> {
             var ids: Set<Int> = []
             for (column, expressions) in zip(columns, values) where needed.contains(column.id) {
@@ -19,8 +19,11 @@ extension LogicalPlan {
         case .expand(let rows):
             return [read(self.columns, self.columns.indices.map { index in rows.map { $0[index] } })]
         case .aggregate(let keys, let calls):
+            // The arguments of a DISTINCT call become keys, even if its result is not needed.
             return [
-                keys.reduce(into: read(self.columns.suffix(calls.count), calls.map(\.expressions))) {
+                (keys + calls.filter(\.isDistinct).flatMap(\.expressions)).reduce(
+                    into: read(self.columns.suffix(calls.count), calls.map(\.expressions))
+                ) {
                     $1.addColumnIDs(to: &$0)
                 }
             ]

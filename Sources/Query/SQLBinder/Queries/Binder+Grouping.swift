@@ -92,7 +92,16 @@ extension Binder {
         _ scope: Scope
     ) throws(QueryError) -> Set<Int> {
         var positions: Set<Int> = []
-        for syntax in keys { positions.insert(grouping.add(try self.groupingKey(syntax, scope))) }
+        for syntax in keys {
+            guard self.windowFunction(of: syntax) != nil else {
+                positions.insert(grouping.add(try self.groupingKey(syntax, scope)))
+                continue
+            }
+            guard let window = scope.groupWindow else {
+                throw .unsupportedSyntax("a window in a grouping set", "write the window in FROM", at: syntax.range)
+            }
+            positions.formUnion([grouping.add(window.start.expression), grouping.add(window.end.expression)])
+        }
         return positions
     }
 

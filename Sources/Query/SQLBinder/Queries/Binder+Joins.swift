@@ -14,22 +14,26 @@ private struct InnerJoins {
     /// The number of tables beyond which they are joined in a balanced tree, to limit the depth of the plan.
     private static let chainLimit = 100
 
-    private var parts: [(plan: LogicalPlan, condition: Expression)] = []
+    private var parts: [(plan: LogicalPlan, condition: Expression, range: Range<Int>?)] = []
     private var isLateral = false
 
     init(_ first: LogicalPlan? = nil) {
-        if let first { self.parts = [(first, .always)] }
+        if let first { self.parts = [(first, .always, nil)] }
     }
 
-    mutating func add(_ plan: LogicalPlan, on condition: Expression, isLateral: Bool) {
-        self.parts.append((plan, condition))
+    mutating func add(_ plan: LogicalPlan, on condition: Expression, isLateral: Bool, at range: Range<Int>) {
+        self.parts.append((plan, condition, range))
         self.isLateral = self.isLateral || isLateral
     }
 
     var plan: LogicalPlan {
         guard let first = self.parts.first else { return .singleRow }
         guard self.parts.count > Self.chainLimit, !self.isLateral else {
-            return self.parts.dropFirst().reduce(first.plan) { $0.joined(.inner, $1.plan, on: $1.condition) }
+            return self.parts.dropFirst().reduce(first.plan) { left, part in
+                var plan = left.joined(.inner, part.plan, on: part.condition)
+                plan.range = part.range
+                return plan
+            }
         }
         return self.product(self.parts.indices).filtered(.all(self.parts.flatMap(\.condition.conjuncts)))
     }
@@ -48,7 +52,12 @@ extension Binder {
         for item in items {
             let siblings = self.makeScope(list, parent: outer, clause: .from)
             let relation = try self.table(item, outer: outer, siblings: siblings)
-            joins.add(relation.plan, on: .always, isLateral: siblings.isReferenced)
+            joins.add(
+                relation.plan,
+                on: .always,
+                isLateral: siblings.isReferenced,
+                at: self.substituteRange ?? item.range
+            )
             try self.append(relation.columns, to: list, at: item.range)
         }
         return (joins.plan, list)
@@ -78,9 +87,15 @@ extension Binder {
             let scope = self.makeScope(list, parent: outer, clause: .from)
             let condition = try self.joinCondition(join, right: right.columns, &list, scope)
             if join.kind == .inner, scope.attachments.isEmpty {
-                joins.add(right.plan, on: condition, isLateral: left.isReferenced)
+                joins.add(
+                    right.plan,
+                    on: condition,
+                    isLateral: left.isReferenced,
+                    at: self.substituteRange ?? join.right.range
+                )
             } else {
-                let plan = try self.join(joins.plan, join, right.plan, on: condition, scope)
+                var plan = try self.join(joins.plan, join, right.plan, on: condition, scope)
+                plan.range = self.substituteRange ?? join.right.range
                 try self.checkDepth(of: plan, at: join.right.range)
                 joins = InnerJoins(plan)
             }

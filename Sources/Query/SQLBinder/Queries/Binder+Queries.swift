@@ -17,9 +17,13 @@ extension Binder {
         if syntax.limit != nil || syntax.offset != nil {
             let count = try self.rowCount(syntax.limit, clause: "LIMIT")
             let offset = try self.rowCount(syntax.offset, clause: "OFFSET") ?? 0
-            if count != nil || offset > 0 { result.plan = result.plan.limited(count: count, offset: offset) }
+            if count != nil || offset > 0 {
+                result.plan = result.plan.limited(count: count, offset: offset)
+                result.plan.range = (syntax.limit ?? syntax.offset).map(self.range)
+            }
         }
         try self.checkDepth(of: result.plan, at: syntax.range)
+        result.plan = result.plan.located(at: self.substituteRange ?? syntax.range)
         return self.withNestedTypes(result)
     }
 

@@ -24,6 +24,7 @@ extension Binder {
         let (input, list) = try self.from(syntax.from, outer: outer)
         let scope = self.makeScope(list, parent: outer, clause: .select)
         try self.defineWindows(syntax.windows, scope)
+        try self.defineGroupWindow(syntax.groups, scope)
         for (value, alias) in syntax.items { try self.addItem(value, alias: alias, scope) }
         return try self.clauses(syntax, order: order, input: input, scope)
     }
@@ -47,6 +48,7 @@ extension Binder {
     ) throws(QueryError) -> BoundQuery {
         var plan = scope.filter(input, by: try self.condition(syntax.filter, in: Clause(name: "WHERE"), scope))
         let grouping = try self.grouping(syntax, scope)
+        plan = self.applyGroupWindow(to: plan, grouping, scope)
         var late = LateClauses()
         late.having = try self.condition(syntax.having, in: .having, scope)
         late.qualify = try self.condition(syntax.qualify, in: .late("QUALIFY"), scope)
@@ -64,11 +66,14 @@ extension Binder {
         }
         if grouping != nil || late.having != nil || scope.aggregateUses > 0 {
             plan = try self.aggregate(plan, by: grouping ?? Grouping(), &late, scope)
+            let written = scope.items.first(where: \.hasAggregate)?.syntax?.range
+            plan.range = self.substituteRange ?? written ?? grouping?.keys.first?.range
         }
         plan = scope.filter(plan, by: late.having)
         for (columns, specification) in scope.windows {
             plan = scope.prepare(plan, for: specification.expressions)
             plan = LogicalPlan(.window(specification), [plan], columns: plan.columns + columns)
+            plan.range = scope.windowRanges[columns[0].id]
         }
         return try self.output(scope.filter(plan, by: late.qualify), late, isDistinct: syntax.isDistinct, scope)
     }
@@ -111,7 +116,9 @@ extension Binder {
             plan = self.numbered(plan, partition: partition, order: keys.filter { !partition.contains($0.expression) })
             plan = plan.filtered(plan.columns[outputs.count].expression.equals(.bigint(1)))
         }
-        return BoundQuery(plan.sorted(by: keys).selecting(Array(outputs.prefix(names.count))), names: names)
+        plan = plan.sorted(by: keys)
+        if let first = late.order.first?.syntax.expression { plan.range = self.range(of: first) }
+        return BoundQuery(plan.selecting(Array(outputs.prefix(names.count))), names: names)
     }
 
     /// Expresses a sort key of `SELECT DISTINCT` in terms of the selected values.

@@ -2,6 +2,7 @@ internal import Columns
 internal import Expressions
 internal import QueryPlan
 internal import SQLSyntax
+internal import StreamQuery
 
 extension Binder {
     /// The format that each table function reads.
@@ -23,6 +24,18 @@ extension Binder {
         case .path(let path): relation = try self.file(self.text(of: path), at: syntax.range)
         case .function(let name, let arguments, let options):
             relation = try self.tableFunction(name, arguments, options, syntax)
+        case .timeWindow(let window, let input):
+            try self.descend(at: syntax.range)
+            defer { self.depth -= 1 }
+            relation = try self.timeWindow(
+                window,
+                over: self.table(input, outer: outer, siblings: siblings),
+                outer: outer
+            )
+        }
+        if let time = syntax.systemTime {
+            try self.checkSystemTime(time, siblings: siblings)
+            try self.checkIsLookup(relation.plan, at: syntax.range)
         }
         guard let alias = syntax.alias else { return relation }
         relation.columns.removeAll { $0.visibility == .qualified }
@@ -82,7 +95,9 @@ extension Binder {
         at range: Range<Int>
     ) throws(QueryError) -> BoundQuery {
         if let contents { return self.scan(contents) }
-        if let reference = table.external { return try self.scan(reference, at: range) }
+        if let reference = table.external {
+            return self.addingComputedColumns(of: table, to: try self.scan(reference, at: range), at: range)
+        }
         let columns = table.fields.map { self.makeColumn(for: $0) }
         return BoundQuery(plan: LogicalPlan(.values([]), columns: columns), fields: table.fields)
     }
@@ -101,6 +116,8 @@ extension Binder {
         do {
             let table = try self.context.resolver.table(reference)
             self.externalTables[reference] = table
+            self.context.identifiers.declarations[ObjectIdentifier(table)] = (table, reference)
+            if (table as? any StreamTable)?.streaming.isBounded == false { self.isUnbounded = true }
             return self.scan(table)
         } catch {
             var error = error
@@ -172,7 +189,9 @@ extension Binder {
     private func reference(to view: ViewDefinition, at range: Range<Int>) throws(QueryError) -> BoundQuery {
         let key = view.name.lowercased()
         if let shared = self.views[key] { return self.reference(to: shared) }
-        let shared = self.makeShared(view.name, try self.query(of: view, at: range), isMaterialised: nil)
+        var query = try self.query(of: view, at: range)
+        query.plan = query.plan.located(at: nil, in: key)
+        let shared = self.makeShared(view.name, query, isMaterialised: nil)
         self.views[key] = shared
         return self.reference(to: shared)
     }

@@ -141,10 +141,14 @@ final class Scope {
 
     /// The columns that the keys of `GROUP BY` read, or nil if there is no such clause.
     var groupedIDs: Set<Int>?
+    var groupWindow: GroupWindow?
     var aggregates: [(column: PlanColumn, call: AggregateCall)] = []
     var aggregateColumns: [AggregateCall: PlanColumn] = [:]
     var groupingCalls: [(column: PlanColumn, arguments: [Expression])] = []
     var windows: [(columns: [PlanColumn], specification: WindowSpecification)] = []
+
+    /// The text of each window function, by the identifier of its column.
+    var windowRanges: [Int: Range<Int>] = [:]
 
     /// The numbers of uses so far, whose change reveals whether an expression contains one.
     var aggregateUses = 0

@@ -25,6 +25,7 @@ extension Binder {
             )
         }
         if name == "grouping" || name == "grouping_id" { return try self.groupingCall(syntax, scope) }
+        if let property = try self.windowProperty(call.name, syntax, scope) { return property }
         if name == "unnest", syntax.operands.count == 1 { return try self.unnestCall(syntax, scope) }
         let hasStar = syntax.operands.contains { if case .star = $0.kind { true } else { false } }
         let result = try self.scalarCall(
@@ -48,7 +49,13 @@ extension Binder {
     ) throws(QueryError) -> Expression {
         var arguments = arguments
         let range = self.range(of: syntax)
-        if arguments.isEmpty, let time = self.clock(name.key) { return time }
+        if arguments.isEmpty, let time = self.clock(name.key) {
+            guard self.isUnbounded else { return time }
+            guard self.context.clock != nil else {
+                throw .unsupportedSyntax("\(name.key) in this stream", "use the event time of the row", at: range)
+            }
+            return try self.converted(self.runningClock(at: range), to: time.type, at: range)
+        }
         if name.key == "at time zone", arguments.count == 1 {
             let isLocal = arguments[0].type == .timestamp
             let instant = try Expression.makeImplicitCast(arguments[0], to: .timestamptz)
@@ -57,6 +64,7 @@ extension Binder {
         if let function = self.context.catalog.functions[name.key] {
             return try self.call(function, arguments, at: range)
         }
+        if name.key == "proctime", arguments.isEmpty { return self.runningClock(at: range) }
         if !name.key.split(separator: "_").contains("json"), name.key != "typeof" {
             if let length = try self.containerCall(name, arguments, at: range) { return length }
             arguments = try self.readingFields(arguments, syntax.operands, as: .text)
@@ -74,6 +82,15 @@ extension Binder {
             error.range = name.range
             throw error
         }
+    }
+
+    /// Returns the time at which a row is processed.
+    private func runningClock(at range: Range<Int>) -> Expression {
+        let (clock, start) = (self.context.clock, self.context.nowMicroseconds)
+        let function = ExternalFunction("now", isVolatile: true) {
+            { Column(.int64, repeating: .int64(clock?() ?? start), count: $0.count) }
+        }
+        return Expression(.external(function), type: .timestamptz, at: range)
     }
 
     /// Returns the value of a function that reads the clock, or nil for any other function.

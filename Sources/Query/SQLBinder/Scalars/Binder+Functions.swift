@@ -32,7 +32,8 @@ extension Binder {
     func createFunction(_ creation: CreationSyntax, _ syntax: FunctionSyntax) throws(QueryError) -> BoundStatement {
         let name = creation.name
         let others = AggregateFunctions.names + ["grouping", "grouping_id", "coalesce", "nullif"]
-        guard !ScalarFunctions.names.contains(name.key), !others.contains(name.key), self.clock(name.key) == nil else {
+        let isScalar = ScalarFunctions.names.contains(name.key) && !ScalarFunctions.replaceableNames.contains(name.key)
+        guard !isScalar, !others.contains(name.key), self.clock(name.key) == nil else {
             let message = "\(name.text) is a built-in function"
             throw QueryError("duplicate-name", message, help: "choose another name", at: name.range)
         }

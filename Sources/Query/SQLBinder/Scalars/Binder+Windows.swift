@@ -114,6 +114,7 @@ extension Binder {
         }
         let column = self.makeColumn(Self.label(syntax), call.call.type)
         scope.windows[index].columns.append(column)
+        scope.windowRanges[column.id] = self.range(of: syntax)
         scope.windows[index].specification.calls.append(call)
         return column.expression
     }

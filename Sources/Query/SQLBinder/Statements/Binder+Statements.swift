@@ -45,6 +45,7 @@ extension Binder {
             return .copy(rows, to: try self.reference(paths: [self.text(of: path)], format: nil, options))
         case .describe(let query): return .describe(try self.describe(query))
         case .showTables: return .showTables
+        case .set(let name, let value): return .set(name: name.key, value: try self.text(of: value))
         case .explain(let explained, let isAnalysed):
             let bound = try self.statement(explained)
             guard bound.query != nil else {
@@ -130,18 +131,22 @@ extension Binder {
             for position in fields.indices { fields[position].nested = fields[position].nested?.unverified }
             return .createTable(TableDefinition(name: name.text, fields: fields), contents: rows)
         }
-        guard syntax.columns.count <= SQLLimits.columns else {
+        guard syntax.columns.count + syntax.computed.count <= SQLLimits.columns else {
             throw .limitExceeded(SQLLimits.columns, "columns", at: name.range)
         }
         var table = TableDefinition(name: name.text, fields: [])
         var keys: Set<String> = []
-        for (name, type, isNullable) in syntax.columns {
+        for column in syntax.columns {
+            let (name, nested) = (column.name, column.type.isContainer ? column.type : nil)
             guard keys.insert(name.isQuoted ? name.text : name.key).inserted else { throw .duplicate("column", name) }
-            table.fields.append(Field(name.text, type, isNullable: isNullable))
+            table.fields.append(Field(name.text, column.type.type, isNullable: column.isNullable, nested: nested))
         }
         table.primaryKey = try self.positions(of: syntax.primaryKey, in: table)
         for position in table.primaryKey { table.fields[position].isNullable = false }
-        guard let options = syntax.options else { return .createTable(table, contents: nil) }
+        guard let options = syntax.options else {
+            try self.addStreamClauses(syntax, to: &table)
+            return .createTable(table, contents: nil)
+        }
         var reference = try self.reference(paths: [], format: nil, options)
         guard !reference.paths.isEmpty || reference.connector != nil else {
             let help = "add path = '…', or remove WITH for a table in memory"
@@ -153,11 +158,12 @@ extension Binder {
             )
         }
         // Nothing checks that the rows of a file obey NOT NULL, so the optimiser must not rely on it.
-        if !table.fields.isEmpty { reference.fields = table.fields.map { Field($0.name, $0.type) } }
+        if !table.fields.isEmpty { reference.fields = table.fields.map { Field($0.name, $0.type, nested: $0.nested) } }
         if table.fields.isEmpty { table.fields = reference.fields ?? [] }
         // The reference outlives the text that the ranges point into.
         reference.options = reference.options.mapValues { TableOption($0.value) }
         table.external = reference
+        try self.addStreamClauses(syntax, to: &table)
         return .createTable(table, contents: nil)
     }
 
@@ -184,7 +190,7 @@ extension Binder {
 extension Binder {
     private func target(_ name: Name) throws(QueryError) -> TableDefinition {
         switch self.context.catalog[name.text] {
-        case .table(let table, _): return table
+        case .table(let table, _): return table.writable
         case .view: throw QueryError("wrong-object", "'\(name.text)' is a view", help: "name a table", at: name.range)
         case nil:
             let names = self.context.catalog.entries.map(\.name)

@@ -107,7 +107,8 @@ extension SQLParser {
 extension SQLParser {
     /// Parses a standard function whose arguments are separated by keywords, or returns nil for any other function.
     private func specialCall(_ word: String) throws(QueryError) -> ExpressionSyntax? {
-        guard ["extract", "position", "substring", "overlay", "trim"].contains(word) else { return nil }
+        let hasUnit = (word == "timestampadd" || word == "timestampdiff") && self.isAt(anyOf: Keywords.intervalUnits, 2)
+        guard hasUnit || ["extract", "position", "substring", "overlay", "trim"].contains(word) else { return nil }
         let start = self.start
         self.index += 2
         var function = word
@@ -118,6 +119,10 @@ extension SQLParser {
             let part = try self.node(.string(field.key), from: field.range.lowerBound)
             try self.expect("from")
             (function, arguments) = ("date_part", [part, try self.expression()])
+        case "timestampadd", "timestampdiff":
+            let unit = self.advance()
+            arguments = [try self.node(.string(unit.text), from: Int(unit.start))]
+            while self.accept(",") { arguments.append(try self.expression()) }
         case "position":
             let needle = try self.expression(above: .membership)
             try self.expect("in")

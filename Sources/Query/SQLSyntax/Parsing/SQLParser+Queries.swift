@@ -280,7 +280,10 @@ extension SQLParser {
         if self.isAt("with", "ordinality") {
             throw self.unsupported("WITH ORDINALITY without UNNEST", "use row_number() OVER ()")
         }
-        if self.isAt("for", "system_time") { throw Self.streamError(at: self.current.range) }
+        if self.accept("for", "system_time") {
+            guard self.accept("as", "of") else { throw self.unexpected("AS OF") }
+            table.systemTime = try self.expression()
+        }
         if self.accept("as") || self.isAtAlias {
             table.alias = try self.name()
             table.columns = try self.optionalNames()
@@ -291,7 +294,7 @@ extension SQLParser {
         return table
     }
 
-    private func tablePrimary() throws(QueryError) -> FromSyntax {
+    func tablePrimary() throws(QueryError) -> FromSyntax {
         let start = self.start
         let isLateral = self.accept("lateral")
         let source: FromSyntax.Source
@@ -331,9 +334,7 @@ extension SQLParser {
     }
 
     private func tableFunction() throws(QueryError) -> FromSyntax.Source {
-        if self.isAt(anyOf: Keywords.set("tumble hop session cumulate")) {
-            throw Self.streamError(at: self.current.range)
-        }
+        if let window = try self.timeWindow() { return window }
         if self.accept("unnest") {
             return .unnest(try self.unnestArgument(), hasOrdinality: self.accept("with", "ordinality"))
         }

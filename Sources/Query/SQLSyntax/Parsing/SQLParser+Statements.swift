@@ -1,8 +1,6 @@
 internal import Columns
 
 extension SQLParser {
-    private static let streamHelp = "write a stream job with define-stream-processor, or group by date_trunc(…)"
-
     /// What to write instead of each unsupported statement.
     private static let alternatives: [(words: Set<String>, help: String)] = [
         (
@@ -14,16 +12,12 @@ extension SQLParser {
             "there are no transactions, and each statement takes effect by itself"
         ),
         (Keywords.set("pivot unpivot"), "use aggregates with FILTER (WHERE …), or UNION ALL"),
-        (Keywords.set("set reset pragma"), "settings are options of the command, and the time zone is always UTC"),
+        (Keywords.set("reset pragma"), "use SET, or an option of the command"),
         (Keywords.set("prepare execute deallocate"), "use $name parameters"),
         (Keywords.set("use attach detach install load"), "read files with FROM 'path'"),
         (Keywords.set("summarize"), "use DESCRIBE, and aggregates such as min, max and count"),
         (Keywords.set("grant revoke vacuum analyze call comment checkpoint"), "remove the statement"),
     ]
-
-    static func streamError(at range: Range<Int>) -> QueryError {
-        .unsupportedSyntax("SQL over streams", Self.streamHelp, at: range)
-    }
 
     func statement() throws(QueryError) -> Statement {
         let start = self.start
@@ -34,6 +28,7 @@ extension SQLParser {
     private func statementKind() throws(QueryError) -> Statement.Kind {
         if self.isAt("(") || self.isAt(anyOf: Keywords.queryStarts) { return .query(try self.query()) }
         if self.accept("create") { return try self.create() }
+        if self.accept("set") { return try self.setting() }
         if self.accept("drop") { return try self.drop() }
         if self.accept("insert") { return try self.insert() }
         if self.accept("copy") { return try self.copy() }
@@ -111,10 +106,11 @@ extension SQLParser {
             repeat { try self.tableElement(&table) } while self.accept(",") && !self.isAt(")")
             guard self.accept(")") else { throw self.unexpected("',' or ')'") }
         }
+        self.skipComment()
         if self.accept("with") {
             table.options = try self.parenthesised(self.option)
             try self.refuse("as", "CREATE TABLE … WITH (…) AS", "write the rows with COPY (query) TO 'path'")
-        } else if table.columns.isEmpty {
+        } else if table.columns.isEmpty, table.computed.isEmpty, table.watermark == nil {
             guard self.accept("as") else { throw self.unexpected("a list of columns, AS or WITH") }
             table.query = try self.query()
         }
@@ -122,31 +118,39 @@ extension SQLParser {
     }
 
     private func tableElement(_ table: inout TableSyntax) throws(QueryError) {
-        if self.isAt("watermark", "for") { throw Self.streamError(at: self.current.range) }
+        if self.isAt("watermark", "for") { return try self.watermark(of: &table) }
         if self.accept("constraint") { _ = try self.name() }
         if self.isAt("primary", "key") {
             try self.startPrimaryKey(of: table)
             table.primaryKey = try self.parenthesised(self.name)
+            self.accept("not", "enforced")
             return
         }
         if self.peek(1).matches("(") || self.isAt("foreign", "key") { try self.refuseConstraint() }
         let name = try self.name()
-        let type = try self.type()
-        var isNullable = true
+        if self.accept("as") {
+            table.computed.append((name, try self.expression(), table.columns.count + table.computed.count))
+            return self.skipComment()
+        }
+        var column = ColumnSyntax(name: name, type: try self.columnType())
         while true {
             if self.accept("constraint") { _ = try self.name() }
             if self.accept("not", "null") {
-                isNullable = false
+                column.isNullable = false
+            } else if self.accept("metadata") {
+                try self.metadata(of: &column)
             } else if self.isAt("primary", "key") {
                 try self.startPrimaryKey(of: table)
                 table.primaryKey = [name]
+                self.accept("not", "enforced")
             } else if !self.accept("null"), !self.accept("default", "null") {
                 break
             }
         }
         try self.refuse("default", "DEFAULT", "give the value in each INSERT; an omitted column is NULL")
         try self.refuseConstraint()
-        table.columns.append((name, type, isNullable))
+        self.skipComment()
+        table.columns.append(column)
     }
 
     private func startPrimaryKey(of table: TableSyntax) throws(QueryError) {
@@ -163,6 +167,7 @@ extension SQLParser {
     }
 
     private func drop() throws(QueryError) -> Statement.Kind {
+        self.accept("temporary")
         if self.accept("function") { return try self.dropFunction() }
         let isView = self.accept("view")
         guard isView || self.accept("table") else { throw self.unexpected("TABLE or VIEW") }

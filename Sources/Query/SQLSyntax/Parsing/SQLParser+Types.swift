@@ -11,9 +11,9 @@ extension SQLParser {
             (.decimal(precision: 20, scale: 0), "ubigint"),
             (.decimal(precision: 38, scale: 0), "hugeint"),
             (.text, "text varchar char character string bpchar nvarchar uuid"),
-            (.bytea, "bytea blob binary varbinary"),
+            (.bytea, "bytea blob binary varbinary bytes"),
             (.json, "json jsonb"), (.date, "date"), (.time, "time"), (.timestamp, "timestamp datetime"),
-            (.timestamptz, "timestamptz"), (.interval, "interval"),
+            (.timestamptz, "timestamptz timestamp_ltz"), (.interval, "interval"),
         ]
         return Dictionary(
             uniqueKeysWithValues: spellings.flatMap { type, words in Keywords.set(words).map { ($0, type) } }
@@ -38,6 +38,11 @@ extension SQLParser {
         if self.isAt("(") {
             let sizes = try self.parenthesised(self.typeSize)
             type = try Self.sized(type, sizes, at: self.range(from: Int(token.start)))
+        }
+        if type == .timestamp, self.peek(2).matches("time"), self.accept("with", "local") {
+            self.advance()
+            try self.expect("zone")
+            type = .timestamptz
         }
         if type == .timestamp || type == .time, self.peek(1).matches("time"), self.isAt("with") || self.isAt("without")
         {

@@ -20,7 +20,7 @@ package final class SQLParser {
         var statements: [Statement] = []
         while parser.current.kind != .end {
             if parser.accept(";") { continue }
-            statements.append(try parser.statement())
+            statements += try parser.statementOrSet()
             guard parser.current.kind == .end || parser.accept(";") else {
                 throw parser.unexpected("the end of the statement")
             }
@@ -33,7 +33,10 @@ package final class SQLParser {
     /// This is the case if the text ends with a semicolon, has no token, or has an error that no further text fixes.
     package static func isComplete(_ bytes: [UInt8]) -> Bool {
         do {
-            return try Lexer.tokens(of: bytes).dropLast().last?.matches(";") ?? true
+            let tokens = try Lexer.tokens(of: bytes).dropLast()
+            let isSet = tokens.count > 2 && tokens[1].matches("statement") && tokens[2].matches("set")
+            guard !isSet || tokens[tokens.count - 2].matches("end") else { return false }
+            return tokens.last?.matches(";") ?? true
         } catch {
             return error.code != Lexer.unterminatedCode
         }

@@ -93,6 +93,7 @@ package struct FromSyntax: Sendable {
         case function(Name, arguments: [OptionSyntax.Value], options: [OptionSyntax])
         case unnest(ExpressionSyntax, hasOrdinality: Bool)
         case query(QuerySyntax, isLateral: Bool)
+        case timeWindow(TimeWindowSyntax, FromSyntax)
         /// Joins, which apply from left to right.
         case joined(FromSyntax, [JoinSyntax])
     }
@@ -101,6 +102,30 @@ package struct FromSyntax: Sendable {
     package let range: Range<Int>
     package var alias: Name?
     package var columns: [Name] = []
+
+    /// The time of `FOR SYSTEM_TIME AS OF`.
+    package var systemTime: ExpressionSyntax?
+}
+
+/// A call of `tumble`, `hop` or `session` in `FROM`, without its table.
+package struct TimeWindowSyntax: Sendable {
+    package let function: Name
+    package let time: Name
+
+    /// The intervals, in the order of the function's parameters.
+    package let lengths: [ExpressionSyntax]
+    package let partition: [ExpressionSyntax]
+
+    package static let eventTimeHelp =
+        "use a column with the event time, such as ts TIMESTAMPTZ METADATA FROM 'timestamp', and declare a WATERMARK for it"
+
+    package static func usage(of function: String) -> String {
+        switch function {
+        case "tumble": "tumble(table, time, size[, offset])"
+        case "hop": "hop(table, time, slide, size[, offset])"
+        default: "session(table [PARTITION BY keys], time, gap)"
+        }
+    }
 }
 
 /// A join operator with its right operand and condition.

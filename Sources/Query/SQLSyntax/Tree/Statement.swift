@@ -15,6 +15,7 @@ package struct Statement: Sendable {
         case copyFrom(Name, columns: [Name], path: ExpressionSyntax, options: [OptionSyntax])
         case describe(QuerySyntax)
         case showTables
+        case set(Name, ExpressionSyntax)
         case explain(Statement, isAnalysed: Bool)
     }
 
@@ -48,7 +49,11 @@ package struct FunctionSyntax: Sendable {
 
 /// The body of `CREATE TABLE`.
 package struct TableSyntax: Sendable {
-    package var columns: [(name: Name, type: SQLType, isNullable: Bool)] = []
+    package var columns: [ColumnSyntax] = []
+
+    /// The computed columns, with their positions among all columns.
+    package var computed: [(name: Name, value: ExpressionSyntax, position: Int)] = []
+    package var watermark: (column: Name, value: ExpressionSyntax)?
     package var primaryKey: [Name] = []
 
     /// The options of an external table, or nil for a table in memory.
@@ -57,4 +62,17 @@ package struct TableSyntax: Sendable {
 
     /// The names that `CREATE TABLE t (a, b) AS …` gives to the columns of the query.
     package var queryColumns: [Name] = []
+}
+
+/// A stored column of `CREATE TABLE`.
+package struct ColumnSyntax: Sendable {
+    package let name: Name
+    package let type: NestedType
+    package var isNullable = true
+
+    /// The key of a `METADATA` column.
+    package var metadata: String?
+
+    /// Whether the column is only read.
+    package var isVirtual = false
 }

@@ -1,0 +1,39 @@
+internal import Columns
+
+/// The functions that queries for Flink commonly use, and that have other names in PostgreSQL.
+enum FlinkFunctions {
+    static let all: [ScalarFunction] = [
+        ScalarFunction("split_index", [.text, .text, .bigint], .text, [], .slice(Self.part)),
+        ScalarFunction("to_timestamp_ltz", [.bigint, .bigint], .timestamptz, [.fallible], .int128(Self.instant)),
+    ]
+
+    static let rewrites: [FunctionRewrite] = [
+        FunctionRewrite("timestampadd", "unit, count, timestamp", 3...3) { arguments, range throws(QueryError) in
+            let unit = try Expression.makeCall("||", [.literal(.text("1 "), .text), arguments[0]], at: range).folded()
+            let step = try Expression.makeCast(unit, to: .interval, at: range)
+            let length = try Expression.makeArithmetic(.multiply, step, arguments[1], at: range)
+            return try .makeArithmetic(.add, arguments[2], length, at: range)
+        }
+    ]
+
+    private static func part(_ row: Row) -> Bytes? {
+        let (text, separator, index) = (row.text(0), row.text(1), row.int(2))
+        guard index >= 0, text.count > 0 else { return nil }
+        guard separator.count > 0 else { return index == 0 ? text : nil }
+        var start = 0
+        for _ in 0..<index {
+            guard let found = text.find(separator, from: start) else { return nil }
+            start = found + separator.count
+        }
+        return text[start..<(text.find(separator, from: start) ?? text.count)]
+    }
+
+    private static func instant(_ row: Row) -> Int128? {
+        switch row.int64(1) {
+        case 0: Int128(row.int64(0)) * 1_000_000
+        case 3: Int128(row.int64(0)) * 1_000
+        case 6: Int128(row.int64(0))
+        default: row.fail("the precision is 0 for seconds, 3 for milliseconds or 6 for microseconds")
+        }
+    }
+}

@@ -1,0 +1,49 @@
+/// The logical plans of a streaming query after all rewrites, none of which uses statistics or reorders joins.
+package struct RewrittenStream {
+    package let roots: [LogicalPlan]
+
+    /// The plan of each ``SharedPlan``, by its identifier.
+    package let definitions: [Int: LogicalPlan]
+
+    /// The positions of the columns of each shared plan that any reference needs.
+    package let usedPositions: [Int: [Int]]
+
+    /// Rewrites bound plans, or returns nil if they are too complex.
+    package init?(_ bound: [LogicalPlan], identifiers: PlanIdentifiers) {
+        let shared = SharedPlans(identifiers)
+        let ordered = TieBreaking.rewrite(bound, identifiers: identifiers)
+        var normaliser = Normaliser(ordered, shared: shared, isStream: true)
+        var plans = ordered.map { normaliser.positional($0) }
+        shared.rewrite(&plans, with: FilterPushdown.rewriteInWrittenOrder)
+        shared.rewrite(&plans, with: Decorrelation(shared: shared).rewrite)
+        guard !identifiers.isExhausted else { return nil }
+        shared.rewrite(&plans, with: FilterPushdown.rewriteInWrittenOrder)
+        shared.rewrite(&plans, with: MarkLowering(shared: shared).rewrite)
+        self.roots = plans
+        self.definitions = shared.definitions
+        self.usedPositions = shared.usedPositions(below: plans)
+    }
+}
+
+extension LogicalPlan {
+    /// Returns this aggregate as operators without `DISTINCT` calls, over the same input.
+    package func withoutDistinctCalls(_ identifiers: PlanIdentifiers) -> LogicalPlan {
+        DistinctLowering(identifiers: identifiers).lower(self)
+    }
+
+    /// Returns the plan in which each operator that has no range or view gets the given one.
+    package func located(at range: Range<Int>?, in view: String? = nil) -> LogicalPlan {
+        guard (self.range == nil && range != nil) || (self.view == nil && view != nil) else { return self }
+        var copy = self
+        (copy.range, copy.view) = (self.range ?? range, self.view ?? view)
+        copy.inputs = self.inputs.map { $0.located(at: range, in: view) }
+        return copy
+    }
+
+    /// Returns the plan whose top operator has the range and the view of another.
+    func placed(like other: LogicalPlan) -> LogicalPlan {
+        var copy = self
+        (copy.range, copy.view) = (other.range, other.view)
+        return copy
+    }
+}

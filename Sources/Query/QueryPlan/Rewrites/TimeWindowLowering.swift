@@ -1,0 +1,76 @@
+internal import Columns
+package import Expressions
+
+/// The rewrite that expresses a time window of a batch query through joins and window functions.
+struct TimeWindowLowering {
+    let identifiers: PlanIdentifiers
+
+    func lower(_ plan: LogicalPlan, _ windowing: TimeWindowing) -> LogicalPlan {
+        let rows = plan.input.filtered(windowing.time.isNullTest.negated)
+        let (start, end) = (plan.addedColumns[0], plan.addedColumns[1])
+        switch windowing.kind {
+        case .session(let gap): return self.sessions(of: rows, windowing, gap: gap, start: start, end: end)
+        case .fixed(let size, let slide, let offset):
+            let latest = windowing.time.floored(to: slide, offset: offset)
+            var starts = rows.extended([(start, latest)])
+            if size > slide {
+                let (first, lag) = (self.identifiers.makeCopy(of: start), self.identifiers.makeColumn("lag", .interval))
+                let lags = stride(from: 0, to: size, by: Int(slide)).map { [Expression.interval($0)] }
+                let value = Expression(.arithmetic(.subtract), [first.expression, lag.expression], type: start.type)
+                starts = rows.extended([(first, latest)]).joined(.inner, LogicalPlan(.values(lags), columns: [lag]))
+                    .extended([(start, value)])
+            }
+            let windows = starts.extended([(end, start.expression.shifted(by: size))])
+            return size % slide == 0 ? windows : windows.filtered(.less(windowing.time, end.expression))
+        }
+    }
+
+    /// Numbers the sessions by counting the rows that start one.
+    private func sessions(
+        of rows: LogicalPlan,
+        _ windowing: TimeWindowing,
+        gap: Int64,
+        start: PlanColumn,
+        end: PlanColumn
+    ) -> LogicalPlan {
+        let (time, order) = (windowing.time, [SortKey(windowing.time)])
+        func window(_ input: LogicalPlan, _ specification: WindowSpecification, _ added: [PlanColumn]) -> LogicalPlan {
+            LogicalPlan(.window(specification), [input], columns: input.columns + added)
+        }
+        let (previous, last) = (self.identifiers.makeCopy(of: start), self.identifiers.makeCopy(of: end))
+        let number = self.identifiers.makeColumn("session", .bigint)
+        var before = WindowCall(AggregateCall("max", [time], type: time.type))
+        (before.unit, before.end) = (.rows, .offset(-1))
+        var starts = WindowCall(.countRows)
+        starts.call.filter = Expression.less(time, previous.expression.shifted(by: gap)).negated
+        let limits = ["min", "max"].map { WindowCall(AggregateCall($0, [time], type: time.type)) }
+        let keys = windowing.partition
+        var plan = window(rows, WindowSpecification(partition: keys, order: order, calls: [before]), [previous])
+        plan = window(plan, WindowSpecification(partition: keys, order: order, calls: [starts]), [number])
+        let session = WindowSpecification(partition: keys + [number.expression], order: [], calls: limits)
+        return window(plan, session, [start, last]).extended([(end, last.expression.shifted(by: gap))])
+    }
+}
+
+extension Expression {
+    package static func less(_ left: Expression, _ right: Expression) -> Expression {
+        Expression(.compare(.less), [left, right], type: .boolean)
+    }
+
+    package static func interval(_ microseconds: Int64) -> Expression {
+        let value = Interval(months: 0, days: 0, microseconds: microseconds)
+        return .literal(value.map { .int128($0.packed) } ?? .null, .interval)
+    }
+
+    /// Returns this timestamp plus a number of microseconds.
+    package func shifted(by microseconds: Int64) -> Expression {
+        guard microseconds != 0 else { return self }
+        let operation: Arithmetic = microseconds > 0 ? .add : .subtract
+        return Expression(.arithmetic(operation), [self, .interval(abs(microseconds))], type: self.type)
+    }
+
+    /// Returns the last time at or before this timestamp that is `offset` plus a multiple of `step` microseconds.
+    package func floored(to step: Int64, offset: Int64) -> Expression {
+        Expression(.call("date_bin"), [.interval(step), self, .literal(.int64(offset), self.type)], type: self.type)
+    }
+}

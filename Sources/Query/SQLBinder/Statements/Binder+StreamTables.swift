@@ -1,0 +1,126 @@
+internal import Columns
+internal import Expressions
+internal import QueryPlan
+internal import SQLSyntax
+internal import StreamQuery
+
+extension Binder {
+    /// Adds the computed columns, the metadata and the watermark of `CREATE TABLE` to an external table.
+    func addStreamClauses(_ syntax: TableSyntax, to table: inout TableDefinition) throws(QueryError) {
+        let special =
+            syntax.computed.first?.name ?? syntax.watermark?.column
+            ?? syntax.columns.first { $0.metadata != nil }?.name
+        guard var reference = table.external else {
+            guard let special else { return }
+            let feature = "a computed column, a metadata column or a watermark in a table in memory"
+            throw .unsupportedSyntax(feature, "add WITH (connector = '…'), or use a view", at: special.range)
+        }
+        (reference.tableName, reference.primaryKey) = (table.name, table.primaryKey)
+        for (index, column) in syntax.columns.enumerated() {
+            reference.metadata[index] = column.metadata
+            if column.isVirtual { table.virtualFields.insert(index) }
+        }
+        var columns: [ScopeColumn] = []
+        let stored = table.fields.map { self.makeColumn(for: $0) }
+        for (field, column) in zip(table.fields, stored) {
+            columns.append(ScopeColumn(name: field.name, value: column.expression))
+        }
+        let indexes = Dictionary(uniqueKeysWithValues: zip(stored.map(\.id), 0...))
+        func overFields(_ value: Expression) -> Expression {
+            value.replacingColumns { id, type in indexes[id].map { .column($0, type) } }.withRange(nil)
+        }
+        for (name, value, position) in syntax.computed {
+            let scope = self.makeScope(ColumnList(columns), parent: nil, clause: Clause(name: "a computed column"))
+            guard scope.list.matches(name).isEmpty else { throw .duplicate("column", name) }
+            let bound = try self.withoutAttachments(self.clauseExpression(value, scope), value, scope)
+            columns.append(ScopeColumn(name: name.text, value: bound))
+            let field = Field(name.text, bound.type, nested: self.nestedType(of: bound))
+            table.computed.append((position, field, overFields(bound)))
+        }
+        if let (name, value) = syntax.watermark {
+            guard let position = try ColumnList(columns).position(of: name) else {
+                throw .unknown("column", name, among: columns.map(\.name), otherwise: "declare the table's columns")
+            }
+            let time = overFields(try self.timestamp(columns[position].value, "event time", at: name.range).folded())
+            guard let field = time.columnIDs.min(), !time.isVolatile else {
+                throw .unsupportedSyntax(
+                    "a watermark for processing time",
+                    TimeWindowSyntax.eventTimeHelp,
+                    at: name.range
+                )
+            }
+            let delay = try self.delay(value, after: name)
+            reference.watermark = .init(field: field, delay: delay, expression: time.columnID == nil ? time : nil)
+        }
+        table.external = reference
+    }
+
+    /// Returns an expression in which the values that the binder computes only once are written out.
+    private func withoutAttachments(
+        _ value: Expression,
+        _ syntax: ExpressionSyntax,
+        _ scope: Scope
+    ) throws(QueryError) -> Expression {
+        var result = value
+        for attachment in scope.takeAttachments(for: [value]).reversed() {
+            guard case .value(let column, let shared) = attachment, !shared.isVolatile else {
+                throw .unsupportedSyntax("this expression in a computed column", "use a view", at: syntax.range)
+            }
+            result = try self.checked(result.replacingColumns { id, _ in id == column.id ? shared : nil }, syntax)
+        }
+        return result
+    }
+
+    /// Returns the milliseconds by which a watermark is behind its column.
+    private func delay(_ syntax: ExpressionSyntax, after column: Name) throws(QueryError) -> Int64 {
+        func isColumn(_ operand: ExpressionSyntax) -> Bool {
+            if case .column(let names) = operand.kind { names.count == 1 && names[0].key == column.key } else { false }
+        }
+        if isColumn(syntax) { return 0 }
+        if case .chain(["-"]) = syntax.kind, isColumn(syntax.operands[0]),
+            case let length = try self.length(syntax.operands[1], of: "a watermark's delay"), length >= 0
+        {
+            return length / 1_000
+        }
+        throw .unsupportedSyntax("this watermark", "write \(column.text) - INTERVAL '5' SECOND", at: syntax.range)
+    }
+
+    /// Returns the stored rows of a table with its computed columns at their declared positions.
+    func addingComputedColumns(of table: TableDefinition, to rows: BoundQuery, at range: Range<Int>) -> BoundQuery {
+        guard !table.computed.isEmpty else { return rows }
+        var (outputs, fields) = (rows.plan.columns.map { (column: $0, value: $0.expression) }, rows.fields)
+        for (position, field, value) in table.computed {
+            let bound = value.withRange(self.substituteRange ?? range)
+                .replacingColumns { index, _ in rows.plan.columns[index].expression }
+            outputs.insert((self.makeColumn(for: field), bound), at: min(position, outputs.count))
+            fields.insert(field, at: min(position, fields.count))
+        }
+        return BoundQuery(plan: rows.plan.projected(outputs), fields: fields)
+    }
+}
+
+extension TableDefinition {
+    /// The table without the columns that `INSERT` does not write.
+    var writable: TableDefinition {
+        guard !self.virtualFields.isEmpty, var reference = self.external else { return self }
+        let kept = self.fields.indices.filter { !self.virtualFields.contains($0) }
+        let key = self.primaryKey.compactMap(kept.firstIndex)
+        let metadata = reference.metadata
+        reference.fields = reference.fields.map { fields in kept.map { fields[$0] } }
+        (reference.primaryKey, reference.watermark, reference.metadata) = (key, nil, [:])
+        for (position, index) in kept.enumerated() { reference.metadata[position] = metadata[index] }
+        return TableDefinition(
+            name: self.name,
+            fields: kept.map { self.fields[$0] },
+            primaryKey: key,
+            external: reference
+        )
+    }
+}
+
+extension Expression {
+    /// Returns the expression with the same range in all its parts.
+    fileprivate func withRange(_ range: Range<Int>?) -> Expression {
+        Expression(self.kind, self.arguments.map { $0.withRange(range) }, type: self.type, at: range)
+    }
+}

@@ -1,0 +1,259 @@
+internal import Columns
+internal import Expressions
+internal import QueryPlan
+internal import StreamQuery
+
+/// The view or sink that an operator belongs to, and its text.
+struct Place {
+    var scope: String
+    var range: Range<Int>?
+
+    func refined(by plan: LogicalPlan) -> Place {
+        Place(scope: plan.view ?? self.scope, range: plan.range ?? self.range)
+    }
+}
+
+/// A logical operator with the way in which a stream computes it.
+final class Node {
+    enum Method {
+        /// The one way that the logical operator has.
+        case plain
+        case source(any StreamTable, fields: [Int])
+        /// Rows that a batch query computes before the stream starts.
+        case constant
+        case shared(Int)
+        /// The first row with each value of the keys, as soon as it arrives.
+        case distinct
+        /// An aggregate whose key at this position is the time of a window.
+        case windowAggregate(key: Int)
+        case join(JoinMethod)
+        case rank(RankMethod)
+    }
+
+    let plan: LogicalPlan
+    let inputs: [Node]
+    let place: Place
+    let method: Method
+    let facts: Facts
+
+    init(_ plan: LogicalPlan, _ inputs: [Node], _ place: Place, _ method: Method = .plain, _ facts: Facts) {
+        self.plan = plan
+        self.inputs = inputs
+        self.place = place
+        self.method = method
+        self.facts = facts
+    }
+
+    var input: Node { self.inputs[0] }
+}
+
+/// The pass that chooses a streaming operator for each logical one, and refuses what a stream cannot compute.
+final class Analyser {
+    let identifiers: PlanIdentifiers
+    let rewritten: RewrittenStream
+    let lineage = Lineage()
+    private(set) var definitions: [Int: Node] = [:]
+    private var staticPlans: [Int: Bool] = [:]
+    private var lastNumber = 0
+
+    init(_ rewritten: RewrittenStream, identifiers: PlanIdentifiers) {
+        self.rewritten = rewritten
+        self.identifiers = identifiers
+    }
+
+    /// Returns a number for a time group or a hidden column, which is not the identifier of any column.
+    func makeNumber() -> Int {
+        self.lastNumber -= 1
+        return self.lastNumber
+    }
+
+    func analyse(_ plan: LogicalPlan, _ outer: Place) throws(QueryError) -> Node {
+        let place = outer.refined(by: plan)
+        switch plan.operation {
+        case .scan(let table as any StreamTable, let fields): return self.source(plan, table, fields, place)
+        case .scan, .values: return self.constant(plan, place)
+        case .shared(let shared): return try self.reference(plan, to: shared, place)
+        case .join(let kind, let condition): return try self.join(plan, kind, condition, place)
+        case .unionAll:
+            var inputs: [Node] = []
+            for input in plan.inputs { inputs.append(try self.analyse(input, place)) }
+            return self.union(plan, inputs, place)
+        case .limit(let count, let offset): return try self.limit(plan, count: count, offset: offset, place)
+        case .filter(let condition):
+            if let node = try self.topN(plan, condition, place) { return node }
+        default: break
+        }
+        return try self.unary(plan, over: self.analyse(plan.input, place), place)
+    }
+
+    func unary(_ plan: LogicalPlan, over input: Node, _ place: Place) throws(QueryError) -> Node {
+        var facts = input.facts
+        self.lineage.record(plan)
+        switch plan.operation {
+        case .filter(let condition): facts.assume(condition.conjuncts)
+        case .project(let values), .extend(let values):
+            for (column, value) in zip(plan.columns.suffix(values.count), values) {
+                facts.define(column, as: value, over: input.facts)
+            }
+        case .expand(let rows):
+            facts = .derived(from: [input.facts], by: "grouping sets that omit it")
+            for (index, column) in plan.columns.enumerated() where rows.allSatisfy({ $0[index] == rows[0][index] }) {
+                facts.define(column, as: rows[0][index], over: input.facts)
+            }
+        case .unnest: facts.keys = facts.keys.map { $0.union([plan.addedColumns[1].id]) }
+        case .transform(let code, _):
+            if let cause = facts.cause { throw Self.afterUpdates(code.label, cause, at: place.range) }
+            facts = .derived(from: [input.facts], by: code.label)
+        case .timeWindow(let windowing): try self.addWindow(plan, windowing, to: &facts, place)
+        case .aggregate(let keys, let calls): return try self.aggregate(plan, keys, calls, over: input, place)
+        case .window(let specification): try self.addOver(plan, specification, to: &facts, place)
+        default:
+            throw QueryError(
+                "unbounded-sort",
+                "a stream cannot be sorted, because a later row could come first",
+                help: "remove ORDER BY, or add LIMIT to keep the first rows up to date",
+                at: place.range
+            )
+        }
+        return Node(plan, [input], place, .plain, facts)
+    }
+
+    static func afterUpdates(_ subject: String, _ cause: Facts.Cause, at range: Range<Int>?) -> QueryError {
+        QueryError(
+            "not-repeatable",
+            "\(subject) cannot follow \(cause.subject), because a retraction could differ from the row that it retracts",
+            help: "compute it in a subquery, before that operator",
+            at: range
+        )
+    }
+
+    // MARK: Inputs
+
+    private func source(_ plan: LogicalPlan, _ table: any StreamTable, _ fields: [Int], _ place: Place) -> Node {
+        let properties = table.streaming
+        let columns = Dictionary(zip(fields, plan.columns)) { first, _ in first }
+        var facts = Facts()
+        (facts.isUnbounded, facts.tables) = (!properties.isBounded, [properties.name])
+        facts.isLive = facts.isUnbounded || properties.watermark != nil
+        self.lineage.record(plan)
+        if properties.changes != .appends {
+            let help = "read the table in a format that only appends, such as json"
+            facts.cause = Facts.Cause(
+                subject: "the changes of the table '\(properties.name)'",
+                help: help,
+                range: place.range
+            )
+            let key = properties.primaryKey.compactMap { columns[$0]?.id }
+            if !key.isEmpty, key.count == properties.primaryKey.count { facts.keys = [Set(key)] }
+        } else if let watermark = properties.watermark {
+            let time = TimeColumn(group: self.makeNumber(), shift: 0)
+            if let value = watermark.expression {
+                facts.computedTime = (value.replacingColumns { field, _ in columns[field]?.expression }, time)
+            } else if let column = columns[watermark.field] {
+                facts.times[column.id] = time
+            }
+        }
+        return Node(plan, [], place, .source(table, fields: fields), facts)
+    }
+
+    private func constant(_ plan: LogicalPlan, _ place: Place) -> Node {
+        var facts = Facts()
+        if case .values(let rows) = plan.operation {
+            let isLiteral = rows.allSatisfy { $0.allSatisfy { $0.literalValue != nil } }
+            let distinct = plan.columns.indices.filter { index in
+                isLiteral && Set(rows.map { $0[index] }).count == rows.count
+            }
+            facts.keys = rows.count <= 1 ? [[]] : distinct.prefix(Facts.keyLimit).map { [plan.columns[$0].id] }
+        }
+        self.lineage.record(plan)
+        return Node(plan, [], place, .constant, facts)
+    }
+
+    private func reference(_ plan: LogicalPlan, to shared: SharedPlan, _ place: Place) throws(QueryError) -> Node {
+        let definition =
+            if let known = self.definitions[shared.id] { known } else {
+                try self.analyse(self.definition(of: shared), place)
+            }
+        self.definitions[shared.id] = definition
+        var ids = Dictionary(zip(definition.plan.columns.map(\.id), plan.columns.map(\.id))) { first, _ in first }
+        // Two references have unrelated rows, so they must not share hidden columns or time groups.
+        let facts = definition.facts.renamed { id in
+            let known = ids[id] ?? self.makeNumber()
+            ids[id] = known
+            return known
+        }
+        self.lineage.copy(definition.plan.columns, to: plan.columns)
+        return Node(plan, [], place, .shared(shared.id), facts)
+    }
+
+    func definition(of shared: SharedPlan) -> LogicalPlan { self.rewritten.definitions[shared.id] ?? shared.plan }
+
+    /// Returns whether all tables of a plan end and have no watermark.
+    func isStatic(_ plan: LogicalPlan) -> Bool {
+        switch plan.operation {
+        case .scan(let table as any StreamTable, _):
+            return table.streaming.isBounded && table.streaming.watermark == nil
+        case .shared(let shared):
+            let isStatic = self.staticPlans[shared.id] ?? self.isStatic(self.definition(of: shared))
+            self.staticPlans[shared.id] = isStatic
+            return isStatic
+        default: return plan.inputs.allSatisfy(self.isStatic)
+        }
+    }
+
+    private func union(_ plan: LogicalPlan, _ inputs: [Node], _ place: Place) -> Node {
+        var facts = Facts.derived(from: inputs.map(\.facts), by: "a union with a column that has no watermark")
+        var groups: [[Int64]: Int] = [:]
+        for (index, column) in plan.columns.enumerated() {
+            if inputs.contains(where: { $0.facts.clocks.contains($0.plan.columns[index].id) }) {
+                facts.clocks.insert(column.id)
+            }
+            let times = inputs.compactMap { $0.facts.times[$0.plan.columns[index].id] }
+            guard times.count == inputs.count, let shift = times.map(\.shift).max() else { continue }
+            let origins = times.flatMap { [Int64($0.group), shift - $0.shift] }
+            let group = groups[origins] ?? self.makeNumber()
+            groups[origins] = group
+            let isAlike = times.allSatisfy { $0.grid == times[0].grid && $0.shift == shift }
+            let grid = isAlike ? times[0].grid : times.allSatisfy { $0.grid != nil } ? .milliseconds : nil
+            facts.times[column.id] = TimeColumn(
+                group: group,
+                shift: shift,
+                grid: grid,
+                isNullable: times.contains(where: \.isNullable)
+            )
+        }
+        facts.keys = self.keys(ofUnion: plan, inputs)
+        self.lineage.record(plan)
+        return Node(plan, inputs, place, .plain, facts)
+    }
+
+    /// Returns the key of a union whose inputs each have a key and a column with a constant of their own.
+    private func keys(ofUnion plan: LogicalPlan, _ inputs: [Node]) -> [Set<Int>] {
+        func constant(_ id: Int, in plan: LogicalPlan) -> Scalar? {
+            switch plan.operation {
+            case .project(let values), .extend(let values):
+                let value = zip(plan.columns.suffix(values.count), values).first { $0.0.id == id }?.1
+                return value?.literalValue
+                    ?? (value == nil ? id : value?.columnID).flatMap { constant($0, in: plan.input) }
+            case .filter: return constant(id, in: plan.input)
+            default: return nil
+            }
+        }
+        func isUnique(_ positions: [Int]) -> Bool {
+            inputs.allSatisfy { input in input.facts.isUnique(Set(positions.map { input.plan.columns[$0].id })) }
+        }
+        var positions = Array(plan.columns.indices)
+        guard positions.count * inputs.count <= Self.unionKeyLimit, isUnique(positions) else { return [] }
+        let tag = positions.first { index in
+            Set(inputs.compactMap { constant($0.plan.columns[index].id, in: $0.plan) }).count == inputs.count
+        }
+        guard let tag else { return [] }
+        for position in positions.reversed() where isUnique(positions.filter { $0 != position }) {
+            positions.removeAll { $0 == position }
+        }
+        return [Set((positions + [tag]).map { plan.columns[$0].id })]
+    }
+
+    /// The number of columns in all inputs of a union up to which a key is searched for.
+    private static let unionKeyLimit = 256
+}

@@ -1,0 +1,207 @@
+internal import Columns
+internal import Expressions
+internal import QueryPlan
+
+/// The relation of a timestamp to the watermark: its value plus `shift` is an event time.
+struct TimeColumn: Hashable {
+    /// The times at which windows can end: `phase` plus each multiple of `period`, in microseconds.
+    struct Grid: Hashable {
+        let period: Int64
+        let phase: Int64
+
+        static let milliseconds = Grid(period: 1_000, phase: 0)
+    }
+
+    /// A number that is equal for the columns that have the same event time in each row.
+    var group: Int
+    var shift: Int64
+
+    /// The possible ends of the window whose last millisecond is the event time, or nil if it is not that of a window.
+    var grid: Grid?
+
+    /// Whether an outer join can make the column NULL.
+    var isNullable = false
+}
+
+/// What the planner knows about the rows of an operator, in terms of column identifiers.
+struct Facts {
+    /// The operator that makes a result update.
+    struct Cause {
+        let subject: String
+        let help: String
+        let range: Range<Int>?
+    }
+
+    /// The reason why rows may be retracted, or nil if they are only appended.
+    var cause: Cause?
+    var isUnbounded = false
+
+    /// Whether the rows come from a table that does not end or has a watermark.
+    var isLive = false
+
+    /// The names of the streams that the rows come from.
+    var tables: Set<String> = []
+    var times: [Int: TimeColumn] = [:]
+
+    /// The event time of a table, if it is computed from the columns.
+    var computedTime: (value: Expression, time: TimeColumn)?
+
+    /// The operator after which an event time was last lost, for a message.
+    var timeLoss: String?
+
+    /// The columns that are computed from the wall clock.
+    var clocks: Set<Int> = []
+
+    /// The sets of columns in which no two rows are equal, with NULL equal to NULL.
+    var keys: [Set<Int>] = []
+
+    /// The functional dependencies, which may involve columns that are no longer visible.
+    private(set) var dependencies: [(from: Set<Int>, to: Set<Int>)] = []
+
+    static let keyLimit = 16
+    private static let dependencyLimit = 1_024
+
+    /// The largest shift in microseconds, about 1,000 years, so that sums of shifts cannot overflow.
+    static let shiftLimit = 366_000 * Interval.dayMicroseconds
+
+    var updates: Bool { self.cause != nil }
+
+    /// Returns what holds for any rows that are computed from the given inputs.
+    static func derived(from inputs: [Facts], by subject: String) -> Facts {
+        var facts = Facts()
+        for input in inputs {
+            facts.cause = facts.cause ?? input.cause
+            facts.isUnbounded = facts.isUnbounded || input.isUnbounded
+            facts.isLive = facts.isLive || input.isLive
+            facts.tables.formUnion(input.tables)
+            facts.clocks.formUnion(input.clocks)
+            facts.timeLoss =
+                input.times.isEmpty && input.computedTime == nil ? facts.timeLoss ?? input.timeLoss : subject
+        }
+        return facts
+    }
+
+    // MARK: Time
+
+    /// Returns the relation to the watermark of an event-time column plus or minus constant intervals.
+    func time(of value: Expression) -> TimeColumn? {
+        if let computed = self.computedTime, computed.value == value { return computed.time }
+        switch value.kind {
+        case .column(let id): return self.times[id]
+        case .cast where value.type == .timestamp || value.type == .timestamptz:
+            return self.time(of: value.arguments[0])
+        case .arithmetic(let operation) where operation == .add || operation == .subtract:
+            guard let length = value.arguments[1].microseconds, var time = self.time(of: value.arguments[0]) else {
+                return nil
+            }
+            time.shift += operation == .add ? -length : length
+            return abs(time.shift) <= Self.shiftLimit ? time : nil
+        default: return nil
+        }
+    }
+
+    func readsClock(_ value: Expression) -> Bool {
+        value.contains { part in
+            guard case .external(let function) = part.kind else {
+                return part.columnID.map(self.clocks.contains) ?? false
+            }
+            return function.name == "now"
+        }
+    }
+
+    /// Keeps only the event times of the given groups, which an operator has held the watermark back for.
+    mutating func keepTimes(of groups: Set<Int>, after subject: String) {
+        let kept = self.times.filter { groups.contains($0.value.group) }
+        if kept.count < self.times.count { self.timeLoss = subject }
+        self.times = kept
+        if self.computedTime.map({ !groups.contains($0.time.group) }) == true { self.computedTime = nil }
+    }
+
+    // MARK: Keys
+
+    mutating func addDependency(from: Set<Int>, to: Set<Int>) {
+        if self.dependencies.count < Self.dependencyLimit { self.dependencies.append((from, to)) }
+    }
+
+    mutating func addDependencies(of other: Facts) {
+        for (from, to) in other.dependencies { self.addDependency(from: from, to: to) }
+    }
+
+    /// Records that a column has the value of an expression over the columns that `input` describes.
+    mutating func define(_ column: PlanColumn, as value: Expression, over input: Facts) {
+        self.times[column.id] = input.time(of: value)
+        if input.readsClock(value) { self.clocks.insert(column.id) }
+        guard !value.isVolatile else { return }
+        self.addDependency(from: value.columnIDs, to: [column.id])
+        if let source = value.injectedColumn { self.addDependency(from: [column.id], to: [source]) }
+    }
+
+    /// Records the equalities among conditions that all rows meet.
+    mutating func assume(_ conditions: [Expression]) {
+        for condition in conditions where condition.kind == .compare(.equal) || condition.kind == .isSame {
+            for side in 0...1 where !condition.isVolatile {
+                guard let column = condition.arguments[side].injectedColumn else { continue }
+                self.addDependency(from: condition.arguments[1 - side].columnIDs, to: [column])
+            }
+        }
+    }
+
+    /// Returns whether no two rows are equal in the given columns.
+    func isUnique(_ columns: Set<Int>) -> Bool {
+        var (known, count) = (columns, -1)
+        while count != known.count, !self.keys.isEmpty {
+            if self.keys.contains(where: { $0.isSubset(of: known) }) { return true }
+            count = known.count
+            for (from, to) in self.dependencies.reversed() where from.isSubset(of: known) { known.formUnion(to) }
+        }
+        return false
+    }
+
+    /// Returns the same facts with other identifiers for columns and time groups.
+    func renamed(_ rename: (Int) -> Int) -> Facts {
+        var copy = self
+        (copy.times, copy.computedTime) = ([:], nil)
+        for (id, time) in self.times.sorted(by: { $0.key < $1.key }) {
+            copy.times[rename(id)] = time
+            copy.times[rename(id)]?.group = rename(time.group)
+        }
+        copy.clocks = Set(self.clocks.map(rename))
+        copy.keys = self.keys.map { Set($0.map(rename)) }
+        copy.dependencies = self.dependencies.map { (Set($0.from.map(rename)), Set($0.to.map(rename))) }
+        return copy
+    }
+}
+
+extension Expression {
+    /// The length of a constant interval without months, unless it is extremely long.
+    var microseconds: Int64? {
+        guard self.type == .interval, case .int128(let packed) = self.literalValue else { return nil }
+        let interval = Interval(packed: packed)
+        return interval.months == 0 && interval.totalMicroseconds.magnitude <= Facts.shiftLimit
+            ? interval.totalMicroseconds : nil
+    }
+
+    /// The only column of an expression that gives different results for different values of that column.
+    var injectedColumn: Int? {
+        switch self.kind {
+        case .column(let id): return id
+        case .cast(isLenient: false):
+            let source = self.arguments[0].type
+            let isExact = source.isInteger || source.isDecimal
+            let isTime = source == .timestamp || source == .timestamptz || source == .date
+            let isLossless =
+                switch self.type {
+                case .text: isExact || isTime || source == .boolean
+                case .integer, .bigint, .decimal: isExact && self.type.scale >= source.scale
+                case .timestamp, .timestamptz: isTime
+                default: false
+                }
+            return isLossless ? self.arguments[0].injectedColumn : nil
+        case .arithmetic(.add), .arithmetic(.subtract):
+            let step = self.arguments[1]
+            let isExact = step.microseconds != nil || (self.type.isInteger && (step.literalValue ?? .null) != .null)
+            return isExact ? self.arguments[0].injectedColumn : nil
+        default: return nil
+        }
+    }
+}

@@ -1,0 +1,172 @@
+internal import Columns
+internal import Expressions
+internal import QueryPlan
+internal import StreamQuery
+
+/// The description of each column in terms of the tables that it is computed from, for the names and shapes of state.
+///
+/// A description contains no alias and no identifier, so it is the same after a column has been renamed or moved.
+final class Lineage {
+    private struct Description {
+        let exact: String
+
+        /// The same text with `?` for each constant.
+        let masked: String
+    }
+
+    private var descriptions: [Int: Description] = [:]
+    private var recordedPlans: Set<Int> = []
+
+    /// The length in bytes beyond which the end of a description is replaced by a digest.
+    private static let lengthLimit = 120
+
+    func exact(_ value: Expression) -> String { Self.shortened(value.text { self.descriptions[$0]?.exact ?? "?" }) }
+
+    func masked(_ value: Expression) -> String {
+        func mask(_ part: Expression) -> Expression {
+            guard part.literalValue == nil else { return .column(-1, part.type) }
+            let arguments = part.kind == .inList ? Array(part.arguments.prefix(2)) : part.arguments
+            // The name of a JSON member, a unit or a format selects a value, instead of scaling or limiting it.
+            let isSelection = if case .call = part.kind { true } else { false }
+            let masked = arguments.map { isSelection && $0.literalValue != nil && !$0.type.isNumeric ? $0 : mask($0) }
+            return Expression(part.kind, masked, type: part.type)
+        }
+        return Self.shortened(mask(value).text { self.descriptions[$0]?.masked ?? "?" })
+    }
+
+    func text(_ call: AggregateCall, isExact: Bool) -> String {
+        func text(_ value: Expression) -> String {
+            isExact || value.literalValue != nil ? self.exact(value) : self.masked(value)
+        }
+        let order = call.order.isEmpty ? "" : " ORDER BY " + self.text(call.order)
+        let filter = call.filter.map { " FILTER (\(text($0)))" } ?? ""
+        let arguments = call.arguments.map(text).joined(separator: ", ")
+        return Self.shortened("\(call.function)(\(call.isDistinct ? "DISTINCT " : "")\(arguments)\(order))\(filter)")
+    }
+
+    func text(_ order: [SortKey]) -> String {
+        order.map { key in
+            let nulls = key.areNullsFirst == key.isDescending ? "" : key.areNullsFirst ? " NULLS FIRST" : " NULLS LAST"
+            return self.exact(key.expression) + (key.isDescending ? " DESC" : "") + nulls
+        }.joined(separator: ", ")
+    }
+
+    func text(_ call: WindowCall) -> String {
+        let bounds = [call.start, call.end].map { bound in
+            switch bound {
+            case .unbounded: "unbounded"
+            case .currentRow: "current"
+            case .offset(let count): "\(count)"
+            case .value(let value): self.exact(value)
+            }
+        }
+        let unit = call.unit == .rows ? "ROWS" : call.unit == .range ? "RANGE" : "GROUPS"
+        return
+            "\(self.text(call.call, isExact: true))\(call.ignoresNulls ? " IGNORE NULLS" : "") \(unit) \(bounds[0]) to \(bounds[1])"
+    }
+
+    static func text(_ kind: TimeWindowing.Kind) -> String {
+        switch kind {
+        case .session(let gap): return "session \(StreamQuery.duration(gap))"
+        case .fixed(let size, let slide, let offset):
+            let name =
+                size == slide
+                ? "tumble \(StreamQuery.duration(size))"
+                : "hop \(StreamQuery.duration(size)) every \(StreamQuery.duration(slide))"
+            return name + (offset == 0 ? "" : " offset \(StreamQuery.duration(offset))")
+        }
+    }
+
+    /// Returns the masked texts, except for those that only their constants tell apart.
+    static func distinguished(masked: [String], exact: [String]) -> [String] {
+        let counts = Dictionary(masked.map { ($0, 1) }, uniquingKeysWith: +)
+        return zip(masked, exact).map { counts[$0] == 1 ? $0 : $1 }
+    }
+
+    /// Returns a text on one line, with a digest in place of its end if it is long.
+    static func shortened(_ text: String, to limit: Int = lengthLimit) -> String {
+        guard text.utf8.count > limit || text.utf8.contains(where: { $0 < 0x20 }) else { return text }
+        let start = text.unicodeScalars.prefix(limit - 20).prefix { $0.value >= 0x20 }
+        return "\(String(String.UnicodeScalarView(start)))...\(Self.digest(text))"
+    }
+
+    /// Returns the FNV-1a hash of a text, which is the same in every process.
+    static func digest(_ text: String) -> String {
+        String(text.utf8.reduce(0xCBF2_9CE4_8422_2325 as UInt64) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 }, radix: 16)
+    }
+
+    // MARK: Recording
+
+    private func set(_ column: PlanColumn, _ exact: String, masked: String? = nil) {
+        self.descriptions[column.id] = Description(
+            exact: Self.shortened(exact),
+            masked: Self.shortened(masked ?? exact)
+        )
+    }
+
+    func record(_ column: PlanColumn, as values: [Expression]) {
+        func joined(_ texts: [String]) -> String { Set(texts).sorted().joined(separator: "|") }
+        self.set(column, joined(values.map(self.exact)), masked: joined(values.map(self.masked)))
+    }
+
+    func copy(_ sources: [PlanColumn], to columns: [PlanColumn]) {
+        for (source, column) in zip(sources, columns) { self.descriptions[column.id] = self.descriptions[source.id] }
+    }
+
+    /// Describes the columns of all operators of a plan.
+    func record(all plan: LogicalPlan, definition: (SharedPlan) -> LogicalPlan) {
+        for input in plan.inputs { self.record(all: input, definition: definition) }
+        guard case .shared(let shared) = plan.operation else { return self.record(plan) }
+        if self.recordedPlans.insert(shared.id).inserted {
+            self.record(all: definition(shared), definition: definition)
+        }
+        self.copy(definition(shared).columns, to: plan.columns)
+    }
+
+    /// Describes the columns that an operator defines, after those of its inputs.
+    func record(_ plan: LogicalPlan) {
+        switch plan.operation {
+        case .scan(let table, let fields):
+            let (name, declared) = ((table as? any StreamTable)?.streaming.name ?? table.summary, table.fields)
+            for (column, field) in zip(plan.columns, fields) {
+                self.set(column, "\(name).\(declared[field].name)".lowercased())
+            }
+        case .values: for (index, column) in plan.columns.enumerated() { self.set(column, "values.column\(index + 1)") }
+        case .project(let values), .extend(let values):
+            for (column, value) in zip(plan.columns.suffix(values.count), values) { self.record(column, as: [value]) }
+        case .expand(let rows):
+            for (index, column) in plan.columns.enumerated() {
+                // The pattern of NULLs says which grouping set has which number.
+                self.set(
+                    column,
+                    rows.allSatisfy { $0[index] == rows[0][index] }
+                        ? self.exact(rows[0][index]) : rows.map { self.exact($0[index]) }.joined(separator: "|")
+                )
+            }
+        case .unionAll:
+            for (index, column) in plan.columns.enumerated() {
+                self.record(column, as: plan.inputs.map { $0.columns[index].expression })
+            }
+        case .aggregate(let keys, let calls):
+            for (column, key) in zip(plan.columns, keys) { self.record(column, as: [key]) }
+            for (column, call) in zip(plan.columns.suffix(calls.count), calls) {
+                self.set(column, self.text(call, isExact: true), masked: self.text(call, isExact: false))
+            }
+        case .window(let specification):
+            for (column, call) in zip(plan.addedColumns, specification.calls) {
+                self.set(column, self.text(call.call, isExact: true) + " OVER")
+            }
+        case .timeWindow(let windowing):
+            let window = "\(self.exact(windowing.time)), \(Self.text(windowing.kind))"
+            for (column, name) in zip(plan.addedColumns, ["start", "end"]) { self.set(column, "\(name)(\(window))") }
+        case .unnest(let array, _):
+            for (column, name) in zip(plan.addedColumns, ["element", "position"]) {
+                self.set(column, "\(name)(\(self.exact(array)))")
+            }
+        case .transform(let code, _):
+            for (index, column) in plan.columns.enumerated() { self.set(column, "\(code.label).column\(index + 1)") }
+        case .join(.mark(let column, _), _): self.set(column, "exists")
+        case .join, .filter, .sort, .limit, .shared: break
+        }
+    }
+}

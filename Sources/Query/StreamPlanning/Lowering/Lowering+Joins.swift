@@ -1,0 +1,128 @@
+internal import Columns
+internal import Expressions
+internal import QueryPlan
+internal import StreamQuery
+
+extension Lowering {
+    func join(_ node: Node, _ method: JoinMethod, needed: Set<Int>) -> Flow {
+        let read = needed.union(node.plan.readColumnIDs)
+        var left = self.flow(node.input, needed: read)
+        if let lookup = method.lookup {
+            self.lookUp(lookup, method, in: &left, needed: needed)
+            return left
+        }
+        var right = self.flow(node.inputs[1], needed: read)
+        let kept = method.residual.reduce(into: needed) { $1.addColumnIDs(to: &$0) }
+        let bound = method.interval.map { [$0.bound] } ?? []
+        let lefts = self.project(&left, values: method.keys.map(\.left) + bound.map(\.left.value), keeping: kept)
+        let rights = self.project(&right, values: method.keys.map(\.right) + bound.map(\.right.value), keeping: kept)
+        let keys = method.keys.indices.map {
+            StreamJoinStep.Key(left: lefts[$0], right: rights[$0], matchesNull: method.keys[$0].matchesNull)
+        }
+        let (residual, output, layout) = self.result(of: method, left.layout + right.layout, needed: needed)
+        let step = StreamJoinStep(Self.kind(of: method.kind), keys: keys, residual: residual, output: output)
+        let condition = node.plan.expressions[0].conjuncts
+        let label =
+            "\(method.name) join"
+            + (condition.isEmpty ? "" : " on \(self.analyser.text(condition, separator: " AND "))")
+        var outline = Outline("join", .join(step), label: label)
+        var shape = [
+            "\(method.name) join",
+            "keys ["
+                + keys.map { "\($0.left + 1) \($0.matchesNull ? "is" : "=") \($0.right + 1)" }.joined(separator: ", ")
+                + "]",
+        ]
+        if let (bound, difference) = method.interval {
+            let times = [
+                EventTime(lefts[keys.count], shift: bound.left.time.shift),
+                EventTime(rights[keys.count], shift: bound.right.time.shift),
+            ]
+            outline = Outline(
+                "interval-join",
+                .intervalJoin(step, left: times[0], right: times[1], difference: difference),
+                label: label
+            )
+            let limits = [difference.lowerBound, difference.upperBound].map(StreamQuery.duration)
+            outline.label += difference == 0...0 ? ", at equal times" : ", within \(limits[0]) to \(limits[1])"
+            shape.append("times \(times[0].column + 1) and \(times[1].column + 1), within \(limits[0]) to \(limits[1])")
+        } else {
+            outline.growth = "it keeps all rows of both sides"
+        }
+        // The stored rows of an inner join of appends do not depend on which of them have matched.
+        if !method.residual.isEmpty, method.kind != .inner || node.facts.updates {
+            shape.append("condition " + self.lineage.exact(.all(method.residual)))
+        }
+        outline.keys = method.keys.map(\.left).filter { node.input.facts.time(of: $0)?.grid == nil }
+        outline.shape =
+            (shape + ["left " + self.describe(left, keys: lefts), "right " + self.describe(right, keys: rights)])
+            .joined(separator: "; ")
+        return self.addStage(outline, [(left, keys.map(\.left)), (right, keys.map(\.right))], layout: layout, node)
+    }
+
+    private static func kind(of kind: JoinKind) -> StreamJoinStep.Kind {
+        switch kind {
+        case .inner: .inner
+        case .left, .single: .left
+        case .right: .right
+        case .full: .full
+        case .semi: .semi
+        case .anti: .anti
+        case .mark: .mark
+        }
+    }
+
+    /// Returns the bound residual condition of a join, and the positions and the columns of its output.
+    private func result(
+        of method: JoinMethod,
+        _ inputs: [PlanColumn],
+        needed: Set<Int>
+    ) -> (Expression?, [Int], [PlanColumn]) {
+        var columns = inputs
+        if case .mark(let mark, _) = method.kind { columns.append(mark) }
+        let output = columns.indices.filter { needed.contains(columns[$0].id) }
+        return (
+            method.residual.isEmpty ? nil : self.binding(to: inputs)(.all(method.residual)), output,
+            output.map { columns[$0] }
+        )
+    }
+
+    /// Joins the rows of a flow with the result of a batch query.
+    func lookUp(_ lookup: LogicalPlan, _ method: JoinMethod, in flow: inout Flow, needed: Set<Int>) {
+        let kept = method.residual.reduce(into: needed) { $1.addColumnIDs(to: &$0) }
+        let probes = self.project(&flow, values: method.keys.map(\.left), keeping: kept)
+        var outputs = method.keys.map { (column: self.identifiers.makeColumn(for: $0.right), value: $0.right) }
+        outputs += lookup.columns.filter { kept.contains($0.id) }.map { ($0, $0.expression) }
+        let (residual, output, layout) = self.result(of: method, flow.layout + outputs.map(\.column), needed: needed)
+        let kind: JoinStep.Kind =
+            switch method.kind {
+            case .inner: .inner
+            case .left, .right, .full: .probeOuter
+            case .semi: .probeSemi
+            case .anti: .probeAnti
+            case .mark: .mark
+            case .single(let range): .single(range)
+            }
+        let keys = method.keys.indices.map {
+            JoinStep.Key(probe: probes[$0], build: $0, matchesNull: method.keys[$0].matchesNull)
+        }
+        let step = JoinStep(kind, keys: keys, residual: residual, probeTypes: flow.types, output: output)
+        var tables: [String] = []
+        lookup.forEach { plan in
+            if case .scan(let table, _) = plan.operation {
+                tables.append((table as? any StreamTable)?.streaming.name ?? table.summary)
+            }
+            if case .shared(let shared) = plan.operation { tables.append(shared.name) }
+        }
+        let condition =
+            method.keys.map {
+                Expression($0.matchesNull ? .isSame : .compare(.equal), [$0.left, $0.right], type: .boolean)
+            } + method.residual
+        let label = "\(method.name) lookup in \(tables.isEmpty ? "VALUES" : tables.joined(separator: ", "))"
+        flow.append(
+            .lookup(self.lookups.count, step),
+            label + (condition.isEmpty ? "" : " on \(self.analyser.text(condition, separator: " AND "))"),
+            layout: layout
+        )
+        self.lookups.append(lookup.projected(outputs))
+    }
+}

@@ -1,0 +1,281 @@
+internal import Columns
+internal import Expressions
+internal import QueryPlan
+internal import StreamQuery
+
+/// The pass that turns analysed operators into stages and edges, with only the columns that are needed.
+final class Lowering {
+    /// A stage whose edges may still read fields of a source.
+    struct Draft {
+        var stage: StreamQuery.Stage
+        var branches: [Flow.Branch]
+    }
+
+    /// A source with the fields that are needed so far, and the stage that normalises its changes.
+    struct SourceDraft {
+        let name: String
+        let table: any StreamTable
+        var fields: Set<Int>
+        var stage: Int?
+    }
+
+    let analyser: Analyser
+    let options: StreamPlanner.Options
+    var drafts: [Draft] = []
+    var sources: [SourceDraft] = []
+    var sourceIndexes: [AnyHashable: Int] = [:]
+    var lookups: [LogicalPlan] = []
+    var sharedFlows: [Int: Flow] = [:]
+    private var names: [String: Int] = [:]
+    private var signatures: [[AnyHashable]: Int] = [:]
+    private(set) var error: QueryError?
+
+    /// The number of stages, and of edges into one stage.
+    static let stageLimit = 2_048
+
+    /// The length of a name in bytes beyond which its end is replaced by a digest.
+    private static let nameLimit = 96
+
+    init(_ analyser: Analyser, options: StreamPlanner.Options) {
+        self.analyser = analyser
+        self.options = options
+    }
+
+    var identifiers: PlanIdentifiers { self.analyser.identifiers }
+    var lineage: Lineage { self.analyser.lineage }
+
+    func fail(_ error: QueryError) { self.error = self.error ?? error }
+
+    // MARK: Stages
+
+    /// Returns a name that no other source or stage has.
+    func uniqueName(_ written: String) -> String {
+        let name = Lineage.shortened(written, to: Self.nameLimit)
+        self.names[name, default: 0] += 1
+        return self.names[name] == 1 ? name : self.uniqueName("\(name)#\(self.names[name, default: 0])")
+    }
+
+    /// The parts of a stage that its operator decides.
+    struct Outline {
+        let kind: String
+        let operation: StreamOperation
+        var label: String
+        var shape = ""
+        var growth: String?
+
+        /// The expressions of the keys, for the name.
+        var keys: [Expression] = []
+
+        /// The parameters of the operator, if another stage that has them and the same input can replace this one.
+        var signature: [AnyHashable]?
+
+        init(_ kind: String, _ operation: StreamOperation, label: String) {
+            self.kind = kind
+            self.operation = operation
+            self.label = label
+        }
+    }
+
+    /// Adds a stage whose inputs are hashed by the given keys, or forwarded if those are nil.
+    func addStage(
+        _ outline: Outline,
+        _ inputs: [(flow: Flow, keys: [Int]?)],
+        layout: [PlanColumn],
+        _ node: Node
+    ) -> Flow {
+        var branches: [Flow.Branch] = []
+        for (index, (flow, keys)) in inputs.enumerated() {
+            for var branch in flow.branches {
+                (branch.edge.input, branch.edge.routing) = (index, keys.map { .hash($0) } ?? .forward)
+                branches.append(branch)
+            }
+        }
+        let keys = outline.keys.isEmpty ? "" : "(\(outline.keys.map(self.lineage.exact).joined(separator: ", ")))"
+        let name = "\(node.place.scope)/\(outline.kind)\(keys)"
+        let edges = branches.compactMap { branch in
+            branch.edge.signature.map { $0 + [branch.selection?.source ?? -1, branch.selection?.fields ?? []] }
+        }
+        let signature = edges.count == branches.count ? outline.signature.map { [name, edges] + $0 } : nil
+        if let index = signature.flatMap({ self.signatures[$0] }) {
+            return Flow(stage: index, layout: layout, updates: node.facts.updates)
+        }
+        if let signature { self.signatures[signature] = self.drafts.count }
+        var stage = StreamQuery.Stage(
+            name: self.uniqueName(name),
+            outline.operation,
+            edges: [],
+            inputTypes: inputs.map(\.flow.types),
+            types: layout.map(\.type)
+        )
+        (stage.label, stage.range) = (outline.label, node.place.range)
+        stage.shape = outline.shape.isEmpty ? "" : self.shape(outline.shape, branches, node)
+        stage.growth = node.facts.isUnbounded ? outline.growth : nil
+        if outline.growth != nil, outline.kind != "session" { stage.timeToLive = self.options.stateTimeToLive }
+        if self.drafts.count >= Self.stageLimit { self.fail(.tooComplex) }
+        self.drafts.append(Draft(stage: stage, branches: branches))
+        return Flow(stage: self.drafts.count - 1, layout: layout, updates: node.facts.updates)
+    }
+
+    private func shape(_ description: String, _ branches: [Flow.Branch], _ node: Node) -> String {
+        var parts = ["generation \(StreamPlanner.generation)", description]
+        if !node.facts.tables.isEmpty {
+            parts.append("from " + node.facts.tables.sorted().joined(separator: ", ").lowercased())
+        }
+        // A retraction must find the row that was stored, so the steps of an updating edge cannot change.
+        for branch in branches where branch.edge.updates {
+            let steps = branch.history.isEmpty ? "" : " " + Lineage.shortened(branch.history.joined(separator: ", "))
+            parts.append("input \(branch.edge.input + 1) updates\(steps)")
+        }
+        return parts.joined(separator: "; ")
+    }
+
+    /// Returns a description of the stored columns, in which only keys and retractable rows show their constants.
+    func describe(_ flow: Flow, keys: [Int]) -> String {
+        let exact = flow.layout.map { self.lineage.exact($0.expression) }
+        var texts = Lineage.distinguished(masked: flow.layout.map { self.lineage.masked($0.expression) }, exact: exact)
+        for key in flow.branches.contains(where: \.edge.updates) ? Array(texts.indices) : keys {
+            texts[key] = exact[key]
+        }
+        return "[" + zip(texts, flow.layout).map { "\($0) \($1.type)" }.joined(separator: ", ") + "]"
+    }
+
+    // MARK: Expressions
+
+    /// Returns a function that replaces the identifiers in an expression with positions in a layout.
+    func binding(to layout: [PlanColumn]) -> (Expression) -> Expression {
+        let positions = Dictionary(zip(layout.map(\.id), 0...)) { first, _ in first }
+        return { expression in
+            expression.replacingColumns { id, type in
+                if let position = positions[id] { return .column(position, type) }
+                let message = "the planner lost the column \(self.identifiers.names[id])"
+                self.fail(QueryError("internal", message, help: "report this query as a bug"))
+                return .column(0, type)
+            }
+        }
+    }
+
+    /// Fails if an expression that is evaluated for the rows of a node could give another value for their retractions.
+    func checkRepeatable(_ values: [Expression], over node: Node) {
+        guard let cause = node.facts.cause, var value = values.first(where: \.isVolatile) else { return }
+        while let inner = value.arguments.first(where: \.isVolatile) { value = inner }
+        self.fail(Analyser.afterUpdates(self.identifiers.text(value), cause, at: value.range ?? node.place.range))
+    }
+
+    /// Makes a flow produce exactly the given columns.
+    func project(_ flow: inout Flow, _ outputs: [(column: PlanColumn, value: Expression)]) {
+        let (layout, values) = (outputs.map(\.column), outputs.map(\.value))
+        guard values != flow.layout.map(\.expression) else { return flow.layout = layout }
+        let computed = values.filter { $0.columnID == nil }
+        var label =
+            computed.isEmpty ? "select \(self.analyser.text(values))" : "compute \(self.analyser.text(computed))"
+        if values.isEmpty { label = "select no columns" }
+        flow.append(.project(values.map(self.binding(to: flow.layout))), label, layout: layout)
+    }
+
+    /// Makes the values the first columns of a flow, keeps the needed ones after them, and returns the values' positions.
+    func project(_ flow: inout Flow, values: [Expression], keeping needed: Set<Int>) -> [Int] {
+        var (outputs, known) = ([(column: PlanColumn, value: Expression)](), [Expression: Int]())
+        let columns = Dictionary(flow.layout.map { ($0.id, $0) }) { first, _ in first }
+        let positions = (values + flow.layout.filter { needed.contains($0.id) }.map(\.expression)).map { value in
+            if let position = known[value] { return position }
+            let column = value.columnID.flatMap { columns[$0] } ?? self.identifiers.makeColumn(for: value)
+            if value.columnID == nil { self.lineage.record(column, as: [value]) }
+            known[value] = outputs.count
+            outputs.append((column, value))
+            return outputs.count - 1
+        }
+        self.project(&flow, outputs)
+        return Array(positions.prefix(values.count))
+    }
+
+    func filter(_ flow: inout Flow, by conditions: [Expression], keeping needed: Set<Int>) {
+        guard !conditions.isEmpty else { return }
+        let kept = flow.positions(of: needed)
+        flow.append(
+            .filter(conditions.map(self.binding(to: flow.layout)), output: kept),
+            "filter \(self.analyser.text(conditions, separator: " AND "))",
+            layout: kept.map { flow.layout[$0] },
+            history: "where " + self.lineage.exact(.all(conditions))
+        )
+    }
+
+    // MARK: Operators
+
+    /// Returns edges that produce at least the needed columns of a node.
+    func flow(_ node: Node, needed: Set<Int>) -> Flow {
+        let needed = needed.intersection(node.plan.columnIDs)
+        switch node.method {
+        case .source(let table, let fields):
+            return self.read(table, zip(node.plan.columns, fields).filter { needed.contains($0.0.id) }, node)
+        case .constant: return self.constant(node, needed: needed)
+        case .shared(let id): return self.reference(node, to: id)
+        case .distinct: return self.distinct(node)
+        case .windowAggregate(let key): return self.windowAggregate(node, key: key, needed: needed)
+        case .join(let method): return self.join(node, method, needed: needed)
+        case .rank(let method): return self.rank(node, method, needed: needed)
+        case .plain: break
+        }
+        switch node.plan.operation {
+        case .aggregate: return self.aggregate(node, needed: needed)
+        case .window(let specification): return self.over(node, specification, needed: needed)
+        case .timeWindow(let windowing): return self.assignWindows(node, windowing, needed: needed)
+        case .unionAll: return self.union(node, needed: needed)
+        default: return self.stateless(node, needed: needed)
+        }
+    }
+
+    private func union(_ node: Node, needed: Set<Int>) -> Flow {
+        let kept = node.plan.columns.indices.filter { needed.contains(node.plan.columns[$0].id) }
+        var result = Flow(branches: [], layout: kept.map { node.plan.columns[$0] })
+        for input in node.inputs {
+            let columns = kept.map { input.plan.columns[$0] }
+            var flow = self.flow(input, needed: Set(columns.map(\.id)))
+            self.project(&flow, columns.map { ($0, $0.expression) })
+            result.branches += flow.branches
+        }
+        if result.branches.count > Self.stageLimit { self.fail(.tooComplex) }
+        return result
+    }
+
+    private func stateless(_ node: Node, needed: Set<Int>) -> Flow {
+        let plan = node.plan
+        var flow = self.flow(node.input, needed: plan.neededInputColumns(for: needed)[0])
+        let (bind, passed) = (self.binding(to: flow.layout), flow.positions(of: needed))
+        var evaluated = plan.expressions
+        switch plan.operation {
+        case .filter(let condition): self.filter(&flow, by: condition.conjuncts, keeping: needed)
+        case .project(let values), .extend(let values):
+            let defined = zip(plan.columns.suffix(values.count), values).filter { needed.contains($0.0.id) }
+            let own = Set(defined.map(\.0.id))
+            evaluated = defined.map(\.1)
+            self.project(
+                &flow,
+                passed.map { flow.layout[$0] }.filter { !own.contains($0.id) }.map { ($0, $0.expression) } + defined
+            )
+        case .expand(let rows):
+            let kept = plan.columns.indices.filter { needed.contains(plan.columns[$0].id) }
+            let step = StreamQuery.Step.expand(rows.map { row in kept.map { bind(row[$0]) } })
+            flow.append(
+                step,
+                "repeat each row \(rows.count) times",
+                layout: kept.map { plan.columns[$0] },
+                history: "\(rows.count) copies"
+            )
+        case .unnest(let array, let keepsEmpty):
+            flow.append(
+                .unnest(bind(array), keepsEmpty: keepsEmpty, output: passed),
+                "unnest \(self.identifiers.text(array))",
+                layout: passed.map { flow.layout[$0] } + plan.addedColumns,
+                history: "\(keepsEmpty ? "outer " : "")unnest \(self.lineage.exact(array))"
+            )
+        case .transform(let code, let values):
+            flow.append(.transform(code, values.map(bind)), code.label, layout: plan.columns)
+        default:
+            self.fail(
+                QueryError("internal", "the planner has no streaming operator here", help: "report this query as a bug")
+            )
+        }
+        self.checkRepeatable(evaluated, over: node.input)
+        return flow
+    }
+}

@@ -1,0 +1,92 @@
+package import Columns
+package import QueryPlan
+package import StreamQuery
+
+/// A query of a streaming job, with what its destination accepts.
+package struct StreamRoot: Sendable {
+    /// The changes that a destination can store, with keys as positions among the query's columns.
+    package enum Destination: Hashable, Sendable {
+        case appends
+        case upserts(keys: [Int])
+        /// Rows and retractions, with the declared key if there is one.
+        case changes(keys: [Int]?)
+        /// Whatever the query gives, as a terminal does.
+        case anything
+    }
+
+    package var plan: LogicalPlan
+
+    /// The name of the destination, after which the state of the query is named.
+    package var name: String
+    package var destination: Destination
+
+    package init(plan: LogicalPlan, name: String, destination: Destination) {
+        self.plan = plan
+        self.name = name
+        self.destination = destination
+    }
+}
+
+/// The planner that turns bound queries into the stages of one streaming job.
+package enum StreamPlanner {
+    /// The settings that a stream is planned for.
+    package struct Options: Hashable, Sendable {
+        /// The value of `state_ttl` in milliseconds.
+        package var stateTimeToLive: Int64?
+
+        package init(stateTimeToLive: Int64? = nil) {
+            self.stateTimeToLive = stateTimeToLive
+        }
+    }
+
+    /// The version of the rewrites and layouts, which is part of every shape.
+    ///
+    /// It must increase when a query can get the same shape as before for state that has another meaning.
+    package static let generation = 1
+
+    /// Returns whether any of the plans reads a table that does not end.
+    package static func isStream(_ plans: [LogicalPlan]) -> Bool {
+        var (pending, seen) = (plans, Set<Int>())
+        while let plan = pending.popLast() {
+            pending += plan.inputs
+            if case .shared(let shared) = plan.operation, seen.insert(shared.id).inserted {
+                pending.append(shared.plan)
+            }
+            if case .scan(let table as any StreamTable, _) = plan.operation, !table.streaming.isBounded { return true }
+        }
+        return false
+    }
+
+    /// Plans queries, of which the one at index `i` writes the destination `i`.
+    ///
+    /// The same input always gives the same plan, so that workers can plan for themselves.
+    package static func plan(
+        _ roots: [StreamRoot],
+        identifiers: PlanIdentifiers,
+        options: Options = Options()
+    ) throws(QueryError) -> StreamQuery {
+        guard let rewritten = RewrittenStream(roots.map(\.plan), identifiers: identifiers) else {
+            throw .tooComplex
+        }
+        let analyser = Analyser(rewritten, identifiers: identifiers)
+        var nodes: [Node] = []
+        for (root, plan) in zip(roots, rewritten.roots) {
+            nodes.append(try analyser.analyse(plan, Place(scope: root.name, range: root.plan.range)))
+        }
+        let lowering = Lowering(analyser, options: options)
+        // Names must not depend on the order of the statements.
+        let keys = zip(roots, nodes).map { ([$0.name] + $1.facts.tables.sorted()).joined(separator: " ") }
+        for index in roots.indices.sorted(by: { (keys[$0], $0) < (keys[$1], $1) }) {
+            try lowering.addSink(index, roots[index], nodes[index])
+        }
+        return try lowering.finish()
+    }
+}
+
+extension QueryError {
+    static let tooComplex = QueryError(
+        "too-complex",
+        "the query is too complex to plan",
+        help: "write an intermediate result to a topic, and read it in another job"
+    )
+}

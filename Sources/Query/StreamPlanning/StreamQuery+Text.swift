@@ -1,0 +1,64 @@
+package import Columns
+internal import Expressions
+package import StreamQuery
+
+extension StreamQuery {
+    /// The plan as `EXPLAIN` shows it.
+    package var text: String {
+        var lines: [String] = []
+        for source in self.sources {
+            let (fields, properties) = (source.table.fields, source.table.streaming)
+            var line = "source \(source.name): " + source.fields.map { fields[$0].name }.joined(separator: ", ")
+            if let watermark = properties.watermark {
+                let time = watermark.expression?.text { fields[$0].name } ?? fields[watermark.field].name
+                line += "; watermark \(time) - \(Self.duration(watermark.delay * 1_000))"
+            }
+            lines.append(line + (properties.isBounded ? "; bounded" : ""))
+        }
+        for (index, stage) in self.stages.enumerated() {
+            lines.append("stage \(index + 1) \(stage.name): \(stage.label)")
+            for edge in stage.edges {
+                let side = stage.inputTypes.count == 1 ? "" : edge.input == 0 ? "left " : "right "
+                let producer =
+                    switch edge.producer {
+                    case .source(let source): self.sources[source].name
+                    case .stage(let stage): "stage \(stage + 1)"
+                    }
+                let routing =
+                    edge.routing == .forward ? "" : edge.routing == .hash([]) ? ", to one subtask" : ", by key"
+                lines.append("  \(side)from \(producer) (\(edge.updates ? "updates" : "appends")\(routing))")
+                lines += edge.labels.map { "    \($0)" }
+            }
+            if let growth = stage.growth {
+                let expiry = stage.timeToLive.map { "state expires after \(Self.duration($0 * 1_000))" }
+                lines.append("  \(expiry ?? "unbounded state"): \(growth)")
+            }
+        }
+        return lines.map { $0 + "\n" }.joined()
+    }
+
+    /// One warning for each state that can grow without bound and does not expire.
+    package var warnings: [QueryError] {
+        self.stages.compactMap { stage in
+            guard let growth = stage.growth, stage.timeToLive == nil else { return nil }
+            let help =
+                switch stage.operation {
+                case .session: "choose a gap after which each key is eventually silent"
+                case .join: "bound the join by event time, or set state_ttl if old rows need no longer match"
+                default: "use a window, or set state_ttl if old keys may be forgotten"
+                }
+            let message = "the state of \(stage.name) can grow without bound: \(growth)"
+            return QueryError("unbounded-state", message, help: help, at: stage.range)
+        }
+    }
+
+    /// Returns microseconds in the largest unit that divides them.
+    static func duration(_ microseconds: Int64) -> String {
+        let units: [(Int64, String)] = [
+            (Interval.dayMicroseconds, "d"), (3_600_000_000, "h"), (60_000_000, "min"), (1_000_000, "s"), (1_000, "ms"),
+        ]
+        guard microseconds != 0 else { return "0 s" }
+        let (length, name) = units.first { microseconds % $0.0 == 0 } ?? (1, "us")
+        return "\(microseconds / length) \(name)"
+    }
+}
