@@ -20,6 +20,8 @@ package protocol StreamOperator: AnyObject {
     /// It is called before each barrier and at the end of the input, and once a second if there are no checkpoints.
     func flush() throws(QueryError)
     /// Accepts the wall-clock time in milliseconds, from which the expiry of state is measured.
+    ///
+    /// It is called before the first `take`, because a change is stamped with the latest time that was passed.
     func expire(now: Int64) throws(QueryError)
     /// Performs a bounded amount of work and returns its output, which may have no rows, or returns nil if none is left.
     func next() throws(QueryError) -> ChangeBatch?
