@@ -4,11 +4,11 @@ internal import QueryEngine
 /// A compact, reversible encoding of rows whose bytes compare as the rows do.
 ///
 /// Each value starts with a tag, which is 0 or 255 for NULL. An integer has its length in the tag and then its
-/// significant bytes. Text ends with a zero byte, and its bytes 0 and 1 are written as `01 01` and `01 02`. All bytes of
-/// a descending value are inverted. No encoding is a prefix of another.
+/// significant bytes. Text ends with a zero byte, and its bytes 0 and 1 are written as `01 01` and `01 02`. All bytes
+/// of a descending value are inverted. No encoding is a prefix of another.
 ///
-/// Equal values have equal encodings. What distinguishes them, which is the sign of a zero and the months and days of an
-/// interval, is called their form, and follows the last value in ``formBytes`` bytes. This is a stored format.
+/// Equal values have equal encodings. What distinguishes them, which is the sign of a zero and the months and days of
+/// an interval, is called their form, and follows the last value in ``formBytes`` bytes. This is a stored format.
 struct RowCodec {
     enum Kind: UInt8 {
         case byte

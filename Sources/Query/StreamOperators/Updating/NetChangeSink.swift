@@ -4,8 +4,8 @@ internal import StreamQuery
 
 /// The operator before a destination that updates, which sums the changes between two flushes.
 ///
-/// Rows are encoded with the key first. If the sums outgrow their memory, they move to an external sort, in whose output
-/// equal rows and the rows of a key are adjacent.
+/// Rows are encoded with the key first. If the sums outgrow their memory, they move to an external sort, in whose
+/// output equal rows and the rows of a key are adjacent.
 final class NetChangeSink: StatelessOperator {
     /// The sum of the weights of a row, and the number of its last insertion among all changes.
     private struct Sum {

@@ -5,9 +5,10 @@ internal import StreamQuery
 
 /// A symmetric hash join that keeps the rows of both inputs and updates its result.
 ///
-/// Both sides are stored under one key, so they expire together. An entry key is a byte for the side followed by the row,
-/// and its value is the row's multiplicity. Whether a row has a match follows from the number of rows on each side, which
-/// is the value of the empty entry key. With a residual condition, each row stores its number of matches instead.
+/// Both sides are stored under one key, so they expire together. An entry key is a byte for the side followed by the
+/// row, and its value is the row's multiplicity. Whether a row has a match follows from the number of rows on each
+/// side, which is the value of the empty entry key. With a residual condition, each row stores its number of matches
+/// instead.
 final class UpdatingJoin: ExpiringOperator {
     let state: OperatorState
     private let step: StreamJoinStep

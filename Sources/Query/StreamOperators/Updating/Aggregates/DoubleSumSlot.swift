@@ -4,8 +4,8 @@ internal import QueryEngine
 
 /// A sum of doubles under retraction, which is exact and is rounded only for the result.
 ///
-/// The stored columns are the numbers of all values, of NaNs and of both infinities, the exact sum of the finite values,
-/// and the result.
+/// The stored columns are the numbers of all values, of NaNs and of both infinities, the exact sum of the finite
+/// values, and the result.
 final class DoubleSumSlot: GroupSlot {
     private static var counterCount: Int { 4 }
 

@@ -6,8 +6,8 @@ internal import StreamQuery
 
 /// An aggregate without a window, which retracts the old result of a group when it emits the new one.
 ///
-/// The value of a group's empty entry key is the forms of its key, followed by a row of its number of input rows and the
-/// columns of all slots. The old result is computed from that row alone, so it is the row that was emitted.
+/// The value of a group's empty entry key is the forms of its key, followed by a row of its number of input rows and
+/// the columns of all slots. The old result is computed from that row alone, so it is the row that was emitted.
 final class UpdatingAggregate: ExpiringOperator {
     /// The number of groups in one step, each of which can emit two rows.
     private static let chunkLimit = ColumnBatch.rowLimit / 2
