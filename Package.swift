@@ -291,8 +291,18 @@ let services: [Target] = [
         [
             "CoreTypes", "JobsCore", "ConnectorKit", "Engine", "WorkerService", "Columns", "Environment", "Expressions",
             "FluentSyntax", "JobExecution", "PathCalls", "Platform", "QueryEngine", "QueryPlan", "SQLBinder",
-            "SQLSyntax", "Storage", "TableFormats", "Telemetry", "WireFormat", "JobPlan",
+            "SQLSyntax", "Storage", "TableFormats", "Telemetry", "WireFormat", "JobPlan", "StreamFormats",
+            "StreamQuery",
         ]
+    ),
+    target(
+        "Services/Jobs/StreamingSQL",
+        [
+            "Columns", "ConnectorKit", "Engine", "Environment", "Expressions", "FluentSyntax", "JobPlan", "Platform",
+            "QueryEngine", "QueryExecution", "QueryPlan", "RowState", "StreamFormats", "StreamOperators",
+            "StreamPlanning", "StreamQuery", "WorkerService",
+        ],
+        isCold: true
     ),
     target(
         "Services/Jobs/JobManagement",
@@ -313,7 +323,7 @@ let runtime: [Target] = [
             "ClusterCore", "ClusterService", "Credentials", "RaftKV", "Platform", "Storage", "SecureChannels",
             "WorkerService", "JobExecution", "Telemetry", "PathCalls", "ActorsCore", "ActorService", "ActorSimulation",
             "DataCore", "DataService", "ServingCore", "ServingService", "HTTPCore", "HTTPCalls", "EventualService",
-            "QueryExecution",
+            "QueryExecution", "StreamingSQL",
         ]
     ),
     target(
@@ -322,7 +332,7 @@ let runtime: [Target] = [
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "ClusterCore",
             "ClusterService", "Credentials", "RaftKV", "Platform", "JobExecution", "JobManagement", "ProgramRuntime",
             "Telemetry", "ActorService", "DataCore", "DataService", "ServingService", "EventualService",
-            "QueryExecution",
+            "QueryExecution", "StreamingSQL",
         ],
         isCold: true
     ),
@@ -381,7 +391,8 @@ let programs: [Target] = [
             "ConnectorCatalog", "Credentials", "Environment", "Linearizability", "PathCalls", "Platform",
             "SecureChannels", "Storage", "WorkerService", "JobExecution", "ProgramRuntime", "JobManagement",
             "ClusterService", "ControlAPI", "Telemetry", "ActorsCore", "ActorSimulation", "DataCore", "WireFormat",
-            "NodeRuntime", "APIClient", "ServingCore", "HTTPCore", "HTTPCalls", "QueryExecution", "SQLShell", arguments,
+            "NodeRuntime", "APIClient", "ServingCore", "HTTPCore", "HTTPCalls", "QueryExecution", "SQLShell",
+            "StreamingSQL", arguments,
             yaml,
         ],
         isCold: true

@@ -104,17 +104,36 @@ struct RunSession {
 
     /// Reads and runs a file of SQL statements.
     ///
-    /// `streamOptions` lists the stream-only options that were given, which are errors.
-    func run(queries path: String, options: RunOptions, streamOptions: [String]) -> CommandStatus {
+    /// `streamOptions` lists the stream-only options that were given, which are errors if it has no stream.
+    func run(
+        queries path: String,
+        mode: QueryMode? = nil,
+        options: RunOptions,
+        streamOptions: [String],
+        start: (inout RunOptions) throws(ConnectorError) -> [AnyObject] = { _ in [] }
+    ) -> CommandStatus {
         let source: SourceFile
         do { source = try ProgramFile.read(path) } catch { return self.refuse([error.message]) }
-        var problems = QueryFile.problems(with: options.parameters.keys, in: source)
-        problems += streamOptions.map { "cannot use \($0): only streams support it, and SQL runs as batch jobs" }
+        let problems = QueryFile.problems(with: options.parameters.keys, in: source)
         guard problems.isEmpty else { return self.refuse(problems) }
+        var options = options
+        let started: [AnyObject]
+        do { started = try start(&options) } catch { return self.refuse([error.message]) }
+        defer { withExtendedLifetime(started) {} }
+        let queryOptions = QueryOptions(options, mode: mode)
+        if !streamOptions.isEmpty {
+            let found = QueryFile.session(queryOptions, console: self.console).check(source)
+            // The run reports an error in the statements.
+            if found.streams.isEmpty, found.failure == nil, found.warning == nil {
+                let reason =
+                    "only streams support it, and \(source.name) has none; use --mode stream to read files as streams"
+                return self.refuse(streamOptions.map { "cannot use \($0): \(reason)" })
+            }
+        }
         return self.run(QueryText(source).displayed, warnings: [], options: options) { observer in
             let program = QueryProgram(
                 source,
-                options: QueryOptions(options),
+                options: queryOptions,
                 connectors: ConnectorCatalog(defaults: ConnectorDefaults.values(options.parameters)),
                 observer: observer
             )

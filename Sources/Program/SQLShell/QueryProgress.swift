@@ -1,3 +1,5 @@
+private import Glibc
+internal import QueryExecution
 internal import CoreTypes
 internal import JobExecution
 internal import JobsCore
@@ -5,7 +7,7 @@ internal import Platform
 internal import Synchronization
 
 /// An observer that draws a progress bar for the running query, and prints its warnings.
-final class QueryProgress: RunObserver {
+final class QueryProgress: RunObserver, ResultScreen {
     /// The running time after which the bar appears, so that quick queries do not make the screen flicker.
     private static let delay = Duration.milliseconds(500)
     private static let intervalMilliseconds: Int64 = 100
@@ -14,7 +16,28 @@ final class QueryProgress: RunObserver {
     private let console: any ShellConsole
     private let snapshot = Mutex<(@Sendable () -> JobSnapshot)?>(nil)
 
+    /// The function that returns the lines of a result that is redrawn above the bar.
+    private let result = Mutex<(@Sendable (ResultScreenSize) -> [String])?>(nil)
+
+    /// The height of a terminal that does not report one.
+    private static let lineCountStandard = 24
+
     init(_ console: any ShellConsole) { self.console = console }
+
+    func show(_ lines: (@Sendable (ResultScreenSize) -> [String])?) {
+        self.result.withLock { result in
+            result = lines
+            self.console.draw([])
+        }
+    }
+
+    private var screenSize: ResultScreenSize {
+        var size = winsize()
+        let isKnown = unsafe ioctl(STDERR_FILENO, UInt(TIOCGWINSZ), &size) == 0 && size.ws_row > 0
+        // The statement and the bar stay visible.
+        let lineCount = (isKnown ? Int(size.ws_row) : Self.lineCountStandard) - 2
+        return ResultScreenSize(lineCount: lineCount, columnCount: self.console.columnCount)
+    }
 
     /// Runs `body`, and keeps the bar up to date until it returns.
     func showing<Result>(_ body: () -> Result) -> Result {
@@ -39,10 +62,15 @@ final class QueryProgress: RunObserver {
         let time = Quantity.estimate(elapsed)
         let line = self.snapshot.withLock { $0 }.map { Self.line(of: $0(), time: time) } ?? "preparing  \(time)"
         // Terminals wrap when the last column is written.
-        self.console.draw([String(line.prefix(max(1, self.console.columnCount - 1)))])
+        let bar = String(line.prefix(max(1, self.console.columnCount - 1)))
+        self.result.withLock { self.console.draw(($0?(self.screenSize) ?? []) + [bar]) }
     }
 
     private static func line(of snapshot: JobSnapshot, time: String) -> String {
+        if let stream = snapshot.stream {
+            let parts = ["running", time, "\(Quantity.count(snapshot.inputRecords)) rows read"]
+            return (parts + [stream.status.warning ?? "Ctrl-C stops the query"]).joined(separator: "  ")
+        }
         let stages = snapshot.progress.stages
         let finishedCount = stages.count { $0.finishedCount == $0.subtaskCount }
         let stageFraction = Double(finishedCount) / Double(max(1, stages.count))
@@ -64,7 +92,13 @@ final class QueryProgress: RunObserver {
 
     func jobEnded(_ summary: JobSummary) {
         self.snapshot.withLock { $0 = nil }
-        guard summary.state == .finished, summary.rejectedRecords > 0 else { return }
+        if let status = summary.stream?.status {
+            if let problem = status.retractionProblem { self.log(.warning, problem) }
+            if let count = status.lateRecords, count > 0 {
+                self.log(.warning, "\(Quantity.exact(count)) late row\(count == 1 ? " was" : "s were") dropped")
+            }
+        }
+        guard summary.state == .finished || summary.stream != nil, summary.rejectedRecords > 0 else { return }
         let count = summary.rejectedRecords
         self.log(.warning, "\(Quantity.exact(count)) malformed record\(count == 1 ? " was" : "s were") skipped")
     }

@@ -91,6 +91,7 @@ package final class SQLShell {
         if self.console.showsResults, let rowLimit {
             (output.rowLimit, output.widthLimit) = (rowLimit, self.console.columnCount)
         }
+        if self.console.showsResults, self.console.showsBars { output.screen = self.progress }
         return output
     }
 }

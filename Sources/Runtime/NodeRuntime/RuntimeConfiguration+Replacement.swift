@@ -1,3 +1,4 @@
+internal import QueryExecution
 internal import ConnectorKit
 internal import Engine
 internal import FluentSyntax
@@ -22,6 +23,9 @@ extension RuntimeConfiguration {
         with submission: JobSubmission,
         isWanted: @escaping @Sendable () -> Bool
     ) -> String? {
+        if job.program.isSQL || submission.isSQL {
+            return self.objection(toReplacingQuery: job, with: submission, isWanted)
+        }
         guard let old = self.checked(job.program), let new = self.checked(submission) else { return nil }
         let streams = old.streamNames.filter { name in
             job.checkpoints.isEmpty || job.checkpoints.contains { $0.stream == name }
@@ -32,6 +36,32 @@ extension RuntimeConfiguration {
         let after: StateShapes
         do { after = try self.shapes(of: new, submission, isWanted) } catch { return error.message }
         let before = (try? self.shapes(of: old, job.program, isWanted)) ?? [:]
+        return Self.incompatibility(of: streams, before, after)
+    }
+
+    /// Compares the states of two jobs of which at least one is SQL.
+    private func objection(
+        toReplacingQuery job: JobCatalog.Job,
+        with submission: JobSubmission,
+        _ isWanted: @escaping @Sendable () -> Bool
+    ) -> String? {
+        let shapes = { (program: JobSubmission) -> StateShapes in
+            guard program.isSQL else {
+                return self.checked(program).flatMap { try? self.shapes(of: $0, program, isWanted) } ?? [:]
+            }
+            return Dictionary(self.findings(of: program, isWanted: isWanted).streams.map { ($0.name, $0.shapes) }) {
+                $1
+            }
+        }
+        let (before, after) = (shapes(job.program), shapes(submission))
+        if let lost = before.keys.sorted().first(where: { after[$0] == nil }) {
+            return "\(ProgramReview.missingStreamPrefix) \(lost), whose state and input positions would be lost; the "
+                + "stream of a SQL file is named after the file"
+        }
+        return Self.incompatibility(of: before.keys.sorted(), before, after)
+    }
+
+    private static func incompatibility(of streams: [String], _ before: StateShapes, _ after: StateShapes) -> String? {
         for name in streams {
             guard let was = before[name], let now = after[name] else { continue }
             let changes = was.filter { now[$0.key] != $0.value }.sorted { $0.key < $1.key }

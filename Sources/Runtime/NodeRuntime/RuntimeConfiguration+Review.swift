@@ -1,3 +1,4 @@
+internal import StreamingSQL
 internal import ConnectorKit
 internal import FluentSyntax
 internal import JobExecution
@@ -9,8 +10,8 @@ internal import QueryExecution
 
 extension RuntimeConfiguration {
     func content(of program: JobSubmission) -> SlotQueue.Content {
-        if program.isSQL { return .batchJobs }
         if self.definesStream(program) { return .streams }
+        if program.isSQL { return .batchJobs }
         let source = SourceFile(name: program.name, bytes: program.source)
         let forms = Frontend.check(source, connectors: self.checking).program?.forms ?? []
         return forms.contains { form in if case .defineJob = form.kind { true } else { false } } ? .batchJobs : .forms
@@ -20,7 +21,7 @@ extension RuntimeConfiguration {
     ///
     /// The cluster stores the state of such programs.
     package func definesStream(_ program: JobSubmission) -> Bool {
-        guard !program.isSQL else { return false }
+        guard !program.isSQL else { return program.isStreamingSQL }
         let source = SourceFile(name: program.name, bytes: program.source)
         guard let checked = Frontend.check(source, connectors: self.checking).program else { return false }
         return checked.definesStream(for: program)
@@ -52,22 +53,25 @@ extension RuntimeConfiguration {
     }
 
     /// Checks the statements of a SQL job against the files that this node sees.
-    private func review(queries submission: JobSubmission, isWanted: @escaping @Sendable () -> Bool) -> ProgramReview {
+    func findings(of submission: JobSubmission, isWanted: @escaping @Sendable () -> Bool) -> QueryFindings {
         var options = QueryOptions()
-        options.parameters = submission.runParameters
+        (options.parameters, options.streams) = (submission.runParameters, QueryStreams())
         let session = QuerySession(
             options: options,
             connectors: self.connectors(options.parameters),
             observer: ProgramReport()
         )
-        let found = session.check(
-            SourceFile(name: submission.name, bytes: submission.source),
-            cancellation: QueryCancellation(unless: isWanted)
-        )
+        let source = SourceFile(name: submission.name, bytes: submission.source)
+        return session.check(source, cancellation: QueryCancellation(unless: isWanted))
+    }
+
+    private func review(queries submission: JobSubmission, isWanted: @escaping @Sendable () -> Bool) -> ProgramReview {
+        let found = self.findings(of: submission, isWanted: isWanted)
         var review = ProgramReview()
         // A file that cannot be opened now may exist when the job starts.
         if let failure = found.failure, failure.isRefusal { review.problem = failure.text }
         review.inputs = found.inputs.flatMap(\.parts)
+        review.definesStream = submission.isStreamingSQL || !found.streams.isEmpty
         return review
     }
 
@@ -79,7 +83,13 @@ extension RuntimeConfiguration {
         isWanted: @escaping @Sendable () -> Bool = { true }
     ) -> ProgramFiles {
         let source = SourceFile(name: submission.name, bytes: submission.source)
-        // The files of a SQL job are located statement by statement.
+        if submission.isStreamingSQL {
+            return ProgramFiles(
+                inputs: self.findings(of: submission, isWanted: isWanted).inputs.flatMap(\.parts),
+                outputs: []
+            )
+        }
+        // The files of a batch job in SQL are located statement by statement.
         guard !submission.isSQL, let program = Frontend.check(source, connectors: self.checking).program else {
             return ProgramFiles(inputs: [], outputs: [])
         }

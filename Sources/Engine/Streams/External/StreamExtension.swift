@@ -108,6 +108,8 @@ package protocol ExternalOperator: AnyObject {
     var watermark: Int64 { get }
 
     /// Returns the pieces of the state, in the order in which they are restored.
+    ///
+    /// Pieces with the same name must be adjacent, and in the order in which they were written.
     func freeze(_ checkpoint: Int64) throws(EngineError) -> [StatePiece]
     /// Releases the pieces that `freeze` has returned for a checkpoint.
     func settle(_ checkpoint: Int64, isStored: Bool)

@@ -59,7 +59,10 @@ struct CheckCommand: ToolCommand {
     @Flag(help: "Do not print 'ok' for programs without errors.")
     var quiet = false
 
+    @OptionGroup var query: QueryModeOption
+
     func validate() throws {
+        try self.query.validate(for: self.jobs)
         guard self.seed == nil || self.combiner else {
             throw ValidationError("--seed has no effect without --combiner; add --combiner")
         }
@@ -129,7 +132,7 @@ struct CheckCommand: ToolCommand {
 
     /// Checks SQL statements against the files that they read, and shows the result.
     private func check(queries source: SourceFile, console: Console) -> DiagnosticReport {
-        var options = QueryOptions()
+        var options = QueryOptions(mode: self.query.mode)
         options.parameters = self.values
         let report = DiagnosticReport(QueryFile.session(options, console: console).check(source), in: source)
         self.show(report, notes: [], console: console)

@@ -31,7 +31,10 @@ struct ExplainCommand: ToolCommand {
     @Flag(help: "Print a Graphviz graph for each job.")
     var dot = false
 
+    @OptionGroup var query: QueryModeOption
+
     func validate() throws {
+        try self.query.validate(for: [self.program.job])
         guard !self.json || !self.dot else { throw ValidationError("--json and --dot cannot be used together") }
     }
 
@@ -62,7 +65,7 @@ struct ExplainCommand: ToolCommand {
     }
 
     private func explainQueries(_ console: Console) -> CommandStatus {
-        let options = QueryOptions(self.program.runOptions)
+        let options = QueryOptions(self.program.runOptions, mode: self.query.mode)
         guard let source = QueryFile.read(self.program.job, console: console),
             QueryFile.uses(options.parameters.keys, in: source, console: console)
         else { return .refused }
@@ -70,13 +73,14 @@ struct ExplainCommand: ToolCommand {
         let report = DiagnosticReport(findings, in: source)
         if !report.diagnostics.isEmpty { console.note(report.text) }
         if let failure = findings.failure { return failure.isRefusal ? .refused : .failed }
-        let plans = findings.plans
+        let (plans, streams) = (findings.plans, findings.streams)
+        let texts = plans.map(\.text) + streams.map(\.text)
         if self.json {
-            console.write(JSONValue.array(plans.map(\.json)).indentedText)
+            console.write(JSONValue.array(plans.map(\.json) + streams.map(\.json)).indentedText)
         } else if self.dot {
-            console.write(text: plans.map(\.dot).joined())
+            console.write(text: (plans.map(\.dot) + streams.map(\.dot)).joined())
         } else {
-            console.write(text: plans.isEmpty ? "the file has no queries" : plans.map(\.text).joined(separator: "\n"))
+            console.write(text: texts.isEmpty ? "the file has no queries" : texts.joined(separator: "\n"))
         }
         return .done
     }

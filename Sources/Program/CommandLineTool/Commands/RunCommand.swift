@@ -1,3 +1,4 @@
+import QueryExecution
 import ArgumentParser
 import ConnectorCatalog
 import ConnectorKit
@@ -80,6 +81,8 @@ struct RunCommand: ToolCommand {
     @Flag(help: "Allow services to listen on non-loopback interfaces without :tls.")
     var insecure = false
 
+    @OptionGroup var query: QueryModeOption
+
     @OptionGroup(title: "Streams") var streaming: StreamingArguments
 
     @OptionGroup(title: "Development") var development: DevelopmentOptions
@@ -88,6 +91,7 @@ struct RunCommand: ToolCommand {
         guard self.json || !self.watch else {
             throw ValidationError("--watch requires --json; without --json, metrics are shown by default")
         }
+        try self.query.validate(for: [self.program.job])
         if let problem = Failpoint.problem { throw ValidationError(problem) }
     }
 
@@ -98,12 +102,21 @@ struct RunCommand: ToolCommand {
         let streamOptions =
             self.streaming.givenNames + (self.watch ? ["--watch"] : []) + self.development.givenNames
         let path = self.program.job
-        if QueryFile.isSQL(path) {
-            var options = self.options
+        let start = { (options: inout RunOptions) throws(ConnectorError) -> [AnyObject] in
             let tracing = RunTracing(path, console, isQuiet: self.quiet)
-            defer { withExtendedLifetime(tracing) {} }
             options.trace = tracing?.parent
-            return session.run(queries: path, options: options, streamOptions: streamOptions)
+            let broker = try self.development.start(&options, console)
+            let started: [AnyObject?] = [tracing, broker]
+            return started.compactMap(\.self)
+        }
+        if QueryFile.isSQL(path) {
+            return session.run(
+                queries: path,
+                mode: self.query.mode,
+                options: self.options,
+                streamOptions: streamOptions,
+                start: start
+            )
         }
         let parameters = self.program.runOptions.parameters
         // This cannot fail, because nothing has claimed standard input yet.
@@ -111,14 +124,9 @@ struct RunCommand: ToolCommand {
         return session.run(
             program: { () throws(CheckedFile.Problem) in try CheckedFile.load(path, parameters: parameters) },
             options: self.options,
-            streamOptions: streamOptions
-        ) { options throws(ConnectorError) in
-            let tracing = RunTracing(path, console, isQuiet: self.quiet)
-            options.trace = tracing?.parent
-            let broker = try self.development.start(&options, console)
-            let started: [AnyObject?] = [tracing, broker]
-            return started.compactMap(\.self)
-        }
+            streamOptions: streamOptions,
+            start: start
+        )
     }
 
     /// The run options that the command line specifies.

@@ -10,7 +10,7 @@ import SQLShell
 struct SQLCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "sql",
-        abstract: "Run SQL queries over CSV, JSON and Parquet files.",
+        abstract: "Run SQL queries over CSV, JSON and Parquet files, and over topics.",
         discussion: """
             Runs the statements in order, and prints the result of each query. A quoted path in FROM or \
             COPY … TO is a file in the format of its extension. Without statements, it opens a prompt on a \
@@ -55,6 +55,14 @@ struct SQLCommand: ToolCommand {
     @Flag(help: "Overwrite existing output directories.")
     var overwrite = false
 
+    @OptionGroup var query: QueryModeOption
+
+    @Option(
+        help: ArgumentHelp("Stop a stream when no input has arrived for this long.", valueName: "time"),
+        transform: TimeValue.positive
+    )
+    var untilIdle: Int64?
+
     func validate() throws {
         try ParameterDefinition.checkUnique(self.parameters)
         guard self.statements == nil || self.file == nil else {
@@ -66,7 +74,8 @@ struct SQLCommand: ToolCommand {
     }
 
     func perform(_ console: Console) -> CommandStatus {
-        var options = QueryOptions()
+        var options = QueryOptions(mode: self.query.mode)
+        options.settings.untilIdle = self.untilIdle
         options.parameters = ParameterDefinition.values(self.parameters)
         options.settings.parallelism = self.resources.parallelism
         options.settings.workerCount = self.processes

@@ -1,3 +1,4 @@
+import StreamingSQL
 import ArgumentParser
 import ConnectorCatalog
 import JobsCore
@@ -99,7 +100,7 @@ struct WorkerCommand: ToolCommand {
                 let connectors = ConnectorCatalog(defaults: ConnectorDefaults.values(description.parameters))
                 // A dataflow has a plan too, but only the job of a program has option values.
                 if !description.plan.isEmpty, description.optionValues.isEmpty {
-                    return try WorkerQuery.prepare(description, connectors)
+                    return try WorkerQuery.prepare(description, connectors, streams: QueryStreams())
                 }
                 return try WorkerProgram(
                     connectors: connectors,

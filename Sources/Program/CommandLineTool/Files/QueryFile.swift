@@ -1,3 +1,6 @@
+import JobExecution
+import ArgumentParser
+import StreamingSQL
 import ConnectorCatalog
 import FluentSyntax
 import JobPlan
@@ -45,9 +48,16 @@ enum QueryFile {
 }
 
 extension QueryOptions {
-    /// Takes the options that apply to SQL from those of a run.
-    init(_ run: RunOptions) {
+    /// Creates the default options of a command, which can run streams.
+    init(mode: QueryMode?) {
         self.init()
+        (self.mode, self.streams) = (mode ?? .auto, QueryStreams())
+    }
+
+    /// Takes the options that apply to SQL from those of a run.
+    init(_ run: RunOptions, mode: QueryMode?) {
+        self.init(mode: mode)
+        self.streaming = run.streaming
         (self.parameters, self.settings, self.trace) = (run.parameters, run.settings, run.trace)
         (self.memoryBytes, self.tableBytes) = (run.memoryBytes, run.tableBytes)
     }
@@ -58,7 +68,29 @@ extension DiagnosticReport {
     init(_ findings: QueryFindings, in source: SourceFile) {
         self.init(
             source: QueryText(source).displayed,
-            diagnostics: [findings.failure?.diagnostic, findings.warning].compactMap(\.self)
+            diagnostics: findings.streamWarnings + [findings.failure?.diagnostic, findings.warning].compactMap(\.self)
         )
+    }
+}
+
+/// The option that selects whether SQL runs as batch jobs or as streams.
+struct QueryModeOption: ParsableArguments {
+    @Option(
+        help: ArgumentHelp(
+            "Run SQL as a stream or as batch jobs. (default: a stream if a source does not end)",
+            valueName: "stream|batch"
+        ),
+        completion: .list(QueryMode.allCases.map(\.rawValue)),
+        transform: { text in
+            guard let mode = QueryMode(rawValue: text) else { throw ValidationError("use stream, batch or auto") }
+            return mode
+        }
+    )
+    var mode: QueryMode?
+
+    /// Refuses the option for a file that is not SQL.
+    func validate(for paths: [String]) throws {
+        guard self.mode != nil, let path = paths.first(where: { !QueryFile.isSQL($0) }) else { return }
+        throw ValidationError("--mode applies only to .sql files, and not to '\(path)'")
     }
 }

@@ -5,15 +5,22 @@ internal import JobManagement
 import JobsCore
 
 extension JobRoutes {
-    /// Checks that all nodes can run SQL, and that the request has no option that only programs support.
-    func checkAccepts(queries body: SubmissionDocument) async throws {
+    /// Checks that all nodes can run SQL, and that the request has no option that the job does not support.
+    func checkAccepts(queries body: SubmissionDocument, isStream: Bool) async throws {
         let options = [
-            ("replace", body.replace == true), ("from", body.from != nil), ("job", body.job != nil),
+            ("replace", body.replace == true), ("from", body.from != nil),
             ("checkpointInterval", body.settings.checkpointInterval != nil),
             ("untilIdle", body.settings.untilIdle != nil),
         ]
-        if let name = options.first(where: \.1)?.0 {
-            throw Problem(.badRequest, "cannot use '\(name)': a SQL job is a batch job; remove the option")
+        guard body.job == nil else {
+            throw Problem(.badRequest, "cannot use 'job': a SQL file is one job; remove the option")
+        }
+        if !isStream, let name = options.first(where: \.1)?.0 {
+            throw Problem(.badRequest, "cannot use '\(name)': this SQL job is a batch job; remove the option")
+        }
+        if isStream, await !self.jobs.supportsStreamingSQL {
+            let message = "cannot run streaming SQL: some nodes run an older version of Weir; upgrade them first"
+            throw Problem(.conflict, message)
         }
         guard await self.jobs.supportsSQL else {
             throw Problem(.conflict, "cannot run SQL: some nodes run an older version of Weir; upgrade them first")
@@ -32,7 +39,7 @@ extension JobRoutes {
 
 extension SubmissionDocument {
     private static let statementKeywords = [
-        "select", "with", "from", "values", "create", "insert", "copy", "describe", "explain",
+        "select", "with", "from", "values", "create", "insert", "copy", "describe", "explain", "set",
     ]
 
     /// The given name, or else a default whose extension matches the language of the source.

@@ -129,7 +129,9 @@ struct JobRoutes {
         var candidate = try await self.candidate(in: request, context) {
             try await self.reviews.evaluate($0, for: client)
         }
-        if candidate.program.isSQL { try await self.checkSharesInput(of: candidate.review) }
+        if candidate.program.isSQL, !candidate.review.definesStream {
+            try await self.checkSharesInput(of: candidate.review)
+        }
         let nodes = await self.node.workerNodes.with(candidate.program.labels).map(\.id)
         let locality = await FileSurvey(self.node).locality(of: candidate.review, among: nodes)
         candidate.deployment = try await self.deployment(of: candidate.program, candidate.review)
@@ -204,9 +206,13 @@ struct JobRoutes {
                     + "\(JobSubmission.parameterBytesLimit >> 10) KiB each; read large data from files instead"
             )
         }
-        if program.isSQL { try await self.checkAccepts(queries: body) }
+        if program.isSQL { program.isStreamingSQL = false }
         let found = try await review(program)
         if let problem = found.problem { throw Problem(.unprocessableContent, problem) }
+        if program.isSQL {
+            try await self.checkAccepts(queries: body, isStream: found.definesStream)
+            program.isStreamingSQL = found.definesStream
+        }
         guard program.savepoint.isEmpty || found.definesStream else {
             throw Problem(.conflict, "cannot start from '\(program.savepoint)': the program has no stream")
         }

@@ -1,3 +1,5 @@
+internal import StreamingSQL
+internal import QueryExecution
 internal import CoreTypes
 internal import Engine
 internal import Environment
@@ -24,7 +26,7 @@ package final class ProgramSession: Sendable {
 
         /// The parent of the program's spans and the display name of this process, or nil if tracing is off.
         var trace: (context: TraceContext, place: String)?
-        var program: LocalProgram?
+        var program: (any RunnableProgram)?
         var isStopRequested = false
 
         /// The number of the latest committed checkpoint of each stream.
@@ -116,15 +118,9 @@ package final class ProgramSession: Sendable {
 
     private func run(_ description: ProgramDescription, _ security: NodeTLS?) -> (JobState, failure: String?) {
         let source = SourceFile(name: description.sourceName, bytes: description.source)
-        guard let checked = Frontend.check(source, connectors: self.runtime.checking).program else {
+        guard let program = self.prepare(source, self.options(description, security)) else {
             return (.failed, "the program fails validation on this node; use the same version of weir everywhere")
         }
-        let program = LocalProgram(
-            checked,
-            connectors: self.runtime.connectors(description.parameters),
-            options: self.options(description, security),
-            observer: self.report
-        )
         let isStopRequested = self.state.withLock { state in
             state.program = program
             return state.isStopRequested
@@ -133,7 +129,20 @@ package final class ProgramSession: Sendable {
         let outcome = program.run()
         if let failure = self.report.firstFailure, case .cancelled = outcome { return (.failed, failure) }
         if self.state.withLock({ $0.isStopRequested }), case .finished = outcome { return (.cancelled, nil) }
-        return outcome.ending(of: source)
+        return outcome.ending(of: JobSubmission.isSQL(name: source.name) ? QueryText(source).displayed : source)
+    }
+
+    private func prepare(_ source: SourceFile, _ run: RunOptions) -> (any RunnableProgram)? {
+        let connectors = self.runtime.connectors(run.parameters)
+        guard JobSubmission.isSQL(name: source.name) else {
+            let checked = Frontend.check(source, connectors: self.runtime.checking).program
+            return checked.map { LocalProgram($0, connectors: connectors, options: run, observer: self.report) }
+        }
+        var options = QueryOptions()
+        (options.parameters, options.settings, options.trace) = (run.parameters, run.settings, run.trace)
+        (options.streams, options.streaming) = (QueryStreams(), run.streaming)
+        (options.isClusterWorker, options.streamCluster) = (true, run.cluster)
+        return QueryProgram(source, options: options, connectors: connectors, observer: self.report)
     }
 
     private func options(_ description: ProgramDescription, _ security: NodeTLS?) -> RunOptions {
@@ -188,7 +197,7 @@ package final class ProgramSession: Sendable {
     // MARK: The transport's thread
 
     private func take(_ order: ProgramCommand) {
-        let program = self.state.withLock { state -> LocalProgram? in
+        let program = self.state.withLock { state -> (any RunnableProgram)? in
             state.lastContact = self.clock.now
             switch order {
             case .trace(let context, let place): state.trace = (context, place)

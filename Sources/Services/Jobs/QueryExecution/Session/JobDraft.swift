@@ -1,3 +1,4 @@
+internal import StreamFormats
 internal import Columns
 internal import Environment
 internal import JobExecution
@@ -14,7 +15,7 @@ struct JobDraft {
         let offset: Int
         let catalog: Catalog
 
-        /// The statement that defined each view of the catalog, by name in lower case.
+        /// The statement that defined each view and each declared external table of the catalog, by name in lower case.
         let views: [String: Statement]
         let query: BoundQuery
 
@@ -31,6 +32,7 @@ struct JobDraft {
 
     let identifiers = PlanIdentifiers()
     var nowMicroseconds = SystemWallClock().millisecondsSince1970 * 1_000
+    var settings = QuerySettings()
     var members: [Member] = []
     var inputs: [Input] = []
 
@@ -93,6 +95,9 @@ struct WriteTarget {
         overwrites: Bool
     ) throws(QueryError) -> (destination: QueryDestination, isSingleOutput: Bool) {
         var reference = self.reference
+        if self.table != nil, try !StreamFormats.isStreamOnly(reference) {
+            reference = try StreamFormats.batchReference(reference)
+        }
         if reference.filePatterns != nil, reference.paths != ["-"], reference.paths != ["/dev/stdout"] {
             // An insertion cannot append to a file, and must not silently discard the rows that it has.
             if self.table != nil, reference.options["overwrite"] == nil {

@@ -1,4 +1,4 @@
-internal import JobExecution
+package import JobExecution
 package import JobsCore
 internal import Platform
 internal import QueryEngine
@@ -25,12 +25,22 @@ package struct QueryOptions: Sendable {
     /// The parent of the jobs' spans, or nil to record none.
     package var trace: SpanParent?
 
+    /// The mode until a statement sets another.
+    package var mode = QueryMode.auto
+    /// The planner of streaming queries, without which they are refused.
+    package var streams: (any StreamBackend)?
+    package var streaming = StreamingOptions()
+    /// Whether this process runs the stream of a job for a node of a cluster.
+    package var isClusterWorker = false
+    /// The cluster on which the other processes of that stream run, if it has any.
+    package var streamCluster: ClusterRunOptions?
+
     package init() {}
 
     /// The default memory limit per machine.
     static let memoryStandardBytes = max((AvailableMemory.bytes() ?? 2 << 30) / 2, 64 << 20)
 
-    private var machineCount: Int { self.cluster?.options.machineCount ?? 1 }
+    private var machineCount: Int { (self.cluster?.options ?? self.streamCluster)?.machineCount ?? 1 }
 
     /// The total number of threads in all processes, each of which has at least one.
     var threadCount: Int {

@@ -14,11 +14,12 @@ package final class QuerySession {
     let connectors: any ConnectorResolver
     let observer: any RunObserver
     var catalog = Catalog()
+    var settings = QuerySettings()
 
     /// The rows of the tables in memory, by name in lower case.
     var tables: [String: StoredTable] = [:]
 
-    /// The statement that defined each view, by name in lower case.
+    /// The statement that defined each view and each declared external table, by name in lower case.
     var viewStatements: [String: Statement] = [:]
 
     /// Creates a session with an empty catalog.
@@ -26,6 +27,7 @@ package final class QuerySession {
     /// `observer` is notified of jobs and warnings.
     package init(options: QueryOptions, connectors: any ConnectorResolver, observer: any RunObserver) {
         self.options = options
+        self.settings.mode = options.mode
         self.connectors = connectors
         self.observer = observer
     }
@@ -109,6 +111,9 @@ package struct QueryFindings: Sendable {
     /// The files that the checked statements read.
     package internal(set) var inputs: [FilePatterns] = []
     package internal(set) var plans: [ExplainedJob] = []
+    package internal(set) var streams: [ExplainedStream] = []
+    /// The states of the streams that can grow without bound.
+    package internal(set) var streamWarnings: [Diagnostic] = []
 }
 
 /// A thread for the recursive parser, binder and planner, whose stack does not depend on the limits of the process.

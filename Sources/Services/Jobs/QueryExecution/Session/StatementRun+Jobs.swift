@@ -24,7 +24,14 @@ struct FinishedJob {
 
 extension StatementRun {
     /// The maximum size of the tables in memory that are sent to each worker process of a job.
-    private static let sentTableBytesLimit = 8 << 20
+    static let sentTableBytesLimit = 8 << 20
+    private static let tablesReason =
+        "the tables in memory that it reads exceed \(Quantity.memory(Int64(sentTableBytesLimit)))"
+    static let tablesTooLarge = QueryError(
+        "limit-exceeded",
+        "cannot send the query to the workers: \(tablesReason)",
+        help: "use a view, or write the rows to a file with COPY … TO 'name.parquet'"
+    )
 
     /// How long a job waits for space to be freed on a node's full disk before it fails.
     private static let spaceMilliseconds: Int64 = 60_000
@@ -61,18 +68,11 @@ extension StatementRun {
 
     /// Returns the number of worker processes of a job, or nil if it runs in this process.
     private func processCount(for draft: JobDraft) throws(QueryError) -> Int? {
-        guard let count = self.options.settings.workerCount else { return nil }
+        guard !self.options.isClusterWorker, let count = self.options.settings.workerCount else { return nil }
         guard WorkerPlan.tableBytes(of: draft) > Self.sentTableBytesLimit else { return count }
-        let reason = "the tables in memory that it reads exceed \(Quantity.memory(Int64(Self.sentTableBytesLimit)))"
-        guard self.options.cluster != nil else {
-            self.session.observer.log(.warning, "the query runs without worker processes: \(reason)")
-            return nil
-        }
-        throw QueryError(
-            "limit-exceeded",
-            "cannot send the query to the workers: \(reason)",
-            help: "use a view, or write the rows to a file with COPY … TO 'name.parquet'"
-        )
+        guard self.options.cluster == nil else { throw Self.tablesTooLarge }
+        self.session.observer.log(.warning, "the query runs without worker processes: \(Self.tablesReason)")
+        return nil
     }
 
     /// Runs a job, and passes the rows of a query without a target to `receive`.
@@ -134,7 +134,7 @@ extension StatementRun {
         var description = JobDescription()
         (description.sourceName, description.source) = (self.text.source.name, self.text.source.bytes)
         description.jobName = self.text.jobName(at: draft.members[0].offset)
-        description.plan = WorkerPlan.encoded(draft, text: self.text, graph: planned.graph)
+        description.plan = WorkerPlan.encoded(draft, text: self.text, digest: WorkerPlan.digest(of: planned.graph))
         description.parameters = self.options.parameters
         description.parallelism = planned.resources.planning.parallelism
         description.memoryBytes = Int64(planned.resources.planning.memoryBytes)

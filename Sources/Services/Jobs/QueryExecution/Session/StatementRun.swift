@@ -1,3 +1,4 @@
+internal import StreamFormats
 internal import Columns
 internal import CoreTypes
 internal import Environment
@@ -35,7 +36,7 @@ final class StatementRun {
     private var offset = 0
 
     /// Whether an error at this point means that the statement is invalid.
-    private var isValidating = true
+    var isValidating = true
 
     /// The job that the statement being bound belongs to.
     private var draft = JobDraft()
@@ -57,6 +58,8 @@ final class StatementRun {
         ) { [observer = session.observer] in observer.log(.warning, $0) }
     }
 
+    var streamFormats: StreamFormats { StreamFormats(formats: self.formats, connectors: self.session.connectors) }
+
     func outcome(of error: QueryError) -> QueryOutcome {
         switch error.cause {
         case .cancelled: .cancelled
@@ -69,11 +72,22 @@ final class StatementRun {
     func execute(_ statements: [Statement], combinesWrites: Bool) throws(QueryError) {
         for statement in statements {
             guard !self.cancellation.isCancelled else { throw .cancelled }
-            let isDeferred = combinesWrites && self.writesFiles(statement)
-            guard let bound = try self.bind(statement, isDeferred: isDeferred) else { return }
+            let writes = self.writesFiles(statement)
+            var isDeferred = writes && (combinesWrites || self.deferred != nil)
+            guard var bound = try self.bind(statement, isDeferred: isDeferred) else { return }
+            // A stream does not end, so it must start together with the later statements.
+            if !isDeferred, self.draft.isStream, writes || (combinesWrites && statement.isQuery) {
+                if self.deferred != nil { bound = try self.bind(statement, isDeferred: true) ?? bound }
+                isDeferred = true
+            }
             self.isValidating = false
             if isDeferred { self.deferred = self.draft } else { try self.execute(bound) }
-            if case .createView(let view) = bound { self.session.viewStatements[view.name.lowercased()] = statement }
+            switch bound {
+            case .createView(let view): self.session.viewStatements[view.name.lowercased()] = statement
+            case .createTable(let table, nil) where table.external?.fields != nil:
+                self.session.viewStatements[table.name.lowercased()] = statement
+            default: break
+            }
         }
         try self.runDeferred()
     }
@@ -99,6 +113,7 @@ final class StatementRun {
     private func bind(_ statement: Statement, isDeferred: Bool) throws(QueryError) -> BoundStatement? {
         (self.offset, self.isValidating) = (statement.range.lowerBound, true)
         self.draft = (isDeferred ? self.deferred : nil) ?? JobDraft()
+        self.draft.settings = self.session.settings
         do throws(QueryError) {
             let context = BindingContext(
                 catalog: self.session.catalog,
@@ -108,7 +123,11 @@ final class StatementRun {
                 nowMicroseconds: self.draft.nowMicroseconds
             )
             let bound = try context.bind(statement)
-            if let target = bound.target, self.deferred?.conflicts(with: target) == true { throw Self.dependency }
+            if let target = bound.target, self.mustFollowDeferred(target.reference),
+                self.deferred?.conflicts(with: target) == true
+            {
+                throw Self.dependency
+            }
             self.draft.add(bound, at: self.offset, self.session.catalog, views: self.session.viewStatements)
             return bound
         } catch {
@@ -117,9 +136,21 @@ final class StatementRun {
                 self.findings.warning = self.uncheckedWarning
                 return nil
             }
+            guard self.deferred?.isEndless != true else {
+                let message =
+                    "the statement must wait for the files of an earlier one, which is a stream that does not end"
+                throw QueryError("unsupported", message, help: "run it separately, or use a view instead of the files")
+            }
             try self.runDeferred()
             return try self.bind(statement, isDeferred: isDeferred)
         }
+    }
+
+    /// Returns whether the deferred statements must end before another statement can use their input or output.
+    ///
+    /// The statements of a stream can be connected by a topic.
+    private func mustFollowDeferred(_ reference: TableReference) -> Bool {
+        self.deferred?.isStream != true || reference.filePatterns != nil
     }
 
     private var uncheckedWarning: Diagnostic {
@@ -135,7 +166,7 @@ final class StatementRun {
     private func runDeferred() throws(QueryError) {
         guard let draft = self.deferred.take() else { return }
         (self.offset, self.isValidating) = (draft.members[0].offset, false)
-        _ = try self.run(draft) { _ in }
+        if draft.isStream { try self.runStream(draft) } else { _ = try self.run(draft) { _ in } }
         if self.output == nil { self.unwritten += draft.targets.map(\.reference) }
     }
 
@@ -153,17 +184,43 @@ final class StatementRun {
         case .drop(let names): for name in names { self.remove(name) }
         case .describe(let fields): try self.describe(fields)
         case .showTables: try self.show(["name"], rows: self.session.catalog.entries.map { [$0.name] })
-        case .set(let name, _): throw QueryError("unknown-option", "there is no setting named '\(name)'")
+        case .set(let name, let value): try self.set(name, to: value)
         case .nothing: break
         case .explain(let inner, let isAnalysed):
             guard self.output != nil else { return }
-            let plan = isAnalysed ? try self.store(inner, needsJob: true) : try self.plan(self.draft).graph.text()
+            let plan = try self.explain(inner, isAnalysed: isAnalysed)
             guard self.output?.format != .table else { return try self.output?.write(Array((plan ?? "").utf8)) ?? () }
             try self.show(["plan"], rows: (plan ?? "").split(separator: "\n").map { [String($0)] })
         }
     }
 
+    private func set(_ name: String, to value: String) throws(QueryError) {
+        self.isValidating = true
+        var settings = self.session.settings
+        try settings.set(name, to: value)
+        guard settings != self.session.settings else { return }
+        guard self.deferred?.isStream != true else {
+            let message = "cannot change \(name) here: the statements of a stream are one job with one set of settings"
+            throw QueryError("unsupported", message, help: "move SET before the first INSERT")
+        }
+        try self.runDeferred()
+        self.session.settings = settings
+    }
+
+    private func explain(_ statement: BoundStatement, isAnalysed: Bool) throws(QueryError) -> String? {
+        guard self.draft.isStream else {
+            return isAnalysed ? try self.store(statement, needsJob: true) : try self.plan(self.draft).graph.text()
+        }
+        guard !isAnalysed else {
+            self.isValidating = true
+            throw QueryError("unsupported", "cannot analyse a stream", help: "use EXPLAIN, and weir why while it runs")
+        }
+        let explained = try self.planStream(self.draft).explained
+        return explained.plan + explained.warnings.map { "warning: \($0)\n" }.joined()
+    }
+
     private func show(_ query: BoundQuery) throws(QueryError) {
+        if self.draft.isStream { return try self.runStream(self.draft) }
         guard let output, self.session.options.cluster == nil else { return try self.publish() }
         let printer = try ResultPrinter(query.fields, to: output, formats: self.formats)
         _ = try self.run(self.draft, receive: printer.show)
@@ -194,7 +251,14 @@ final class StatementRun {
         default: break
         }
         var job: FinishedJob?
-        if let table, let query = statement.query {
+        if self.draft.isStream {
+            guard table == nil else {
+                self.isValidating = true
+                let help = "use a view, or INSERT into a table that has a connector"
+                throw QueryError("unsupported", "cannot store the result of a stream in a table in memory", help: help)
+            }
+            try self.runStream(self.draft)
+        } else if let table, let query = statement.query {
             if !needsJob, let rows = try query.plan.literalRows() {
                 try table.insert(rows)
             } else {
@@ -256,30 +320,53 @@ extension StatementRun: TableResolver {
     func table(_ reference: TableReference) throws(QueryError) -> any Table {
         guard !self.cancellation.isCancelled else { throw .cancelled }
         let written = (self.deferred?.targets.map(\.reference) ?? []) + self.unwritten
-        guard !written.contains(where: reference.overlaps) else { throw Self.dependency }
+        guard !self.mustFollowDeferred(reference) || !written.contains(where: reference.overlaps) else {
+            throw Self.dependency
+        }
         if let known = self.draft.inputs.first(where: { $0.reference == reference }) { return known.table }
         if self.output == nil, let patterns = reference.filePatterns { self.findings.inputs.append(patterns) }
-        do {
-            let (table, description) = try self.formats.open(reference)
+        do throws(QueryError) {
+            var description: [UInt8] = []
+            let table = try self.draft.settings.table(reference, self.streamFormats) { reference throws(QueryError) in
+                let opened = try self.formats.open(reference)
+                description = opened.description
+                return opened.table
+            }
             self.draft.inputs.append(JobDraft.Input(reference: reference, table: table, description: description))
             return table
         } catch {
             // Only an error in an option has a range. The others concern the files, and not the statement.
-            self.isValidating = error.range != nil
+            self.isValidating = error.range != nil || (try? StreamFormats.isStreamOnly(reference)) != false
             throw error
         }
     }
 }
 
-/// The rows of a query that are about to be inserted into a table in memory.
-private final class CollectedRows: Sendable {
+extension Statement {
+    fileprivate var isQuery: Bool { if case .query = self.kind { true } else { false } }
+}
+
+/// The rows of a query that are kept in memory.
+final class CollectedRows: Sendable {
     private let state = Mutex<(batches: [ColumnBatch], byteCount: Int)>(([], 0))
     private let limitBytes: Int
-    private let table: String
+    private let error: QueryError
 
-    init(limitBytes: Int, table: String) {
+    /// Creates a collection that throws `error` if it exceeds the limit.
+    init(limitBytes: Int, error: QueryError) {
         self.limitBytes = limitBytes
-        self.table = table
+        self.error = error
+    }
+
+    /// Creates a collection for the rows that are about to be inserted into a table in memory.
+    convenience init(limitBytes: Int, table: String) {
+        let free = Quantity.memory(Int64(max(0, limitBytes)))
+        let error = QueryError(
+            "limit-exceeded",
+            "cannot fill the table \(table): its rows need more than the \(free) that are left for tables in memory",
+            help: "use a view, or write the rows to a file with COPY … TO 'name.parquet'"
+        )
+        self.init(limitBytes: limitBytes, error: error)
     }
 
     func add(_ batch: ColumnBatch) throws(QueryError) {
@@ -292,13 +379,7 @@ private final class CollectedRows: Sendable {
             state.byteCount += size
             return state.byteCount
         }
-        guard byteCount > self.limitBytes else { return }
-        let free = Quantity.memory(Int64(max(0, self.limitBytes)))
-        throw QueryError(
-            "limit-exceeded",
-            "cannot fill the table \(self.table): its rows need more than the \(free) that are left for tables in memory",
-            help: "use a view, or write the rows to a file with COPY … TO 'name.parquet'"
-        )
+        if byteCount > self.limitBytes { throw self.error }
     }
 
     func take() -> [ColumnBatch] {

@@ -43,7 +43,7 @@ struct ExternalStage: StageOperator {
     mutating func restore(_ id: String, from state: RestoredState, subtask: Int, parallelism: Int) throws(EngineError) {
         self.isFinished = state.hasDiscarded(id)
         guard !self.isFinished, !state.lost.contains(id), state.manifest.operators[id] != nil else { return }
-        self.restoring = state.chunks(id, subtask: subtask, parallelism: parallelism)
+        self.restoring = state.chunks(id, subtask: subtask, parallelism: parallelism, isGroupedByName: true)
         if !state.isContinued { while try self.restoreSome() {} }
     }
 

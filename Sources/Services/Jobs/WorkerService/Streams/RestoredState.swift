@@ -57,13 +57,24 @@ package struct RestoredState: Sendable {
     }
 
     /// Returns the chunks of an operator's state that may contain data for one of `parallelism` subtasks.
-    func chunks(_ operatorID: String, subtask: Int, parallelism: Int) -> RestoredChunks {
+    ///
+    /// If `isGroupedByName` is set, each subtask's pieces are read one name at a time, in the order in which the
+    /// names first appear. Otherwise the first piece is followed by the others in the order in which they were written.
+    func chunks(_ operatorID: String, subtask: Int, parallelism: Int, isGroupedByName: Bool = false) -> RestoredChunks {
         guard !self.lost.contains(operatorID) else { return RestoredChunks([], pieces: []) }
         var owners = Set(self.manifest.pieces.map(\.owner)).filter { $0.operatorID == operatorID }
         // With the same parallelism, every key stays in its subtask.
         if self.manifest.parallelism == parallelism { owners = owners.filter { $0.subtask == subtask } }
+        let readers = owners.sorted().flatMap { owner -> [RestoredChunks.Part] in
+            let reader = CheckpointReader(of: owner, in: self.manifest, of: self.store)
+            guard isGroupedByName else { return [(reader, nil)] }
+            var seen: Set<String> = []
+            return self.manifest.pieces.filter { $0.owner == owner && seen.insert($0.name).inserted }.map {
+                (reader, $0.name)
+            }
+        }
         return RestoredChunks(
-            owners.sorted().map { CheckpointReader(of: $0, in: self.manifest, of: self.store) },
+            readers,
             pieces: self.keepsPieces ? self.manifest.pieces.filter { owners.contains($0.owner) } : []
         )
     }
@@ -97,20 +108,26 @@ struct RestoredChunks {
     /// The pieces that the subtask's later checkpoints may refer to.
     let pieces: [CheckpointManifest.Piece]
 
-    /// One reader for each subtask that held state, in reverse order.
-    private var readers: [CheckpointReader]
+    /// A reader of one subtask's state, with the name of the pieces to read, or nil to read all.
+    typealias Part = (reader: CheckpointReader, name: String?)
 
-    init(_ readers: [CheckpointReader], pieces: [CheckpointManifest.Piece]) {
+    /// The parts that have not been read, in reverse order.
+    private var readers: [Part]
+
+    init(_ readers: [Part], pieces: [CheckpointManifest.Piece]) {
         self.readers = readers.reversed()
         self.pieces = pieces
     }
 
     /// Returns the next chunk and the name of its piece, or nil after the last one.
     mutating func next() throws(EngineError) -> (chunk: [UInt8], piece: String)? {
-        while var reader = self.readers.popLast() {
+        while var part = self.readers.popLast() {
             do throws(CheckpointError) {
-                guard let (piece, chunk) = try reader.next(needing: { _ in true }) else { continue }
-                self.readers.append(reader)
+                let name = part.name
+                guard let (piece, chunk) = try part.reader.next(needing: { name == nil || $0 == name }) else {
+                    continue
+                }
+                self.readers.append(part)
                 return (chunk, piece.name)
             } catch {
                 throw .corrupt("\(error)")

@@ -21,6 +21,8 @@ final class AlignedTable: TableEncoder {
     private let fields: [Field]
     private let rowLimit: Int?
     private let widthLimit: Int?
+    /// Whether each batch is written at once, because the next one may arrive much later.
+    private let isLive: Bool
     private var rows: [[TableCell]] = []
     private var lastRows: [[TableCell]] = []
     private var sampleBytes = 0
@@ -30,7 +32,8 @@ final class AlignedTable: TableEncoder {
     private var widths: [Int]?
 
     /// Creates an encoder that shows at most `rowLimit` rows, in lines of at most `widthLimit` columns.
-    init(_ fields: [Field], rowLimit: Int?, widthLimit: Int?) {
+    init(_ fields: [Field], rowLimit: Int?, widthLimit: Int?, isLive: Bool = false) {
+        self.isLive = isLive
         self.fields = fields
         self.rowLimit = rowLimit
         self.widthLimit = widthLimit
@@ -47,7 +50,9 @@ final class AlignedTable: TableEncoder {
         }
         self.rows += self.cells(of: batch, rows: 0..<batch.count)
         self.sampleBytes += batch.columns.reduce(0) { $0 + $1.outOfLineByteCount + 16 * $1.count }
-        guard self.rowCount > Self.sampleRowLimit || self.sampleBytes > Self.sampleBytesLimit else { return }
+        guard self.isLive || self.rowCount > Self.sampleRowLimit || self.sampleBytes > Self.sampleBytesLimit else {
+            return
+        }
         try Buffer(copying: self.takeLines()).pass(to: output)
     }
 
@@ -62,6 +67,12 @@ final class AlignedTable: TableEncoder {
             footer += "; \(count) of \(self.fields.count) columns shown"
         }
         try Buffer(copying: lines + "(\(footer))\n".utf8).pass(to: output)
+    }
+
+    /// Returns the header and the rows of a table that has only this batch.
+    func lines(of batch: ColumnBatch) -> [String] {
+        self.rows = self.cells(of: batch, rows: 0..<batch.count)
+        return self.takeLines().split(separator: UInt8(ascii: "\n")).map { String(decoding: $0, as: UTF8.self) }
     }
 
     private func cells(of batch: ColumnBatch, rows: Range<Int>) -> [[TableCell]] {

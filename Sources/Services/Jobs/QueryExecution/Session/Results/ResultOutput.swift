@@ -21,6 +21,9 @@ package struct ResultOutput: Sendable {
     /// The maximum length of a table's lines in terminal columns, or nil to show all columns in full.
     package var widthLimit: Int?
 
+    /// The terminal on which the result of a stream is redrawn, or nil to print its changes.
+    package var screen: (any ResultScreen)?
+
     private let send: @Sendable ([UInt8]) -> Bool
 
     /// Creates an output that passes whole lines to `send`, on one thread at a time.
@@ -41,19 +44,22 @@ final class ResultPrinter: Sendable {
     private let encoder: Mutex<any TableEncoder>
     private let output: ResultOutput
 
-    init(_ fields: [Field], to output: ResultOutput, formats: FormatCatalog) throws(QueryError) {
+    /// Creates a printer, which writes each batch at once and in full if `isLive` is set.
+    init(_ fields: [Field], to output: ResultOutput, formats: FormatCatalog, isLive: Bool = false) throws(QueryError) {
         self.output = output
-        self.encoder = Mutex(try Self.makeEncoder(fields, output, formats))
+        self.encoder = Mutex(try Self.makeEncoder(fields, output, formats, isLive: isLive))
     }
 
     private static func makeEncoder(
         _ fields: [Field],
         _ output: ResultOutput,
-        _ formats: FormatCatalog
+        _ formats: FormatCatalog,
+        isLive: Bool
     ) throws(QueryError) -> sending any TableEncoder {
         guard output.format == .table else {
             return try formats.makeEncoder(format: output.format.rawValue, fields: fields)
         }
+        if isLive { return AlignedTable(fields, rowLimit: nil, widthLimit: nil, isLive: true) }
         return AlignedTable(fields, rowLimit: output.rowLimit, widthLimit: output.widthLimit)
     }
 

@@ -1,3 +1,5 @@
+internal import StreamQuery
+internal import StreamFormats
 internal import Columns
 internal import FluentSyntax
 internal import QueryPlan
@@ -20,11 +22,17 @@ struct WorkerPlan {
         let functions: [FunctionDefinition]
     }
 
-    /// The statement that defines a view.
+    /// The statement that defines a view, or a table whose declaration is needed in full.
     struct View {
         /// The text of the statement if it was part of an earlier input, or nil if it is in the job's text.
         let text: [UInt8]?
         let offset: Int
+    }
+
+    /// The settings of a job that is a stream.
+    struct Stream {
+        let settings: QuerySettings
+        let hasCheckpoints: Bool
     }
 
     private static let version: UInt8 = 1
@@ -38,6 +46,8 @@ struct WorkerPlan {
     /// The place that the first statement writes to, which the manager chooses for a `SELECT` on a cluster.
     let firstTarget: TableReference?
     let digest: String
+    /// The settings of a stream, or nil for a batch job.
+    let stream: Stream?
 
     /// Returns a digest of the stages, their operators and their columns.
     static func digest(of graph: QueryGraph) -> String {
@@ -47,7 +57,13 @@ struct WorkerPlan {
         return hash.finish()
     }
 
-    /// Returns the size of the tables in memory that ``encoded(_:text:graph:)`` would include.
+    static func digest(of stream: ExplainedStream) -> String {
+        var hash = SHA256()
+        hash.update(Array(stream.identity.utf8))
+        return hash.finish()
+    }
+
+    /// Returns the size of the tables in memory that ``encoded(_:text:digest:stream:)`` would include.
     static func tableBytes(of draft: JobDraft) -> Int {
         let batches = draft.members.flatMap { member in
             let used = member.query.plan.snapshots
@@ -63,21 +79,33 @@ struct WorkerPlan {
         return table.batches
     }
 
-    static func encoded(_ draft: JobDraft, text: QueryText, graph: QueryGraph) -> [UInt8] {
+    static func encoded(_ draft: JobDraft, text: QueryText, digest: String, stream: Stream? = nil) -> [UInt8] {
         var writer = MessageWriter()
         writer.write(Self.version)
         writer.write(draft.nowMicroseconds)
-        writer.write(draft.members) { member, writer in Self.write(member, in: text, to: &writer) }
+        writer.write(draft.members) { member, writer in
+            Self.write(member, in: text, isStream: stream != nil, to: &writer)
+        }
         writer.write(draft.inputs) { input, writer in
             input.reference.write(to: &writer)
             writer.write(input.description)
         }
         writer.write(draft.members.first?.target?.reference) { reference, writer in reference.write(to: &writer) }
-        writer.write(Self.digest(of: graph))
+        writer.write(digest)
+        if let stream {
+            writer.write(stream.settings.mode.rawValue)
+            writer.write(stream.settings.stateTimeToLive) { time, writer in writer.write(time) }
+            writer.write(stream.hasCheckpoints)
+        }
         return writer.bytes
     }
 
-    private static func write(_ member: JobDraft.Member, in text: QueryText, to writer: inout MessageWriter) {
+    private static func write(
+        _ member: JobDraft.Member,
+        in text: QueryText,
+        isStream: Bool,
+        to writer: inout MessageWriter
+    ) {
         let used = member.query.plan.snapshots
         let tables = member.catalog.entries.compactMap { entry -> (TableDefinition, [ColumnBatch])? in
             guard case .table(let definition, _) = entry else { return nil }
@@ -93,7 +121,12 @@ struct WorkerPlan {
                 writer.write(withExtendedLifetime(buffer) { buffer.bytes.array })
             }
         }
-        writer.write(member.views.sorted { $0.key < $1.key }.map(\.value)) { view, writer in
+        // Earlier versions cannot bind a declaration, and run only jobs that need no more than its fields and options.
+        let statements = member.views.filter { name, _ in
+            guard !isStream, case .table(let definition, _) = member.catalog[name] else { return true }
+            return definition.external?.needsDeclaration == true
+        }
+        writer.write(statements.sorted { $0.key < $1.key }.map(\.value)) { view, writer in
             let isEarlier = view.source != text.source.bytes
             writer.write(isEarlier ? Array(view.source[view.range]) : nil) { bytes, writer in writer.write(bytes) }
             writer.write(Int64(view.range.lowerBound))
@@ -126,8 +159,17 @@ struct WorkerPlan {
         self.descriptions = Dictionary(descriptions) { first, _ in first }
         self.firstTarget = try reader.readOptional(TableReference.init(from:))
         self.digest = try reader.readText()
+        self.stream = reader.count == 0 ? nil : try Self.stream(&reader)
         try reader.end()
         guard !self.members.isEmpty else { throw .invalid("the statements", offset: 0) }
+    }
+
+    private static func stream(_ reader: inout MessageReader) throws(MessageError) -> Stream {
+        guard let mode = QueryMode(rawValue: try reader.readText()) else {
+            throw .invalid("the mode", offset: reader.position)
+        }
+        let time = try reader.readOptional { reader throws(MessageError) in try reader.read(Int64.self) }
+        return Stream(settings: QuerySettings(mode: mode, stateTimeToLive: time), hasCheckpoints: try reader.readFlag())
     }
 
     private static func function(_ reader: inout MessageReader) throws(MessageError) -> FunctionDefinition {
@@ -159,6 +201,23 @@ struct WorkerPlan {
 }
 
 extension TableReference {
+    /// Whether reading the table depends on parts of its declaration that are not sent to workers.
+    fileprivate var needsDeclaration: Bool {
+        self.watermark != nil || !self.metadata.isEmpty || (try? StreamFormats.batchReference(self)) != self
+    }
+
+    /// The parts of the reference that are sent to workers.
+    var sent: TableReference {
+        TableReference(
+            paths: self.paths,
+            connector: self.connector,
+            format: self.format,
+            options: self.options,
+            fields: self.fields,
+            fieldTypes: self.fieldTypes
+        )
+    }
+
     fileprivate func write(to writer: inout MessageWriter) {
         writer.write(self.paths) { path, writer in writer.write(path) }
         for text in [self.connector, self.format] { writer.write(text) { text, writer in writer.write(text) } }

@@ -1,3 +1,7 @@
+internal import Storage
+internal import JobExecution
+internal import Engine
+internal import StreamFormats
 internal import Columns
 package import ConnectorKit
 internal import FluentSyntax
@@ -13,22 +17,30 @@ package import WorkerService
 package enum WorkerQuery {
     private static let advice = "use the same version of weir everywhere"
 
+    private static let differentPlan = QueryError(
+        "different-plan",
+        "this worker derives another plan for the query",
+        help: Self.advice
+    )
+
     /// The size of the largest row that can be sent between processes.
     private static let rowBytesLimit = 256 << 20
 
     /// Creates the job from a description whose `plan` is not empty.
     package static func prepare(
         _ description: JobDescription,
-        _ connectors: any ConnectorResolver
+        _ connectors: any ConnectorResolver,
+        streams: (any StreamBackend)? = nil
     ) throws(WorkerRefusal) -> PreparedWork {
-        let result = DeepStack.run { Result { () throws(WorkerRefusal) in try Self.job(description, connectors) } }
-        return .job(try result.get())
+        try DeepStack.run { Result { () throws(WorkerRefusal) in try Self.work(description, connectors, streams) } }
+            .get()
     }
 
-    private static func job(
+    private static func work(
         _ description: JobDescription,
-        _ connectors: any ConnectorResolver
-    ) throws(WorkerRefusal) -> PreparedJob {
+        _ connectors: any ConnectorResolver,
+        _ streams: (any StreamBackend)?
+    ) throws(WorkerRefusal) -> PreparedWork {
         let plan: WorkerPlan
         do {
             plan = try WorkerPlan(description.plan)
@@ -38,12 +50,23 @@ package enum WorkerQuery {
         let source = SourceFile(name: description.sourceName, bytes: description.source)
         let (text, offset) = (QueryText(source, parameters: description.parameters), plan.members[0].offset)
         do throws(QueryError) {
-            var planned = try Self.plan(plan, description, FormatCatalog(connectors: connectors))
-            guard WorkerPlan.digest(of: planned.graph) == plan.digest else {
-                throw QueryError("different-plan", "this worker derives another plan for the query", help: Self.advice)
+            let formats = FormatCatalog(connectors: connectors)
+            let streamFormats = StreamFormats(formats: formats, connectors: connectors)
+            let draft = try Self.draft(plan, description, DescribedTables(plan, formats, streamFormats))
+            if let stream = plan.stream {
+                let planned = try streams?.plan(
+                    StreamDraft(draft, text: text, formats: streamFormats, connectors: connectors)
+                )
+                guard let planned, WorkerPlan.digest(of: planned.explained) == plan.digest else {
+                    throw Self.differentPlan
+                }
+                return .stream(try Self.prepared(planned, description, text, hasCheckpoints: stream.hasCheckpoints))
             }
+            let resources = PlannedQuery.Resources(description, isDistributed: true)
+            var planned = try PlannedQuery(draft, formats: formats, resources: resources)
+            guard WorkerPlan.digest(of: planned.graph) == plan.digest else { throw Self.differentPlan }
             let relayed = try Self.joinSinks(of: &planned, tickets: description.sinkTickets)
-            return Self.prepared(planned.makeJob(text: text, at: offset), description, relayedSinks: relayed)
+            return .job(Self.prepared(planned.makeJob(text: text, at: offset), description, relayedSinks: relayed))
         } catch {
             throw WorkerRefusal(reason: text.failure(error, at: offset).text)
         }
@@ -66,11 +89,37 @@ package enum WorkerQuery {
         return prepared
     }
 
-    private static func plan(
+    private static func prepared(
+        _ planned: any PlannedStream,
+        _ description: JobDescription,
+        _ text: QueryText,
+        hasCheckpoints: Bool
+    ) throws(QueryError) -> PreparedStream {
+        let stream = try planned.compile(
+            StreamResources(
+                parallelism: description.parallelism,
+                threadCount: description.threadCount,
+                memoryBytes: description.memoryBytes,
+                tableBytes: description.tableBytes,
+                spillDirectory: description.spillDirectory,
+                hasCheckpoints: hasCheckpoints
+            )
+        )
+        let sources: StreamSources
+        do { sources = try planned.sources() } catch { throw QueryError("input", error.message) }
+        return PreparedStream(stream: stream, sources: sources, tables: [], spill: nil, cold: nil) { error in
+            let sight = RecordExcerpt(sources.parts.map(\.source))
+            return FailureText(source: text.displayed, sight: sight, skipAdvice: stream.external?.skipAdvice).failure(
+                of: error
+            )
+        }
+    }
+
+    private static func draft(
         _ plan: WorkerPlan,
         _ description: JobDescription,
-        _ formats: FormatCatalog
-    ) throws(QueryError) -> PlannedQuery {
+        _ resolver: DescribedTables
+    ) throws(QueryError) -> JobDraft {
         var statements: [Int: Statement] = [:]
         for statement in try SQLParser.statements(description.source) {
             statements[statement.range.lowerBound] = statement
@@ -80,8 +129,18 @@ package enum WorkerQuery {
             "this worker cannot find a statement of the query",
             help: Self.advice
         )
-        let resolver = DescribedTables(descriptions: plan.descriptions, formats: formats)
         var draft = JobDraft()
+        draft.settings = resolver.settings
+        let bind = { [identifiers = draft.identifiers] (statement: Statement, catalog: Catalog) throws(QueryError) in
+            let context = BindingContext(
+                catalog: catalog,
+                resolver: resolver,
+                identifiers: identifiers,
+                parameters: description.parameters,
+                nowMicroseconds: plan.nowMicroseconds
+            )
+            return try context.bind(statement)
+        }
         for member in plan.members {
             var catalog = Catalog()
             for table in member.tables { catalog.set(table) }
@@ -90,25 +149,38 @@ package enum WorkerQuery {
             }
             for origin in member.views {
                 let earlier = try origin.text.map(SQLParser.statements)?.first
-                guard let view = (earlier ?? statements[origin.offset]).flatMap({ ViewDefinition($0) }) else {
-                    throw missing
+                guard let statement = earlier ?? statements[origin.offset] else { throw missing }
+                if let view = ViewDefinition(statement) {
+                    catalog.set(.view(view))
+                } else {
+                    catalog.set(try Self.table(statement, catalog, description))
                 }
-                catalog.set(.view(view))
             }
             guard let statement = statements[member.offset] else { throw missing }
-            let context = BindingContext(
-                catalog: catalog,
-                resolver: resolver,
-                identifiers: draft.identifiers,
-                parameters: description.parameters,
-                nowMicroseconds: plan.nowMicroseconds
-            )
-            draft.add(try context.bind(statement), at: member.offset, catalog, views: [:])
+            draft.add(try bind(statement, catalog), at: member.offset, catalog, views: [:])
         }
         guard draft.members.count == plan.members.count else { throw missing }
         if draft.targets.isEmpty, let reference = plan.firstTarget { draft.redirect(to: reference) }
-        let resources = PlannedQuery.Resources(description, isDistributed: true)
-        return try PlannedQuery(draft, formats: formats, resources: resources)
+        return draft
+    }
+
+    /// Binds the declaration of an external table.
+    private static func table(
+        _ statement: Statement,
+        _ known: Catalog,
+        _ description: JobDescription
+    ) throws(QueryError) -> Catalog.Entry {
+        var catalog = Catalog()
+        catalog.functions = known.functions
+        let context = BindingContext(
+            catalog: catalog,
+            resolver: UndescribedTables(),
+            identifiers: PlanIdentifiers(),
+            parameters: description.parameters,
+            nowMicroseconds: 0
+        )
+        guard case .createTable(let definition, nil) = try context.bind(statement) else { throw Self.differentPlan }
+        return .table(definition, contents: nil)
     }
 
     /// Links the sinks to those of the manager, and returns the indexes of the ones that only the manager can write.
@@ -129,23 +201,34 @@ package enum WorkerQuery {
     }
 }
 
+/// A resolver for statements that read no table.
+private struct UndescribedTables: TableResolver {
+    static let error = QueryError("different-plan", "the manager of the job has not described this table")
+
+    func table(_ reference: TableReference) throws(QueryError) -> any Table { throw Self.error }
+}
+
 /// A resolver that opens external tables as the manager has described them, each of them once.
 private final class DescribedTables: TableResolver {
+    let settings: QuerySettings
     private let descriptions: [TableReference: [UInt8]]
     private let formats: FormatCatalog
+    private let streamFormats: StreamFormats
     private var opened: [TableReference: any Table] = [:]
 
-    init(descriptions: [TableReference: [UInt8]], formats: FormatCatalog) {
-        self.descriptions = descriptions
+    init(_ plan: WorkerPlan, _ formats: FormatCatalog, _ streamFormats: StreamFormats) {
+        self.settings = plan.stream?.settings ?? QuerySettings()
+        self.descriptions = plan.descriptions
         self.formats = formats
+        self.streamFormats = streamFormats
     }
 
     func table(_ reference: TableReference) throws(QueryError) -> any Table {
         if let table = self.opened[reference] { return table }
-        guard let description = self.descriptions[reference] else {
-            throw QueryError("different-plan", "the manager of the job has not described this table")
+        guard let description = self.descriptions[reference.sent] else { throw UndescribedTables.error }
+        let table = try self.settings.table(reference, self.streamFormats) { reference throws(QueryError) in
+            try self.formats.reopen(reference, from: description)
         }
-        let table = try self.formats.reopen(reference, from: description)
         self.opened[reference] = table
         return table
     }

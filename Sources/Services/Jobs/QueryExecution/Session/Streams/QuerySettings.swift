@@ -1,0 +1,87 @@
+internal import Columns
+internal import StreamQuery
+internal import SQLBinder
+internal import StreamFormats
+internal import TableFormats
+
+/// The choice between running a query as a batch job and as a stream.
+package enum QueryMode: String, CaseIterable, Sendable {
+    /// A query is a stream if one of its sources does not end.
+    case auto
+    case batch
+    /// Files are read as streams too.
+    case stream
+}
+
+/// The values that `SET` changes for the later statements of a session.
+struct QuerySettings: Hashable, Sendable {
+    var mode = QueryMode.auto
+    /// The time in milliseconds after which unbounded state expires, or nil if it never does.
+    var stateTimeToLive: Int64?
+
+    private static let modes: [String: QueryMode] = ["streaming": .stream, "automatic": .auto]
+    private static let units: [(names: [String], milliseconds: Int64)] = [
+        (["", "ms", "milli", "millisecond"], 1), (["s", "sec", "second"], 1_000), (["m", "min", "minute"], 60_000),
+        (["h", "hour"], 3_600_000), (["d", "day"], 86_400_000), (["w", "week"], 604_800_000),
+    ]
+
+    /// Changes a setting, which may have Flink's name.
+    mutating func set(_ name: String, to value: String) throws(QueryError) {
+        let text = value.lowercased()
+        switch name {
+        case "mode", "execution.runtime-mode":
+            guard let mode = QueryMode(rawValue: text) ?? Self.modes[text] else {
+                throw QueryError("option-value", "'\(value)' is not a mode", help: "use 'stream', 'batch' or 'auto'")
+            }
+            self.mode = mode
+        case "state_ttl", "table.exec.state.ttl":
+            guard let time = Self.milliseconds(text) else {
+                let help = "write a whole number and a unit, such as '30 min' or '1 h', or '0' to keep state for ever"
+                throw QueryError("option-value", "'\(value)' is not a duration", help: help)
+            }
+            self.stateTimeToLive = time == 0 ? nil : time
+        default:
+            throw QueryError(
+                "unknown-option",
+                "there is no setting named '\(name)'",
+                help: "the settings are mode and state_ttl"
+            )
+        }
+    }
+
+    private static func milliseconds(_ text: String) -> Int64? {
+        let digits = text.prefix(while: \.isNumber)
+        let name = String(text.dropFirst(digits.count).drop(while: \.isWhitespace))
+        let unit = self.units.first { $0.names.contains { $0 == name || ($0.count > 2 && $0 + "s" == name) } }
+        guard let count = UInt32(digits), let unit else { return nil }
+        return Int64(count) * unit.milliseconds
+    }
+
+    /// Opens a table for a batch query, a stream or both.
+    ///
+    /// `open` opens files for a batch query.
+    func table(
+        _ reference: TableReference,
+        _ formats: StreamFormats,
+        opening open: (TableReference) throws(QueryError) -> any Table
+    ) throws(QueryError) -> any Table {
+        guard try !StreamFormats.isStreamOnly(reference) else { return try formats.table(reference, opening: open) }
+        let stored = try open(reference.tableName == nil ? reference : StreamFormats.batchReference(reference))
+        guard self.mode == .stream || (self.mode == .auto && reference.watermark != nil) else { return stored }
+        let table = try formats.table(reference) { _ in stored }
+        // A file that cannot be decoded line by line, such as a Parquet file, can still be joined with a stream.
+        return (try? table.makeDecoder(fields: [])) == nil ? stored : table
+    }
+}
+
+extension JobDraft {
+    /// Whether the job is a stream.
+    var isStream: Bool {
+        guard !self.members.isEmpty, self.settings.mode != .batch else { return false }
+        return self.isEndless
+            || (self.settings.mode == .stream && self.inputs.contains { $0.table is StreamInputTable })
+    }
+
+    /// Whether the job reads a source that does not end.
+    var isEndless: Bool { self.inputs.contains { ($0.table as? StreamInputTable)?.streaming.isBounded == false } }
+}

@@ -1,0 +1,185 @@
+internal import QueryPlan
+internal import Columns
+internal import ConnectorKit
+internal import CoreTypes
+internal import Engine
+internal import Environment
+internal import FluentSyntax
+internal import JobExecution
+internal import JobsCore
+internal import Platform
+internal import SQLBinder
+internal import WorkerService
+
+/// The planning and running of jobs that are streams.
+extension StatementRun {
+    private var options: QueryOptions { self.session.options }
+
+    func planStream(_ draft: JobDraft) throws(QueryError) -> any PlannedStream {
+        guard let backend = self.options.streams else {
+            throw QueryError(
+                "unsupported",
+                "cannot run the query here: it is a stream",
+                help: "use weir run or weir sql"
+            )
+        }
+        self.isValidating = true
+        let formats = self.streamFormats
+        let planned = try backend.plan(
+            StreamDraft(draft, text: self.text, formats: formats, connectors: self.session.connectors)
+        )
+        self.isValidating = false
+        return planned
+    }
+
+    /// Runs a stream until its input ends or it is stopped, or only records its plan if the statements are checked.
+    func runStream(_ draft: JobDraft) throws(QueryError) {
+        var draft = draft
+        let shown = draft.members.indices.filter { draft.members[$0].target == nil }
+        guard shown.count <= 1 else {
+            let help = "write the other results to tables with INSERT"
+            throw QueryError("unsupported", "cannot print the results of two queries of one stream", help: help)
+        }
+        // The output of a worker of a cluster goes to the log of its node.
+        if self.options.isClusterWorker, let index = shown.first {
+            draft.members[index].target = WriteTarget(reference: TableReference(connector: "stdout"), table: nil)
+        }
+        let planned = try self.planStream(draft)
+        let warnings = planned.explained.warnings.map { self.text.warning($0, at: draft.members[0].offset) }
+        guard let output else {
+            self.findings.streams.append(planned.explained)
+            self.findings.streamWarnings += warnings
+            return
+        }
+        guard self.options.cluster == nil else {
+            throw QueryError(
+                "unsupported",
+                "cannot run the stream: the job was accepted as a batch job",
+                help: "submit it again"
+            )
+        }
+        let fields = draft.members.first { $0.target == nil }?.query.fields
+        // A query that is watched runs for a short time, in which the growth of its state does not matter.
+        for warning in warnings where fields == nil { self.session.observer.log(.warning, warning.message) }
+        let result = try fields.map { fields throws(QueryError) in
+            try StreamResult(fields, updates: planned.updatesResult, to: output, formats: self.formats)
+        }
+        let summary = try self.run(planned, draft, result: result)
+        if summary.state != .failed { try result?.finish() } else { result?.hide() }
+        switch summary.state {
+        case .finished: return
+        case .cancelled: throw .cancelled
+        default:
+            if summary.isReaderGone { throw QueryError("output", summary.failure, cause: .readerGone) }
+            self.jobFailure = self.text.failure(ofStream: summary.failure)
+            throw QueryError("job-failed", summary.failure)
+        }
+    }
+
+    private func run(
+        _ planned: any PlannedStream,
+        _ draft: JobDraft,
+        result: StreamResult?
+    ) throws(QueryError) -> JobSummary {
+        let (name, options, observer) = (planned.explained.name, self.options, self.session.observer)
+        let resources = try self.resources(of: name)
+        let stream = try planned.compile(resources)
+        let warn: @Sendable (String) -> Void = { observer.log(.warning, "stream \(name): \($0)") }
+        let distribution = try self.distribution(planned, draft, resources, note: warn)
+        let endpoints = planned.endpoints(result: result, overwrites: options.settings.overwritesOutput)
+        let id = JobID(rawValue: "job-" + String(SystemEntropy().next() >> 32 | 1 << 31, radix: 16))
+        let source = self.text.displayed
+        let make: @Sendable (Int) throws(ConnectorError) -> StreamJob = { incarnation throws(ConnectorError) in
+            var run = try options.streaming.options(of: name, options.settings, incarnation: incarnation)
+            run.warn = warn
+            var distribution = distribution
+            distribution?.settings.incarnation = incarnation
+            return StreamJob(
+                id: id,
+                stream: stream,
+                endpoints: try endpoints(),
+                source: source,
+                options: run,
+                distribution: distribution,
+                trace: options.trace
+            )
+        }
+        let driver: RestartingStream
+        do { driver = RestartingStream(try make(1), note: warn, make: make) } catch {
+            throw QueryError("job-failed", error.message)
+        }
+        observer.jobStarted(name) { driver.snapshot() }
+        let summary = self.cancellation.running(driver.run) { driver.cancel() }
+        observer.jobEnded(summary)
+        return summary
+    }
+
+    private func resources(of name: String) throws(QueryError) -> StreamResources {
+        let options = self.options
+        let parallelism: Int
+        do {
+            parallelism = try options.streaming.parallelism(
+                of: name,
+                options.settings,
+                threadCount: options.threadCount
+            )
+        } catch {
+            throw QueryError("job-failed", error.message)
+        }
+        return StreamResources(
+            parallelism: parallelism,
+            threadCount: (parallelism - 1) / min(options.settings.workerCount ?? 1, parallelism) + 1,
+            memoryBytes: Int64(options.plannerOptions(processCount: 1).memoryBytes),
+            tableBytes: options.tableBytes,
+            spillDirectory: options.spillDirectory,
+            hasCheckpoints: options.streaming.stateDirectory != nil
+        )
+    }
+
+    /// Returns the distribution of a stream over worker processes, or nil if it runs in this process.
+    private func distribution(
+        _ planned: any PlannedStream,
+        _ draft: JobDraft,
+        _ resources: StreamResources,
+        note: @escaping @Sendable (String) -> Void
+    ) throws(QueryError) -> StreamDistribution? {
+        let processCount = min(self.options.settings.workerCount ?? 1, resources.parallelism)
+        guard processCount > 1 else { return nil }
+        guard WorkerPlan.tableBytes(of: draft) <= Self.sentTableBytesLimit else { throw Self.tablesTooLarge }
+        var description = JobDescription()
+        (description.sourceName, description.source) = (self.text.source.name, self.text.source.bytes)
+        description.jobName = planned.explained.name
+        description.plan = WorkerPlan.encoded(
+            draft,
+            text: self.text,
+            digest: WorkerPlan.digest(of: planned.explained),
+            stream: WorkerPlan.Stream(settings: draft.settings, hasCheckpoints: resources.hasCheckpoints)
+        )
+        description.parameters = self.options.parameters
+        (description.parallelism, description.threadCount) = (resources.parallelism, resources.threadCount)
+        (description.memoryBytes, description.tableBytes) = (resources.memoryBytes, resources.tableBytes)
+        description.spillDirectory = resources.spillDirectory
+        var settings = DistributedStream.Settings()
+        (settings.processCount, settings.description) = (processCount, description)
+        if let cluster = self.options.streamCluster {
+            (settings.host, settings.security) = (cluster.host, cluster.security)
+        }
+        let launcher =
+            self.options.streamCluster?.launcher ?? ChildWorkerLauncher(scratchDirectory: resources.spillDirectory)
+        return StreamDistribution(settings: settings, launcher: launcher, note: note)
+    }
+}
+
+extension QueryText {
+    func warning(_ warning: QueryError, at offset: Int) -> Diagnostic {
+        let range = warning.range ?? offset..<offset
+        let place = SourceRange(start: range.lowerBound, end: range.upperBound)
+        return Diagnostic(.warning, warning.code, warning.message, help: warning.help, at: place)
+    }
+
+    /// Returns the failure for the message of a stream, which its operators may already have rendered.
+    fileprivate func failure(ofStream message: String) -> QueryFailure? {
+        guard message.hasPrefix(self.source.name + ":") else { return nil }
+        return QueryFailure(text: message, diagnostic: nil, isRefusal: false)
+    }
+}

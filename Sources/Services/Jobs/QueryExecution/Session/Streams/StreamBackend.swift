@@ -1,0 +1,94 @@
+package import Columns
+package import ConnectorKit
+package import Engine
+package import WireFormat
+package import WorkerService
+
+/// The planner and the operators of streaming queries, which a higher layer provides.
+package protocol StreamBackend: Sendable {
+    func plan(_ draft: StreamDraft) throws(QueryError) -> any PlannedStream
+}
+
+/// A streaming query that is ready to be compiled.
+package protocol PlannedStream {
+    var explained: ExplainedStream { get }
+    /// Whether rows of the result that is passed to the session may be retracted.
+    var updatesResult: Bool { get }
+
+    /// Loads the tables that the stream is joined with, and creates the stream for one process.
+    func compile(_ resources: StreamResources) throws(QueryError) -> CompiledStream
+    /// Returns a function that opens the sources and sinks for one run of the stream.
+    ///
+    /// `result` receives the rows of a query without a target. `overwrites` replaces existing files.
+    func endpoints(result: StreamResult?, overwrites: Bool) -> @Sendable () throws(ConnectorError) -> StreamEndpoints
+    /// Opens the sources for a worker process.
+    func sources() throws(ConnectorError) -> StreamSources
+}
+
+/// The plan of a streaming query, as `weir check` and `weir explain` show it.
+package struct ExplainedStream: Sendable {
+    /// A source or a stage with the names of those that it reads.
+    package struct Operator: Sendable {
+        let name: String
+        let label: String
+        let inputs: [String]
+
+        package init(name: String, label: String, inputs: [String]) {
+            self.name = name
+            self.label = label
+            self.inputs = inputs
+        }
+    }
+
+    package let name: String
+    let plan: String
+    private let operators: [Operator]
+    /// The states that can grow without bound.
+    let warnings: [QueryError]
+    /// The description of each state in checkpoints, by the name of its stage.
+    package let shapes: [String: String]
+
+    package init(name: String, plan: String, operators: [Operator], warnings: [QueryError], shapes: [String: String]) {
+        self.name = name
+        self.plan = plan
+        self.operators = operators
+        self.warnings = warnings
+        self.shapes = shapes
+    }
+
+    package var text: String { "stream \(self.name)\n" + self.plan }
+
+    /// A text that differs between any two plans that cannot exchange rows or state.
+    var identity: String {
+        let shapes = self.shapes.sorted { $0.key < $1.key }.map { "\($0.key) \($0.value)" }
+        return ([self.plan] + shapes + self.operators.map { "\($0.name) \($0.inputs)" }).joined(separator: "\n")
+    }
+
+    package var json: JSONValue {
+        let operators = self.operators.map { known -> JSONValue in
+            .object([
+                .init("name", .string(known.name)), .init("operator", .string(known.label)),
+                .init("inputs", .array(known.inputs.map { .string($0) })),
+                .init("state", self.shapes[known.name].map { .string($0) } ?? .null),
+            ])
+        }
+        return .object([
+            .init("name", .string(self.name)), .init("kind", .string("streaming-sql")),
+            .init("operators", .array(operators)),
+        ])
+    }
+
+    /// The operators as a Graphviz graph.
+    package var dot: String {
+        var lines = ["digraph \(Self.quoted(self.name)) {", "  node [shape=box];"]
+        for known in self.operators {
+            lines.append("  \(Self.quoted(known.name)) [label=\(Self.quoted("\(known.name): \(known.label)"))];")
+            lines += known.inputs.map { "  \(Self.quoted($0)) -> \(Self.quoted(known.name));" }
+        }
+        return lines.joined(separator: "\n") + "\n}\n"
+    }
+
+    private static func quoted(_ text: String) -> String {
+        "\"" + text.map { $0 == "\"" || $0 == "\\" ? "\\\($0)" : $0.isNewline ? " " : String($0) }.joined() + "\""
+    }
+}

@@ -1,0 +1,134 @@
+package import Columns
+package import ConnectorKit
+package import FluentSyntax
+internal import JobExecution
+package import QueryEngine
+package import QueryPlan
+package import SQLBinder
+package import StreamFormats
+internal import WorkerService
+internal import CoreTypes
+internal import JobsCore
+internal import Platform
+internal import Storage
+
+/// The bound statements of a job that is a stream, which the manager and its workers derive in the same way.
+package struct StreamDraft {
+    /// The query of one destination.
+    package struct Output {
+        /// A name that is unique in the job, and that identifies the destination in checkpoints.
+        package let name: String
+        package let plan: LogicalPlan
+        package let fields: [Field]
+        /// The place that the rows are written to, or nil if they are passed to the session.
+        package let reference: TableReference?
+        package let primaryKey: [Int]
+        /// A function that enforces the constraints of the destination.
+        package let check: @Sendable (ColumnBatch) throws(QueryError) -> Void
+    }
+
+    /// The name of the job, which is that of its file.
+    package let name: String
+    package let outputs: [Output]
+    package let identifiers: PlanIdentifiers
+    package let formats: StreamFormats
+    package let connectors: any ConnectorResolver
+    /// The time in milliseconds after which unbounded state expires, if it is set.
+    package let stateTimeToLive: Int64?
+    /// The text of the statements without its secrets.
+    package let source: SourceFile
+    /// A function that renders an error with its position, and without secrets.
+    package let render: @Sendable (QueryError) -> String
+
+    /// The maximum length of the name of a destination, which is part of file names.
+    private static let nameLimit = 80
+
+    init(_ draft: JobDraft, text: QueryText, formats: StreamFormats, connectors: any ConnectorResolver) {
+        var counts: [String: Int] = [:]
+        self.outputs = draft.outputs.map { query, target in
+            let name = Self.fileName(target.map { $0.table?.name.lowercased() ?? "copy" } ?? "result")
+            let count = counts[name, default: 0] + 1
+            counts[name] = count
+            return Output(
+                name: count == 1 ? name : "\(name).\(count)",
+                plan: query.plan,
+                fields: target?.table.flatMap { $0.fields.count == query.fields.count ? $0.fields : nil }
+                    ?? query.fields,
+                reference: target?.reference,
+                primaryKey: target?.table?.primaryKey ?? []
+            ) { [table = target?.table] batch throws(QueryError) in try table?.checkNulls(in: batch) }
+        }
+        self.name = text.streamName
+        self.identifiers = draft.identifiers
+        self.formats = formats
+        self.connectors = connectors
+        self.stateTimeToLive = draft.settings.stateTimeToLive
+        self.source = text.displayed
+        self.render = { [offset = draft.members[0].offset] in text.failure($0, at: offset).text }
+    }
+
+    private static func fileName(_ name: String) -> String {
+        String(name.prefix(self.nameLimit).map { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-") ? $0 : "_" })
+    }
+
+    /// Runs a batch query in this process, and returns its rows unless they need more than `limitBytes`.
+    package func rows(
+        of plan: LogicalPlan,
+        _ resources: StreamResources,
+        limitBytes: Int
+    ) throws(QueryError) -> [ColumnBatch] {
+        let tooLarge = QueryError(
+            "lookup-too-large",
+            "cannot load a table that the stream is joined with: it needs more than the "
+                + "\(Quantity.memory(Int64(max(limitBytes, 0)))) that are left for such tables",
+            help: "raise --memory, or select fewer of its rows and columns"
+        )
+        let rows = CollectedRows(limitBytes: limitBytes, error: tooLarge)
+        let planning = PlannerOptions(parallelism: resources.threadCount, memoryBytes: resources.processBytes / 2)
+        let planned = PlannedQuery(
+            graph: try QueryPlanner.plan([(plan, true)], identifiers: self.identifiers, options: planning),
+            destinations: [.callback(rows.add)],
+            resources: PlannedQuery.Resources(
+                planning: planning,
+                threadCount: resources.threadCount,
+                tableBytes: resources.tableBytes,
+                spillDirectory: resources.spillDirectory,
+                isDistributed: false
+            )
+        )
+        let job = planned.makeJob(name: self.name) { [render] in JobFailure($0, message: render($0)) }
+        let summary = LocalJob(id: JobID(rawValue: self.name), graph: job, threadCount: resources.threadCount).run()
+        guard summary.state == .finished else { throw job.firstError ?? QueryError("job-failed", summary.failure) }
+        return rows.take()
+    }
+}
+
+/// The resources of a stream, which are the same in all of its processes.
+package struct StreamResources: Sendable {
+    /// The number of subtasks of each stage over all processes.
+    package var parallelism: Int
+    /// The number of subtasks of each stage in one process.
+    package var threadCount: Int
+    /// The memory limit over all processes.
+    package var memoryBytes: Int64
+    /// The memory that each state may use before it spills, or nil for its share of the limit.
+    package var tableBytes: Int64?
+    package var spillDirectory: String
+    package var hasCheckpoints: Bool
+
+    /// The memory limit of one process.
+    package var processBytes: Int { Int(self.memoryBytes) / self.parallelism * self.threadCount }
+
+    /// Creates the place to which the batch code of operators spills.
+    package func makeSpillStore() -> any BatchSpillStore {
+        JobSpillStore(DiskSpillStore(disk: LocalDisk(), directory: self.spillDirectory), counters: WorkerCounters())
+    }
+}
+
+extension QueryText {
+    /// The name of the stream of these statements, which is that of their file without its extension.
+    var streamName: String {
+        let file = self.source.name.split(separator: "/").last ?? ""
+        return file.lowercased().hasSuffix(".sql") && file.count > 4 ? String(file.dropLast(4)) : "query"
+    }
+}

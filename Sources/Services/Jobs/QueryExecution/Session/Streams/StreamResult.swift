@@ -1,0 +1,177 @@
+package import Columns
+internal import CoreTypes
+internal import Synchronization
+internal import TableFormats
+
+/// A printer of the result of a streaming query, which arrives for as long as the query runs.
+///
+/// Rows that are only appended are printed as they arrive. A result that updates is redrawn on a screen, or else
+/// printed as changes with a first column `op`.
+///
+/// Isolation: any thread.
+package final class StreamResult: Sendable {
+    /// The maximum number of distinct rows of a result that is redrawn, all of which are kept in memory.
+    private static let shownRowLimit = 200_000
+
+    private let fields: [Field]
+    private let updates: Bool
+    private let output: ResultOutput
+    private let printer: ResultPrinter
+    private let isRedrawn: Bool
+    private let state = Mutex(State())
+
+    private struct State {
+        /// The number of copies of each row.
+        var counts: [ResultRow: Int64] = [:]
+        /// The last drawing, unless the rows have changed since.
+        var drawing: (size: ResultScreen.Size, lines: [String])?
+    }
+
+    init(_ fields: [Field], updates: Bool, to output: ResultOutput, formats: FormatCatalog) throws(QueryError) {
+        self.fields = fields
+        self.updates = updates
+        self.output = output
+        self.isRedrawn = updates && output.format == .table && output.screen != nil
+        let printed = updates && !self.isRedrawn ? [Field("op", .text)] + fields : fields
+        self.printer = try ResultPrinter(printed, to: output, formats: formats, isLive: !self.isRedrawn)
+        if self.isRedrawn { output.screen?.show { [weak self] in self?.lines($0) ?? [] } }
+    }
+
+    /// Accepts rows with the number of times that each is added, or nil if each is added once.
+    package func show(_ rows: ColumnBatch, weights: Column?) throws(QueryError) {
+        guard self.updates else { return try self.printer.show(rows) }
+        let counts = (0..<rows.count).map { weights?.int64s[$0] ?? 1 }
+        guard !self.isRedrawn else { return try self.apply(rows, counts) }
+        try Self.repeating(counts) { picked throws(QueryError) in
+            let signs = Column(.bytes, picked.map { .text(counts[$0] > 0 ? "+" : "-") })
+            try self.printer.show(ColumnBatch([signs] + rows.gathered(Selection(picked)).columns, count: picked.count))
+        }
+    }
+
+    /// Passes the indexes of rows to `body` in batches, each as often as the magnitude of its count.
+    private static func repeating(_ counts: [Int64], _ body: ([Int]) throws(QueryError) -> Void) throws(QueryError) {
+        var picked: [Int] = []
+        for (row, count) in counts.enumerated() {
+            for _ in 0..<count.magnitude {
+                picked.append(row)
+                if picked.count == ColumnBatch.rowLimit { try body(exchange(&picked, with: [])) }
+            }
+        }
+        if !picked.isEmpty { try body(picked) }
+    }
+
+    private func apply(_ rows: ColumnBatch, _ counts: [Int64]) throws(QueryError) {
+        let size = self.state.withLock { state in
+            for (index, change) in counts.enumerated() {
+                let row = ResultRow(values: rows.columns.map { $0[index] })
+                let count = state.counts[row, default: 0] &+ change
+                state.counts[row] = count == 0 ? nil : count
+            }
+            state.drawing = nil
+            return state.counts.count
+        }
+        guard size > Self.shownRowLimit else { return }
+        throw QueryError(
+            "limit-exceeded",
+            "cannot redraw a result of more than \(Quantity.exact(Int64(Self.shownRowLimit))) rows",
+            help: "add ORDER BY with a LIMIT, or use the format csv or json to print the changes"
+        )
+    }
+
+    /// Returns the first rows in the order of their columns, as a table that fits the screen.
+    private func lines(_ size: ResultScreen.Size) -> [String] {
+        self.state.withLock { state in
+            if let drawing = state.drawing, drawing.size == size { return drawing.lines }
+            // The header has two lines, and the footer one.
+            let limit = min(max(size.lineCount - 3, 1), ColumnBatch.rowLimit)
+            var first: [ResultRow] = []
+            for (row, count) in state.counts where count > 0 && (first.count < limit || row < first[limit - 1]) {
+                let place = first.firstIndex { row < $0 } ?? first.count
+                first.insert(contentsOf: repeatElement(row, count: Int(min(count, Int64(limit)))), at: place)
+                first.removeLast(max(first.count - limit, 0))
+            }
+            let total = state.counts.values.reduce(0) { $0 &+ max($1, 0) }
+            let table = AlignedTable(self.fields, rowLimit: nil, widthLimit: size.columnCount)
+            let footer =
+                "\(Quantity.exact(total)) \(total == 1 ? "row" : "rows")" + (total > limit ? ", \(limit) shown" : "")
+            let lines = table.lines(of: self.batch(first)) + ["(\(footer))"]
+            // A line that wrapped would move the drawing.
+            state.drawing = (
+                size,
+                lines.map { String(decoding: TableCell($0).truncated(to: size.columnCount - 1).bytes, as: UTF8.self) }
+            )
+            return state.drawing?.lines ?? []
+        }
+    }
+
+    private func batch(_ rows: [ResultRow]) -> ColumnBatch {
+        let columns = self.fields.indices.map { index in
+            Column(self.fields[index].type.storage, rows.map { $0.values[index] })
+        }
+        return ColumnBatch(columns, count: rows.count)
+    }
+
+    /// Removes the drawing from the screen.
+    func hide() { if self.isRedrawn { self.output.screen?.show(nil) } }
+
+    /// Completes the output, in which the last state of a redrawn result replaces its drawing.
+    func finish() throws(QueryError) {
+        self.hide()
+        let rows = self.state.withLock { $0.counts }.filter { $0.value > 0 }.sorted { $0.key < $1.key }
+        try Self.repeating(rows.map(\.value)) { picked throws(QueryError) in
+            try self.printer.show(self.batch(picked.map { rows[$0].key }))
+        }
+        try self.printer.finish()
+    }
+}
+
+/// A terminal on which a result can be redrawn.
+package protocol ResultScreen: Sendable {
+    typealias Size = ResultScreenSize
+
+    /// Sets or removes the function that returns the current lines, which the screen calls periodically.
+    func show(_ lines: (@Sendable (Size) -> [String])?)
+}
+
+/// The space that a result may occupy on a ``ResultScreen``.
+package struct ResultScreenSize: Hashable, Sendable {
+    let lineCount: Int
+    let columnCount: Int
+
+    package init(lineCount: Int, columnCount: Int) {
+        self.lineCount = lineCount
+        self.columnCount = columnCount
+    }
+}
+
+/// The values of a row, which equals itself even if it contains NaN.
+private struct ResultRow: Hashable, Comparable {
+    let values: [Scalar]
+
+    private var identity: [Scalar] {
+        self.values.map { if case .double(let value) = $0 { .int64(Int64(bitPattern: value.bitPattern)) } else { $0 } }
+    }
+
+    static func == (left: ResultRow, right: ResultRow) -> Bool { left.identity == right.identity }
+
+    func hash(into hasher: inout Hasher) { hasher.combine(self.identity) }
+
+    static func < (left: ResultRow, right: ResultRow) -> Bool {
+        for (first, second) in zip(left.values, right.values) {
+            if Self.precedes(first, second) { return true }
+            if Self.precedes(second, first) { return false }
+        }
+        return false
+    }
+
+    private static func precedes(_ left: Scalar, _ right: Scalar) -> Bool {
+        switch (left, right) {
+        case (.boolean(let left), .boolean(let right)): !left && right
+        case (.int64(let left), .int64(let right)): left < right
+        case (.int128(let left), .int128(let right)): left < right
+        case (.double(let left), .double(let right)): left < right || (right.isNaN && !left.isNaN)
+        case (.bytes(let left), .bytes(let right)): left.lexicographicallyPrecedes(right)
+        default: left != .null && right == .null
+        }
+    }
+}

@@ -1,0 +1,144 @@
+internal import ConnectorKit
+internal import Columns
+internal import FluentSyntax
+internal import JobPlan
+internal import StreamFormats
+internal import StreamQuery
+
+/// A streaming query in the form of a `StreamGraph`, in which each source has exactly one edge.
+///
+/// The sources and stages have the same positions in ``query`` and in ``graph``.
+struct LoweredQuery: Sendable {
+    private(set) var query: StreamQuery
+    private(set) var graph = StreamGraph.empty
+    let tables: [StreamInputTable]
+    /// The sink of the records that cannot be processed, if a table has one.
+    let deadLetters: ConnectorSettings?
+    /// The source that each inserted pass stage distributes, by the position of the stage.
+    private var sharedSources: [Int] = []
+
+    init(_ query: StreamQuery) throws(QueryError) {
+        self.query = query
+        self.tables = try query.sources.map { source throws(QueryError) in
+            guard let table = source.table as? StreamInputTable else {
+                throw QueryError("unsupported", "cannot read '\(source.table.summary)' as a stream")
+            }
+            return table
+        }
+        let sinks = self.tables.compactMap { if case .deadLetter(let sink) = $0.onError { sink } else { nil } }
+        self.deadLetters = sinks.first
+        guard Set(sinks).count <= 1 else {
+            let message = "the tables of the stream write their dead letters to different places"
+            throw QueryError("unsupported", message, help: "use one place; each dead letter names its file or topic")
+        }
+        guard !query.sources.isEmpty else {
+            let help = "remove the tables that it does not use, or run it with --mode batch"
+            throw QueryError("unsupported", "cannot run the query as a stream: it reads no rows from one", help: help)
+        }
+        self.shareSources()
+        let edgeCount = self.query.stages.reduce(0) { $0 + $1.edges.count }
+        guard self.query.stages.count <= StreamGraph.stageLimit, edgeCount <= StreamGraph.edgeLimit else {
+            let message =
+                "the stream has more than \(StreamGraph.stageLimit) stages or \(StreamGraph.edgeLimit) connections"
+            throw QueryError("too-complex", message, help: "divide it into several files")
+        }
+        self.buildGraph()
+    }
+
+    /// Inserts a pass stage after each source that does not have exactly one reader.
+    private mutating func shareSources() {
+        let producers = self.query.stages.flatMap(\.edges).map(\.producer)
+        let shared = self.query.sources.indices.filter { source in producers.count { $0 == .source(source) } != 1 }
+        for stage in self.query.stages.indices {
+            for index in self.query.stages[stage].edges.indices {
+                let producer = self.query.stages[stage].edges[index].producer
+                self.query.stages[stage].edges[index].producer =
+                    switch producer {
+                    case .source(let source): shared.firstIndex(of: source).map { .stage($0) } ?? producer
+                    case .stage(let stage): .stage(stage + shared.count)
+                    }
+            }
+        }
+        let passes = shared.map { index in
+            let (source, table) = (self.query.sources[index], self.tables[index])
+            let types = source.fields.map { table.fields[$0].type }
+            var edge = StreamQuery.Edge(from: .source(index))
+            edge.updates = table.streaming.changes != .appends
+            return StreamQuery.Stage(
+                name: "\(source.name)/branch",
+                .pass,
+                edges: [edge],
+                inputTypes: [types],
+                types: types
+            )
+        }
+        self.query.stages.insert(contentsOf: passes, at: 0)
+        self.sharedSources = shared
+    }
+
+    private mutating func buildGraph() {
+        let nowhere = SourceRange(start: 0, end: 0)
+        for (source, table) in zip(self.query.sources, self.tables) {
+            var settings = StreamDefinition.Settings()
+            settings.onError =
+                switch table.onError {
+                case .fail: .fail
+                case .skip: .skip
+                case .deadLetter(let sink):
+                    .deadLetter(ConnectorCall(name: sink.name, arguments: [], options: [], range: nowhere))
+                }
+            settings.idleAfter = table.idleAfter ?? settings.idleAfter
+            self.graph.addExternalSource(
+                named: source.name,
+                settings: settings,
+                isOrdered: table.isOrdered,
+                at: nowhere
+            )
+        }
+        for (index, stage) in self.query.stages.enumerated() {
+            let range = stage.range.map { SourceRange(start: $0.lowerBound, end: $0.upperBound) } ?? nowhere
+            for edge in stage.edges {
+                self.graph.addExternalEdge(from: edge.producer.lowered, to: .stage(index), at: range)
+            }
+            self.graph.addStage(StreamGraph.External(shape: stage.storedShape), named: stage.name, at: range)
+            guard case .sink(let side, _) = stage.operation else { continue }
+            self.graph.addExternalEdge(from: .stage(index), to: .sink(side: side), at: range)
+        }
+    }
+
+    /// Returns the edges from a producer with the stages that they lead to, in the order of the graph's edges.
+    func edges(from producer: StreamQuery.Producer) -> [(edge: StreamQuery.Edge, stage: StreamQuery.Stage)] {
+        self.query.stages.flatMap { stage in stage.edges.filter { $0.producer == producer }.map { ($0, stage) } }
+    }
+
+    /// Returns whether a row is skipped if an expression of one of the producer's edges fails on it.
+    ///
+    /// This is so only for the rows of a source, because a skipped result of an operator would leave its state behind.
+    /// After a pass stage the original record is unknown, so it cannot become a dead letter.
+    func skipsErrors(after producer: StreamQuery.Producer) -> Bool {
+        switch producer {
+        case .source(let source): self.tables[source].onError != .fail
+        case .stage(let stage):
+            stage < self.sharedSources.count && self.tables[self.sharedSources[stage]].onError == .skip
+        }
+    }
+}
+
+extension StreamQuery.Producer {
+    fileprivate var lowered: StreamGraph.Producer {
+        switch self {
+        case .source(let source): .source(source)
+        case .stage(let stage): .stage(stage)
+        }
+    }
+}
+
+extension StreamQuery.Stage {
+    /// The description of the state in checkpoints, or nil if the stage is empty at every barrier.
+    var storedShape: String? {
+        switch self.operation {
+        case .pass, .sink: nil
+        default: self.shape
+        }
+    }
+}

@@ -1,0 +1,32 @@
+internal import Environment
+internal import Platform
+internal import RowState
+
+/// A file without a name to which an operator spills its state, so that it disappears even if the process is killed.
+final class DiskScratchFile: ScratchFile {
+    private struct Truncated: Error, CustomStringConvertible {
+        var description: String { "the file of spilled state is shorter than the data that was written to it" }
+    }
+
+    private let file: any DiskFile
+
+    init(directory: String) throws(EnvironmentError) {
+        let disk = LocalDisk()
+        try disk.createDirectory(directory)
+        self.file = try disk.createUnnamedFile(in: directory)
+    }
+
+    func read(into bytes: UnsafeMutableRawBufferPointer, at offset: Int64) throws {
+        var filled = 0
+        while filled < bytes.count {
+            let rest = unsafe UnsafeMutableRawBufferPointer(rebasing: bytes[filled...])
+            let count = try unsafe self.file.read(at: offset + Int64(filled), into: rest)
+            guard count > 0 else { throw Truncated() }
+            filled += count
+        }
+    }
+
+    func write(_ bytes: UnsafeRawBufferPointer, at offset: Int64) throws {
+        try unsafe self.file.write(bytes, at: offset)
+    }
+}

@@ -1,0 +1,103 @@
+internal import Columns
+internal import Engine
+internal import StreamOperators
+internal import StreamQuery
+
+/// The steps of one edge in a producing subtask, with the channel that receives their rows.
+///
+/// After each other call, call ``step()`` until it returns false.
+final class OutgoingEdge {
+    /// A row on which a step has failed.
+    struct Failure {
+        let row: Int
+        let error: QueryError
+    }
+
+    private let edge: EdgeOperator
+    private let channel: ExternalChannel
+    /// A function that creates the steps alone, if the rows on which they fail are skipped.
+    private let makeSteps: (() throws(QueryError) -> EdgeOperator)?
+    private var steps: EdgeOperator?
+    /// The output of ``steps`` that has not been routed, with the next batch last.
+    private var waiting: [ChangeBatch] = []
+
+    init(
+        _ edge: StreamQuery.Edge,
+        into stage: StreamQuery.Stage,
+        _ context: StreamContext,
+        _ lookups: StreamLookups,
+        channel: ExternalChannel,
+        skipsErrors: Bool
+    ) throws(QueryError) {
+        self.channel = channel
+        guard skipsErrors, !edge.steps.isEmpty else {
+            self.edge = try EdgeOperator(edge, into: stage, context, lookups)
+            self.makeSteps = nil
+            return
+        }
+        var (first, rest, plain) = (edge, edge, stage)
+        (first.routing, rest.steps, plain.operation) = (.forward, [], .pass)
+        self.edge = try EdgeOperator(rest, into: stage, context, lookups)
+        self.makeSteps = { [first, plain] () throws(QueryError) in
+            try EdgeOperator(first, into: plain, context, lookups)
+        }
+    }
+
+    var memoryBytes: Int { self.edge.memoryBytes }
+
+    /// Accepts rows, and returns those that were skipped.
+    func take(_ batch: ChangeBatch) throws(QueryError) -> [Failure] {
+        guard self.makeSteps != nil else {
+            try self.edge.take(batch)
+            return []
+        }
+        var failures: [Failure] = []
+        // Halving finds the failed rows even if the steps renumber them. The part with the first row is last.
+        var parts = [0..<batch.count]
+        while let part = parts.popLast() {
+            do {
+                self.waiting += try self.apply(
+                    part.count == batch.count ? batch : batch.gathered(Selection(range: part))
+                )
+            } catch {
+                guard error.cause == .query else { throw error }
+                let middle = part.lowerBound + part.count / 2
+                if part.count == 1 {
+                    failures.append(Failure(row: middle, error: error))
+                } else {
+                    parts += [middle..<part.upperBound, part.lowerBound..<middle]
+                }
+            }
+        }
+        self.waiting.reverse()
+        return failures
+    }
+
+    /// Returns the whole output of the steps, which are discarded if they fail because they may then hold rows.
+    private func apply(_ batch: ChangeBatch) throws(QueryError) -> [ChangeBatch] {
+        var steps = self.steps.take()
+        if steps == nil { steps = try self.makeSteps?() }
+        var output: [ChangeBatch] = []
+        try steps?.take(batch)
+        while let next = try steps?.next() { output.append(next.changes) }
+        try steps?.flush()
+        while let next = try steps?.next() { output.append(next.changes) }
+        self.steps = steps
+        return output.filter { $0.count > 0 }
+    }
+
+    func advance(to watermark: Int64) throws(QueryError) { try self.edge.advance(to: watermark) }
+
+    func flush() throws(QueryError) { try self.edge.flush() }
+
+    /// Sends at most one batch, and returns false if no work is left.
+    func step() throws(QueryError) -> Bool {
+        if let (subtask, changes) = try self.edge.next() {
+            if changes.count > 0 { self.channel.send(ChannelBatch(changes), to: subtask) }
+            return true
+        }
+        guard let batch = self.waiting.popLast() else { return false }
+        try self.edge.take(batch)
+        return true
+    }
+}

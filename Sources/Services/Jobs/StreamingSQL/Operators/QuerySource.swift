@@ -1,0 +1,193 @@
+internal import Columns
+internal import ConnectorKit
+internal import Engine
+internal import Expressions
+internal import StreamFormats
+internal import StreamQuery
+
+/// One subtask's decoder of a table, together with the table's edge.
+final class QuerySource: ExternalSource {
+    private enum Input {
+        case lines(SourceBlock, resource: String)
+        case messages(MessageBlock, name: (Int) -> String)
+    }
+
+    private let decoder: ChangeDecoder
+    /// The decoder for the first records of files, which must not disturb the current block.
+    private let probe: ChangeDecoder
+    private let edge: OutgoingEdge
+    /// The evaluator of the event time, or nil if the table has no watermark.
+    private let time: Evaluator?
+    private let requiresTime: Bool
+    private let skipsErrors: Bool
+    private let errors: QueryErrors
+    private var input: Input?
+    private var consumed = 0
+    /// The offset in the block before which an earlier run has read the lines.
+    private var firstRecord = 0
+    /// Whether the edge has rows to process.
+    private var isBusy = false
+    /// The buffers that the last result points to.
+    private var shown: (times: Column?, records: Selection)?
+
+    init(_ table: StreamInputTable, fields: [Int], edge: OutgoingEdge, errors: QueryErrors) throws(QueryError) {
+        self.decoder = try table.makeDecoder(fields: fields)
+        self.probe = try table.makeDecoder(fields: fields)
+        self.edge = edge
+        self.errors = errors
+        self.skipsErrors = table.onError != .fail
+        // A deletion has only its key, and no operator uses the time of rows that update.
+        self.requiresTime = table.streaming.changes == .appends
+        self.time = try table.streaming.watermark.map { watermark throws(QueryError) in
+            let time = watermark.expression ?? .column(watermark.field, table.fields[watermark.field].type)
+            return try Evaluator([
+                time.replacingColumns { id, type in fields.firstIndex(of: id).map { .column($0, type) } }
+            ])
+        }
+    }
+
+    func begin(_ block: SourceBlock, of split: Split, number: Int, firstOffset: Int64) {
+        self.decoder.begin(block, of: split)
+        (self.input, self.consumed) = (.lines(block, resource: split.resource), 0)
+        self.firstRecord = Int(clamping: max(firstOffset - block.position, 0))
+    }
+
+    func begin(_ messages: MessageBlock, name: @escaping (Int) -> String) {
+        self.decoder.begin(messages)
+        (self.input, self.consumed, self.firstRecord) = (.messages(messages, name: name), 0, 0)
+    }
+
+    /// Does nothing, because a block has only whole lines.
+    func end(_ number: Int) {}
+
+    func firstTime(of block: SourceBlock, split: Split) -> Int64? {
+        guard let time else { return nil }
+        self.probe.begin(block, of: split)
+        guard let rows = try? self.probe.next()?.changes.rows, rows.count > 0,
+            case .int64(let microseconds)? = try? time.evaluate(rows[0..<1])[0][0]
+        else { return nil }
+        return microseconds / 1_000 - (microseconds % 1_000 < 0 ? 1 : 0)
+    }
+
+    func next() throws(EngineError) -> ExternalRecords? {
+        try self.errors.catching { () throws(QueryError) in
+            if self.isBusy {
+                self.isBusy = try self.edge.step()
+                return ExternalRecords(consumed: self.consumed)
+            }
+            guard self.input != nil, let decoded = try self.decoder.next() else {
+                self.input = nil
+                return nil
+            }
+            return try self.process(decoded)
+        }
+    }
+
+    private func process(_ decoded: DecodedChanges) throws(QueryError) -> ExternalRecords {
+        var (changes, records) = (decoded.changes, decoded.records)
+        func keep(_ rows: [Int]) {
+            (changes, records) = (changes.gathered(Selection(rows)), records.selecting(Selection(rows)))
+        }
+        self.consumed = decoded.consumed
+        var result = ExternalRecords(consumed: decoded.consumed)
+        result.rejected = decoded.rejected.filter { $0.record >= self.firstRecord }.map {
+            RejectedRecord(place: self.place(of: $0.record), bytes: $0.bytes, reason: $0.reason, range: nil)
+        }
+        if changes.count > 0, records.rows[0] < self.firstRecord {
+            keep((0..<changes.count).filter { records.rows[$0] >= self.firstRecord })
+        }
+        var times: Column?
+        if let time, changes.count > 0 {
+            times = try? time.evaluate(changes.rows)[0]
+            if times == nil || (self.requiresTime && times?.nulls != nil) {
+                keep(self.rowsWithTime(changes.rows, records, time, known: times, rejected: &result.rejected))
+                times = changes.count == 0 ? nil : try time.evaluate(changes.rows)[0]
+            }
+        }
+        // The first rejected record fails the job, so an expression must not report a later one.
+        if !self.skipsErrors, !result.rejected.isEmpty { keep([]) }
+        let failures = changes.count == 0 ? [] : try self.edge.take(changes)
+        self.isBusy = try self.edge.step()
+        if !failures.isEmpty {
+            result.rejected += failures.map { self.rejected(Int(records.rows[$0.row]), $0.error.message) }
+            let failed = Set(failures.map(\.row))
+            let kept = (0..<changes.count).filter { !failed.contains($0) }
+            times = times?.gathered(Selection(kept))
+            keep(kept)
+        }
+        result.rejected.sort { $0.place.offset < $1.place.offset }
+        result.rowCount = changes.count
+        self.shown = (times, records)
+        unsafe result.times = times.map { unsafe UnsafePointer($0.int64s.base) }
+        unsafe result.records = UnsafePointer(records.rows.base)
+        return result
+    }
+
+    /// Returns the rows that have an event time, and rejects the others.
+    private func rowsWithTime(
+        _ rows: ColumnBatch,
+        _ records: Selection,
+        _ time: Evaluator,
+        known: Column?,
+        rejected: inout [RejectedRecord]
+    ) -> [Int] {
+        var kept: [Int] = []
+        for row in 0..<rows.count {
+            var reason = "its event time is NULL"
+            do throws(QueryError) {
+                var isNull = known?.isNull(row)
+                if isNull == nil { isNull = try time.evaluate(rows[row..<row + 1])[0].isNull(0) }
+                guard isNull == true, self.requiresTime else {
+                    kept.append(row)
+                    continue
+                }
+            } catch {
+                reason = "its event time cannot be computed: \(error.message)"
+            }
+            rejected.append(self.rejected(Int(records.rows[row]), reason))
+        }
+        return kept
+    }
+
+    private func place(of record: Int) -> RecordPlace {
+        switch self.input {
+        case .lines(let block, let resource): RecordPlace(resource: resource, offset: block.position + Int64(record))
+        case .messages(let block, let name):
+            RecordPlace(resource: name(block[record].split), offset: block[record].position)
+        case nil: RecordPlace(resource: "", offset: 0)
+        }
+    }
+
+    private func rejected(_ record: Int, _ reason: String) -> RejectedRecord {
+        var bytes: [UInt8] = []
+        switch self.input {
+        case .lines(let block, _):
+            let rest = unsafe UnsafeRawBufferPointer(start: block.base + record, count: block.count - record)
+            bytes = unsafe Array(rest.prefix { $0 != UInt8(ascii: "\n") })
+        case .messages(let block, _): bytes = unsafe block[record].value.map { unsafe Array($0) } ?? []
+        case nil: break
+        }
+        return RejectedRecord(place: self.place(of: record), bytes: bytes, reason: reason, range: nil)
+    }
+
+    func advance(to watermark: Int64) throws(EngineError) {
+        try self.errors.catching { () throws(QueryError) in
+            try self.drain()
+            try self.edge.advance(to: watermark)
+            try self.drain()
+        }
+    }
+
+    func flush() throws(EngineError) {
+        try self.errors.catching { () throws(QueryError) in
+            try self.drain()
+            try self.edge.flush()
+            try self.drain()
+        }
+    }
+
+    private func drain() throws(QueryError) {
+        while try self.edge.step() {}
+        self.isBusy = false
+    }
+}

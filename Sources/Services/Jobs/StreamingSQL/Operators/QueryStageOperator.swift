@@ -1,0 +1,207 @@
+internal import Columns
+internal import ConnectorKit
+internal import Engine
+internal import Environment
+internal import Platform
+internal import RowState
+internal import StreamOperators
+internal import StreamQuery
+
+/// One subtask of a stage of a query: its operator, followed by its edges or its destination.
+final class QueryStageOperator: ExternalOperator {
+    /// An edge that leads to the stage.
+    struct Port {
+        /// The input of the operator.
+        let input: Int
+        /// The storage of the columns on the edge's channels.
+        let storages: [Storage]
+    }
+
+    private enum Request {
+        case take(ChangeBatch, input: Int)
+        case advance(Int64)
+        case expire
+        case flush
+        case flushEdges
+    }
+
+    private let name: String
+    private let operation: any StreamOperator
+    private let ports: [Port]
+    private let edges: [OutgoingEdge]
+    /// The function that passes rows to the destination of a sink stage.
+    private let write: ((ChangeBatch) throws(QueryError) -> Void)?
+    private let flushesOnTicks: Bool
+    private let errors: QueryErrors
+    /// The requests that have not been started, of which there are at most those of one arrival.
+    private var requests: [Request] = [.expire]
+    /// Whether the operator may have output.
+    private var isBusy = false
+    /// The first edge that may have work left.
+    private var busyEdge = Int.max
+    private var examples = RejectedExamples()
+    private var rejectedCount = 0
+
+    private(set) var watermark = WatermarkTracker.none
+
+    init(
+        _ name: String,
+        _ operation: any StreamOperator,
+        ports: [Port],
+        edges: [OutgoingEdge],
+        write: ((ChangeBatch) throws(QueryError) -> Void)?,
+        flushesOnTicks: Bool,
+        errors: QueryErrors
+    ) {
+        self.name = name
+        self.operation = operation
+        self.ports = ports
+        self.edges = edges
+        self.write = write
+        self.flushesOnTicks = flushesOnTicks
+        self.errors = errors
+    }
+
+    // MARK: Processing
+
+    func take(_ batch: any ExternalBatch, port: Int) throws(EngineError) {
+        let port = self.ports[port]
+        let changes = try self.errors.catching { () throws(QueryError) in
+            try ChannelBatch.changes(in: batch, port.storages)
+        }
+        self.requests.append(.take(changes, input: port.input))
+    }
+
+    func take(_ records: EmittedRecords, port: Int) throws(EngineError) {
+        throw .corrupt("the stage \(self.name) of a query received records instead of rows")
+    }
+
+    func advance(to watermark: Int64) { self.requests.append(.advance(watermark)) }
+
+    func tick() { self.requests += [.expire] + (self.flushesOnTicks ? [.flush] : []) + [.flushEdges] }
+
+    func flush() { self.requests += [.flush, .flushEdges] }
+
+    func step() throws(EngineError) -> Bool {
+        try self.errors.catching { () throws(QueryError) in
+            while self.busyEdge < self.edges.count {
+                if try self.edges[self.busyEdge].step() { return true }
+                self.busyEdge += 1
+            }
+            if self.isBusy {
+                try self.stepOperator()
+            } else if self.requests.isEmpty {
+                return false
+            } else {
+                try self.start(self.requests.removeFirst())
+            }
+            return true
+        }
+    }
+
+    private func start(_ request: Request) throws(QueryError) {
+        switch request {
+        case .take(let changes, let input): try self.operation.take(changes, input: input)
+        case .advance(let watermark): try self.operation.advance(to: watermark)
+        case .expire: try self.operation.expire(now: SystemWallClock().millisecondsSince1970)
+        case .flush: try self.operation.flush()
+        case .flushEdges:
+            for edge in self.edges { try edge.flush() }
+            self.busyEdge = 0
+            return
+        }
+        self.isBusy = true
+    }
+
+    private func stepOperator() throws(QueryError) {
+        guard let changes = try self.operation.next() else {
+            self.isBusy = false
+            guard self.operation.watermark > self.watermark else { return }
+            self.watermark = self.operation.watermark
+            for edge in self.edges { try edge.advance(to: self.watermark) }
+            self.busyEdge = 0
+            return
+        }
+        guard changes.count > 0 else { return }
+        try self.write?(changes)
+        for edge in self.edges {
+            for failure in try edge.take(changes) {
+                let place = RecordPlace(resource: self.name, offset: 0)
+                self.examples.add(RejectedRecord(place: place, bytes: [], reason: failure.error.message, range: nil))
+                self.rejectedCount += 1
+            }
+        }
+        self.busyEdge = 0
+    }
+
+    // MARK: State
+
+    func freeze(_ checkpoint: Int64) throws(EngineError) -> [StatePiece] {
+        try self.errors.catching { () throws(QueryError) in try self.operation.freeze(checkpoint) }.map { piece in
+            StatePiece(
+                name: piece.name,
+                id: PieceID(checkpoint: piece.checkpoint, index: piece.index),
+                keyCount: piece.keyCount,
+                content: piece.content.map { FrozenRows(content: $0) }
+            )
+        }
+    }
+
+    func settle(_ checkpoint: Int64, isStored: Bool) { self.operation.settle(checkpoint, isStored: isStored) }
+
+    func restore(_ chunk: [UInt8], piece: String) throws(EngineError) {
+        try self.errors.catching { () throws(QueryError) in try self.operation.restore(chunk, piece: piece) }
+    }
+
+    func finishRestoring(keeping pieces: [StatePiece]) throws(EngineError) {
+        let kept = pieces.map {
+            RowStatePiece(
+                name: $0.name,
+                checkpoint: $0.id.checkpoint,
+                index: $0.id.index,
+                keyCount: $0.keyCount,
+                content: nil
+            )
+        }
+        try self.errors.catching { () throws(QueryError) in try self.operation.finishRestoring(keeping: kept) }
+    }
+
+    var metrics: ExternalMetrics {
+        let own = self.operation.metrics
+        var metrics = ExternalMetrics()
+        (metrics.firingCount, metrics.lateCount, metrics.rejectedCount) = (
+            own.firingCount, own.lateCount, self.rejectedCount
+        )
+        (metrics.unknownRetractionCount, metrics.expiredKeyCount) = (own.unknownRetractionCount, own.expiredKeyCount)
+        (metrics.keyCount, metrics.diskBytes) = (own.keyCount, own.diskBytes)
+        metrics.memoryBytes = self.edges.reduce(own.memoryBytes) { $0 + $1.memoryBytes }
+        return metrics
+    }
+
+    var rejectedExamples: [RejectedRecord] { self.examples.records }
+}
+
+/// The frozen rows of an operator as the content of a checkpoint.
+private struct FrozenRows: FrozenState {
+    let content: any FrozenRowState
+
+    func encode(_ write: ([UInt8]) throws -> Void) throws { try self.content.encode(write) }
+}
+
+/// A converter of the errors of a query into those of the engine, with their position in the SQL text.
+struct QueryErrors: Sendable {
+    let render: @Sendable (QueryError) -> String
+
+    func catching<Value>(_ body: () throws(QueryError) -> Value) throws(EngineError) -> Value {
+        do { return try body() } catch {
+            guard error.cause != .cancelled else { throw .cancelled }
+            throw .connector(self.connectorError(error))
+        }
+    }
+
+    func connectorError(_ error: QueryError) -> ConnectorError {
+        let domain: ConnectorError.Domain =
+            error.cause == .query ? .user : error.cause == .readerGone ? .reader : .external
+        return ConnectorError(domain, retry: .never, self.render(error))
+    }
+}

@@ -1,0 +1,152 @@
+internal import Columns
+internal import ConnectorKit
+internal import Engine
+internal import QueryEngine
+internal import QueryExecution
+internal import StreamFormats
+internal import StreamOperators
+internal import StreamQuery
+
+/// The factory of the sources and operators of a streaming query in one process.
+struct QueryExtension: StreamExtension {
+    /// The destination of a sink stage.
+    struct Output: Sendable {
+        /// The connector and the encoding, or nil if the rows are passed to the session.
+        let destination: StreamDestination?
+        let check: @Sendable (ColumnBatch) throws(QueryError) -> Void
+    }
+
+    let lowered: LoweredQuery
+    let outputs: [Output]
+    let lookups: StreamLookups
+    let resources: StreamResources
+    let memory: MemoryShares
+    let errors: QueryErrors
+    let spill: any BatchSpillStore
+
+    /// The interval at which edges and, without checkpoints, operators are flushed.
+    private static let flushMilliseconds: Int64 = 1_000
+    /// The same interval for a result that a person is watching.
+    private static let watchedMilliseconds: Int64 = 200
+
+    var tickMilliseconds: Int64? {
+        self.outputs.contains { $0.destination == nil } ? Self.watchedMilliseconds : Self.flushMilliseconds
+    }
+
+    var skipAdvice: String { "set the table's option on_error = 'skip' to skip such records" }
+
+    func framing(of source: Int) -> Framing { self.lowered.tables[source].framing }
+
+    func content(ofSide side: Int) -> SinkContent? { self.outputs[side].destination?.content ?? .bytes }
+
+    func makeSource(_ source: Int, subtask: Int, channel: ExternalChannel) throws(EngineError) -> any ExternalSource {
+        try self.errors.catching { () throws(QueryError) in
+            try QuerySource(
+                self.lowered.tables[source],
+                fields: self.lowered.query.sources[source].fields,
+                edge: try self.makeEdges(from: .source(source), subtask, [channel])[0],
+                errors: self.errors
+            )
+        }
+    }
+
+    func makeOperator(_ index: Int, subtask: Int, outputs: ExternalOutputs) throws(EngineError) -> any ExternalOperator
+    {
+        try self.errors.catching { () throws(QueryError) in
+            let stage = self.lowered.query.stages[index]
+            let ports = try stage.edges.map { edge throws(QueryError) in
+                let types = try EdgeOperator(
+                    edge,
+                    into: stage,
+                    self.context(subtask, self.memory.edgeBytes),
+                    self.lookups
+                ).types
+                return QueryStageOperator.Port(input: edge.input, storages: types.map(\.storage))
+            }
+            return QueryStageOperator(
+                stage.name,
+                try StreamOperators.make(stage, self.context(subtask, self.memory.stageBytes[index])),
+                ports: ports,
+                edges: try self.makeEdges(from: .stage(index), subtask, outputs.channels),
+                write: try self.makeWriter(of: stage, outputs),
+                flushesOnTicks: !self.resources.hasCheckpoints,
+                errors: self.errors
+            )
+        }
+    }
+
+    private func makeEdges(
+        from producer: StreamQuery.Producer,
+        _ subtask: Int,
+        _ channels: [ExternalChannel]
+    ) throws(QueryError) -> [OutgoingEdge] {
+        try zip(self.lowered.edges(from: producer), channels).map { target, channel throws(QueryError) in
+            try OutgoingEdge(
+                target.edge,
+                into: target.stage,
+                self.context(subtask, self.memory.edgeBytes),
+                self.lookups,
+                channel: channel,
+                skipsErrors: self.lowered.skipsErrors(after: producer)
+            )
+        }
+    }
+
+    private func makeWriter(
+        of stage: StreamQuery.Stage,
+        _ outputs: ExternalOutputs
+    ) throws(QueryError) -> ((ChangeBatch) throws(QueryError) -> Void)? {
+        guard case .sink(let side, let mode) = stage.operation, let (block, form) = outputs.sinks.first else {
+            return nil
+        }
+        let output = self.outputs[side]
+        let encoder = try output.destination?.makeEncoder(mode: mode, form: form)
+        return { changes throws(QueryError) in
+            guard let encoder else { return ResultSink.append(changes, to: block) }
+            try output.check(changes.rows)
+            try encoder.encode(changes, to: block)
+        }
+    }
+
+    private func context(_ subtask: Int, _ memoryBytes: Int) -> StreamContext {
+        StreamContext(
+            subtask: subtask,
+            parallelism: self.resources.parallelism,
+            memoryBytes: memoryBytes,
+            batch: OperatorContext(memory: MemoryBudget(limitBytes: memoryBytes, threadCount: 1), spill: self.spill)
+        ) { [directory = self.resources.spillDirectory] in try DiskScratchFile(directory: directory) }
+    }
+}
+
+/// The division of a stream's memory limit among the parts of one subtask.
+///
+/// The edges share an eighth, and lookup tables may use a quarter. The stages share three quarters less the lookup
+/// tables, which leaves an eighth for channels, input blocks and the state that a checkpoint is writing.
+struct MemoryShares: Sendable {
+    let edgeBytes: Int
+    /// The memory of each stage.
+    let stageBytes: [Int]
+
+    /// The relative sizes of a state that grows without bound, of another state, and of the buffer of a sink.
+    private static let weights = (unbounded: 16, bounded: 4, buffer: 2)
+    /// The memory below which an operator would spill after every batch.
+    private static let minimumBytes = 256 << 10
+
+    static func lookupBytes(_ resources: StreamResources) -> Int { resources.processBytes / 4 }
+
+    /// Divides the memory, of which the lookup tables of this process use `lookupBytes`.
+    init(_ query: StreamQuery, _ resources: StreamResources, lookupBytes: Int) {
+        let total = resources.processBytes / resources.threadCount
+        let weights = query.stages.map { stage in
+            switch stage.operation {
+            case .pass, .sink(_, .append): 0
+            case .sink: Self.weights.buffer
+            default: stage.growth != nil || stage.timeToLive != nil ? Self.weights.unbounded : Self.weights.bounded
+            }
+        }
+        let unit = (total / 4 * 3 - lookupBytes / resources.threadCount) / max(weights.reduce(0, +), 1)
+        let fixed = resources.tableBytes.map { Int($0) }
+        self.stageBytes = weights.map { fixed ?? max(unit * $0, Self.minimumBytes) }
+        self.edgeBytes = max(total / 8 / query.stages.reduce(0) { $0 + $1.edges.count }, Self.minimumBytes)
+    }
+}

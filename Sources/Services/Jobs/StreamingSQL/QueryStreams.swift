@@ -1,0 +1,180 @@
+package import Columns
+internal import ConnectorKit
+internal import Engine
+internal import FluentSyntax
+internal import JobPlan
+package import QueryExecution
+internal import QueryPlan
+internal import StreamFormats
+internal import StreamOperators
+internal import StreamPlanning
+internal import StreamQuery
+internal import WorkerService
+
+/// The backend that plans streaming queries and runs them on the stream runtime.
+package struct QueryStreams: StreamBackend {
+    package init() {}
+
+    package func plan(_ draft: StreamDraft) throws(QueryError) -> any PlannedStream { try PlannedStreamQuery(draft) }
+}
+
+/// A streaming query with its destinations.
+struct PlannedStreamQuery: PlannedStream {
+    let explained: ExplainedStream
+    private let draft: StreamDraft
+    private let lowered: LoweredQuery
+    private let outputs: [QueryExtension.Output]
+
+    init(_ draft: StreamDraft) throws(QueryError) {
+        self.draft = draft
+        self.outputs = try draft.outputs.map { output throws(QueryError) in
+            let destination = try output.reference.map { reference throws(QueryError) in
+                try draft.formats.destination(reference, fields: output.fields, primaryKey: output.primaryKey)
+            }
+            return QueryExtension.Output(destination: destination, check: output.check)
+        }
+        let query = try Self.plan(draft, accepting: self.outputs.map { $0.destination?.accepts ?? .anything })
+        self.lowered = try LoweredQuery(query)
+        let names = { (edge: StreamQuery.Edge) in
+            switch edge.producer {
+            case .source(let source): query.sources[source].name
+            case .stage(let stage): query.stages[stage].name
+            }
+        }
+        let sources = query.sources.map {
+            ExplainedStream.Operator(name: $0.name, label: "read \($0.table.summary)", inputs: [])
+        }
+        let stages = query.stages.map {
+            ExplainedStream.Operator(name: $0.name, label: $0.label, inputs: $0.edges.map(names))
+        }
+        self.explained = ExplainedStream(
+            name: draft.name,
+            plan: query.text,
+            operators: sources + stages,
+            warnings: query.warnings,
+            shapes: Dictionary(query.stages.compactMap { stage in stage.storedShape.map { (stage.name, $0) } }) { $1 }
+        )
+    }
+
+    private static func plan(
+        _ draft: StreamDraft,
+        accepting: [StreamDestination.Acceptance]
+    ) throws(QueryError) -> StreamQuery {
+        let roots = zip(draft.outputs, accepting).map { output, acceptance in
+            let destination: StreamRoot.Destination =
+                switch acceptance {
+                case .appends: .appends
+                case .upserts(let keys): .upserts(keys: keys)
+                case .changes(let keys): .changes(keys: keys)
+                case .anything: .anything
+                }
+            return StreamRoot(plan: output.plan, name: output.name, destination: destination)
+        }
+        let options = StreamPlanner.Options(stateTimeToLive: draft.stateTimeToLive)
+        return try StreamPlanner.plan(roots, identifiers: draft.identifiers, options: options)
+    }
+
+    var updatesResult: Bool {
+        self.lowered.query.stages.contains { stage in
+            guard case .sink(let side, let mode) = stage.operation else { return false }
+            return self.outputs[side].destination == nil && mode != .append
+        }
+    }
+
+    func compile(_ resources: StreamResources) throws(QueryError) -> CompiledStream {
+        let lookups = try self.loadLookups(resources)
+        let external = QueryExtension(
+            lowered: self.lowered,
+            outputs: self.outputs,
+            lookups: lookups,
+            resources: resources,
+            memory: MemoryShares(self.lowered.query, resources, lookupBytes: lookups.byteCount),
+            errors: QueryErrors(render: self.draft.render),
+            spill: resources.makeSpillStore()
+        )
+        let definition = StreamDefinition(
+            external: self.lowered.graph,
+            name: self.draft.name,
+            sinks: self.draft.outputs.map(\.name),
+            at: SourceRange(start: 0, end: 0)
+        )
+        do {
+            return try CompiledStream(
+                StreamPlan(definition, options: PlanOptions(parallelism: resources.parallelism)),
+                parallelism: resources.parallelism,
+                memoryBytes: resources.memoryBytes,
+                outOfOrdernessBound: 0,
+                sourceOrders: self.lowered.tables.map { $0.streaming.watermark.map { .bounded($0.delay) } ?? .unknown },
+                external: external,
+                limits: MachineLimits()
+            )
+        } catch {
+            throw QueryError("internal", "cannot compile the stream: \(error.diagnostic.message)")
+        }
+    }
+
+    private func loadLookups(_ resources: StreamResources) throws(QueryError) -> StreamLookups {
+        let limit = MemoryShares.lookupBytes(resources)
+        var results: [[ColumnBatch]] = []
+        for plan in self.lowered.query.lookups {
+            let used = results.joined().reduce(0) { $0 + $1.byteCount }
+            results.append(try self.draft.rows(of: plan, resources, limitBytes: limit - used))
+        }
+        return try StreamLookups(self.lowered.query, results: results, limitBytes: limit)
+    }
+
+    func sources() throws(ConnectorError) -> StreamSources { try Self.sources(self.lowered, self.draft.connectors) }
+
+    private static func sources(
+        _ lowered: LoweredQuery,
+        _ connectors: any ConnectorResolver
+    ) throws(ConnectorError) -> StreamSources {
+        let parts = try zip(lowered.query.sources, lowered.tables).map { source, table throws(ConnectorError) in
+            let made = try connectors.makeSource(table.sourceSettings)
+            return StreamSources.Part(name: source.name, source: (made as? any PipeSource)?.pipeStream ?? made)
+        }
+        return StreamSources(parts)
+    }
+
+    func endpoints(result: StreamResult?, overwrites: Bool) -> @Sendable () throws(ConnectorError) -> StreamEndpoints {
+        let (lowered, connectors, errors) = (
+            self.lowered, self.draft.connectors, QueryErrors(render: self.draft.render)
+        )
+        let sinks = zip(self.draft.outputs, self.outputs).map { output, planned in
+            (name: output.name, storages: output.fields.map(\.type.storage), call: planned.destination?.sinkSettings)
+        }
+        return { () throws(ConnectorError) in
+            let open = { (call: ConnectorSettings) throws(ConnectorError) in
+                try connectors.makeStreamSink(overwrites ? call.overwriting : call)
+            }
+            let sides = try sinks.map { name, storages, call throws(ConnectorError) in
+                guard let call else {
+                    return StreamEndpoints.Side(
+                        name: name,
+                        sink: ResultSink(result: result, storages: storages, errors: errors)
+                    )
+                }
+                return StreamEndpoints.Side(name: name, sink: try open(call))
+            }
+            let unused = ResultSink(result: nil, storages: [], errors: errors)
+            let sources = try Self.sources(lowered, connectors)
+            return StreamEndpoints(
+                sources: sources,
+                sink: unused,
+                alerts: unused,
+                late: nil,
+                deadLetters: try lowered.deadLetters.map(open),
+                sides: sides
+            )
+        }
+    }
+}
+
+extension ConnectorSettings {
+    /// The same sink, which replaces its directory if it has one.
+    fileprivate var overwriting: ConnectorSettings {
+        guard self.name == "distributed-path" else { return self }
+        let options = self.options.merging(["overwrite": .boolean(true)]) { $1 }
+        return ConnectorSettings(name: self.name, arguments: self.arguments, options: options)
+    }
+}
