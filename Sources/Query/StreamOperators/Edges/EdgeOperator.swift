@@ -7,9 +7,9 @@ package import StreamQuery
 /// The steps and the routing of one edge in one producing subtask.
 ///
 /// ## Order of calls
-/// After each `take`, `advance` or `flush`, call `next` until it returns nil. Rows are held back until they fill a batch,
-/// so call `advance` before a watermark is sent. Call `flush` before a barrier, before the channels are marked as idle,
-/// at the end of the input, and when the input pauses.
+/// After each `take`, `advance` or `flush`, call `next` until it returns nil. Rows are held back until they fill a
+/// batch, so call `advance` before a watermark is sent. Call `flush` before a barrier, before the channels are marked
+/// as idle, at the end of the input, and when the input pauses.
 ///
 /// Isolation: one thread.
 package final class EdgeOperator {

@@ -38,7 +38,7 @@ package struct StreamLookups: Sendable {
             guard self.byteCount <= limitBytes, rows[lookup].count <= JoinTable.rowLimit else {
                 throw QueryError(
                     "lookup-too-large",
-                    "cannot load the tables that the stream is joined with: they need more than \(limitBytes >> 20) MiB",
+                    "cannot load the lookup tables of the stream: they need more than \(limitBytes >> 20) MiB",
                     help: "raise --memory, or select fewer of their rows and columns"
                 )
             }

@@ -4,9 +4,9 @@ internal import RowState
 
 /// The incremental checkpoints of ``TimedRows``, with the watermark of their operator.
 ///
-/// A piece has the rows that were added since the previous checkpoint, and is dropped when all of them have been removed.
-/// A header precedes the pieces and says up to which time a restore skips their rows. Each chunk is a version byte
-/// followed by a batch in the form of `BatchCodec`.
+/// A piece has the rows that were added since the previous checkpoint, and is dropped when all of them have been
+/// removed. A header precedes the pieces and says up to which time a restore skips their rows. Each chunk is a version
+/// byte followed by a batch in the form of `BatchCodec`.
 final class TimedCheckpoints {
     /// The number of pieces from which all rows are written again.
     private static let pieceLimit = 32

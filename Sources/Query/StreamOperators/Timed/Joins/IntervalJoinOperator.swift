@@ -6,9 +6,10 @@ internal import StreamQuery
 
 /// A join of rows whose event times differ by a bounded amount, which outputs each match as soon as it has both rows.
 ///
-/// A key has an entry for each row that a later row could match, ordered by side, time and sequence number. Its value is
-/// a byte that says whether the row has had a match, followed by the row. A row expires when the watermark has passed the
-/// end of its interval. Every partner would then be late and is dropped, so a row that is output as unmatched stays so.
+/// A key has an entry for each row that a later row could match, ordered by side, time and sequence number. Its value
+/// is a byte that says whether the row has had a match, followed by the row. A row expires when the watermark has
+/// passed the end of its interval. Every partner would then be late and is dropped, so a row that is output as
+/// unmatched stays so.
 final class IntervalJoinOperator: TimedOperator {
     /// The properties of one input.
     private struct Side {

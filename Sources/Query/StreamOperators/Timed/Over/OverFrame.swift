@@ -3,12 +3,14 @@ internal import Expressions
 internal import QueryEngine
 internal import RowState
 
-/// The aggregates over one frame of an `OVER` operator, in constant amortised time for each row and without subtraction.
+/// The aggregates over one frame of an `OVER` operator, in constant amortised time for each row and without
+/// subtraction.
 ///
 /// Each row of a key has a position, and a coordinate in the frame's unit. The rows that a later frame can contain are
 /// stored by position, and a *pivot* divides them. A row before the pivot stores the merged states from itself to the
-/// pivot, a later row stores its own state, and the key's summary has the merged states from the pivot to the end of the
-/// last frame. A result merges one state from each side. When a frame starts after the pivot, its end becomes the pivot.
+/// pivot, a later row stores its own state, and the key's summary has the merged states from the pivot to the end of
+/// the last frame. A result merges one state from each side. When a frame starts after the pivot, its end becomes the
+/// pivot.
 ///
 /// The states that a batch needs are laid out as one sequence, the *tape*, which the batch engine scans for all keys.
 final class OverFrame {

@@ -32,8 +32,8 @@ struct OverBatch {
 
 /// The operator that appends the results of window functions to rows, in the order of their event times.
 ///
-/// Rows wait until the watermark has passed them. Each key has a summary, which consists of its last row number, rank and
-/// dense rank, its last time, the time at which it expires, and a part for each ``OverFrame``.
+/// Rows wait until the watermark has passed them. Each key has a summary, which consists of its last row number, rank
+/// and dense rank, its last time, the time at which it expires, and a part for each ``OverFrame``.
 final class OverOperator: TimedOperator {
     /// The number of integers at the start of a summary.
     private static let summaryWordCount = 5

@@ -6,8 +6,8 @@ internal import QueryPlan
 /// The columns in which the partial states of a window aggregate are sent and stored.
 ///
 /// They are the keys, the distinct columns, the states of the calls without `DISTINCT`, and the slice. The distinct
-/// columns exist only if a call has `DISTINCT`: they are the number of a set of such calls, followed by the arguments of
-/// every set. A row with number 0 has only states, and any other row has only the arguments of its set.
+/// columns exist only if a call has `DISTINCT`: they are the number of a set of such calls, followed by the arguments
+/// of every set. A row with number 0 has only states, and any other row has only the arguments of its set.
 struct WindowLayout {
     /// The expressions whose distinct values some calls need, from the rows that pass a filter.
     struct DistinctSet: Equatable {
