@@ -22,6 +22,7 @@ import WorkerService
         var estimateScale = 1.0
         var memoryBytes = 256 << 20
         var tableBytes: Int?
+        var breaksTies = false
 
         var testDescription: String {
             "parallelism \(self.parallelism), optimised \(self.optimises), scale \(self.estimateScale), tables \(self.tableBytes ?? 0)"
@@ -30,6 +31,7 @@ import WorkerService
         var options: PlannerOptions {
             var options = PlannerOptions(parallelism: self.parallelism, memoryBytes: self.memoryBytes)
             (options.optimises, options.estimateScale) = (self.optimises, self.estimateScale)
+            options.breaksTies = self.breaksTies
             return options
         }
     }
@@ -47,6 +49,7 @@ import WorkerService
     @Test(arguments: [
         Variant(), Variant(optimises: false), Variant(parallelism: 3, estimateScale: 1e4),
         Variant(parallelism: 2, estimateScale: 1e7, tableBytes: 64), Variant(tableBytes: 64),
+        Variant(breaksTies: true),
     ])
     func `the engine returns the recorded result`(variant: Variant) throws {
         let scratch = try LocalScratchSpace().makeDirectory(in: "/tmp")

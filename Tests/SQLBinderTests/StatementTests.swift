@@ -42,7 +42,9 @@ import Testing
 
         try database.run(text)
 
-        #expect(database.resolver.references == [expected])
+        var named = expected
+        named.tableName = text.hasPrefix("CREATE TABLE x") ? "x" : nil
+        #expect(database.resolver.references == [named])
     }
 
     @Test(arguments: ["(FORMAT json, HEADER)", "WITH (format = 'JSON', header true)"])

@@ -58,6 +58,8 @@ package struct TableDefinition: Sendable {
     /// The indexes of the metadata fields that are only read.
     var virtualFields: Set<Int> = []
 
+    package var hasComputedColumns: Bool { !self.computed.isEmpty }
+
     package init(name: String, fields: [Field], primaryKey: [Int] = [], external: TableReference? = nil) {
         self.name = name
         self.fields = fields

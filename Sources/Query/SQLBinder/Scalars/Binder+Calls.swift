@@ -86,9 +86,14 @@ extension Binder {
 
     /// Returns the time at which a row is processed.
     private func runningClock(at range: Range<Int>) -> Expression {
-        let (clock, start) = (self.context.clock, self.context.nowMicroseconds)
+        let clock = self.context.clock
         let function = ExternalFunction("now", isVolatile: true) {
-            { Column(.int64, repeating: .int64(clock?() ?? start), count: $0.count) }
+            { batch throws(QueryError) in
+                guard let clock else {
+                    throw .unsupportedSyntax("the value of PROCTIME() in this job", "select other columns", at: range)
+                }
+                return Column(.int64, repeating: .int64(clock()), count: batch.count)
+            }
         }
         return Expression(.external(function), type: .timestamptz, at: range)
     }
