@@ -69,7 +69,7 @@ class WithOrders(unittest.TestCase):
         (self.root / "shop.sql").write_text(self.text(follows, text))
 
     def command(self, *arguments: str, status: int = 0) -> subprocess.CompletedProcess[str]:
-        done = subprocess.run([harness.WEIR, *arguments], cwd=self.root, capture_output=True, text=True, timeout=60)
+        done = subprocess.run([harness.WEIR, *arguments], cwd=self.root, capture_output=True, text=True, timeout=60, check=False)
         self.assertEqual(done.returncode, status, done.stderr)
         return done
 

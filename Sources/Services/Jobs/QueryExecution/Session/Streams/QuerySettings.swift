@@ -1,3 +1,4 @@
+internal import ConnectorKit
 internal import Columns
 internal import StreamQuery
 internal import SQLBinder
@@ -69,6 +70,8 @@ struct QuerySettings: Hashable, Sendable {
         let stored = try open(reference.tableName == nil ? reference : StreamFormats.batchReference(reference))
         guard self.mode == .stream || (self.mode == .auto && reference.watermark != nil) else { return stored }
         let table = try formats.table(reference) { _ in stored }
+        // Standard input has already been read to its end.
+        guard table.sourceSettings.name != "stdin" else { return stored }
         // A file that cannot be decoded line by line, such as a Parquet file, can still be joined with a stream.
         return (try? table.makeDecoder(fields: [])) == nil ? stored : table
     }
