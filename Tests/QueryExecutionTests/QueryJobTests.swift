@@ -236,6 +236,45 @@ struct QueryJobTests {
         #expect(results == [lines, Array(lines.prefix(Self.joined.count))])
     }
 
+    /// The partitioned join with a key filter, whose build side has the given estimate.
+    private static func filteredJoin(buildRows: Double) -> QueryGraph {
+        var graph = Self.partitionedJoin
+        let hint = KeyFilterStep(position: 1, edge: Self.edge(0, partitions: 8), key: 0)
+        graph.stages[1].source = Self.scan(Self.facts, hints: [hint]).source
+        (graph.stages[0].estimates, graph.stages[1].estimates) = ([buildRows], [1_500])
+        return graph
+    }
+
+    @Test(arguments: 0..<8 as Range<UInt64>)
+    func `a key filter from a partitioned edge is used on workers that may be lost`(seed: UInt64) throws {
+        var graph = Self.filteredJoin(buildRows: 10)
+        let lines = Self.joined.enumerated().map { NumberedLines.line($0, $1) }
+        #expect(try Self.simulate(graph, seed: seed) == lines)
+
+        // Without the join, only the filter drops rows.
+        graph.stages[1].output = .spread(partitionCount: 1)
+        graph.stages[2...] = [Self.writer(Self.edge(1))]
+        #expect((Self.joined.count..<Self.facts.count).contains(try Self.simulate(graph, seed: seed).count))
+    }
+
+    @Test func `workers are not sent keys that are numerous or that may change after a failure`() {
+        var unstable = Self.filteredJoin(buildRows: 10)
+        unstable.stages[0].operators = [.limit(count: 5, offset: 0)]
+        let graphs = [
+            Self.filteredJoin(buildRows: 10), Self.filteredJoin(buildRows: 1_000), unstable, Self.broadcastJoin,
+        ]
+
+        let counts = graphs.map { graph in
+            if case .scan(let scan) = graph.keepingKeyFiltersForWorkers.stages[1].source {
+                scan.keyFilters.count
+            } else {
+                -1
+            }
+        }
+
+        #expect(counts == [1, 0, 0, 1])
+    }
+
     @Test func `a batch that is too large for another process is divided`() throws {
         let rows: [[Scalar]] = (0..<12).map { [.int64($0), .bytes(Array(repeating: 7, count: 200_000 + Int($0)))] }
         let edge = Edge(stages: [0], types: [.bigint, .bytea], partitionCount: 1)

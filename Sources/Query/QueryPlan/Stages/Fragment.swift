@@ -96,7 +96,7 @@ extension QueryStage {
     }
 
     /// Whether the set of output rows depends only on the sets of input rows.
-    fileprivate var isDeterministic: Bool {
+    var isDeterministic: Bool {
         var expressions: [Expression] = []
         switch self.source {
         case .scan(let scan): expressions = scan.filters

@@ -145,7 +145,7 @@ package struct ScanStep: Sendable {
 
 /// A hint that a scanned row is needed only if one of its columns equals a join key in an earlier stage's output.
 ///
-/// The scan may ignore the hint, and does so if that edge is not in its process or the test rejects few rows.
+/// The scan may ignore the hint, and does so if that edge is too large to be sent or the test rejects few rows.
 package struct KeyFilterStep: Hashable, Sendable {
     /// The position of a column with `int64` storage in the scan's request.
     package var position: Int

@@ -53,7 +53,7 @@ package final class QueryJob: GraphJob {
     ///   - destinations: The destination of each index that `QueryStage.Output.sink` uses.
     ///   - memory: The budget of this process.
     ///   - spill: The store for rows that do not fit in the budget.
-    ///   - isDistributed: Whether the job runs on worker processes, which store their edges and ignore key filters.
+    ///   - isDistributed: Whether the job runs on worker processes, which store their edges.
     ///   - render: A function that converts an error to the failure of the job.
     package init(
         name: String,
@@ -64,6 +64,7 @@ package final class QueryJob: GraphJob {
         isDistributed: Bool = false,
         render: @escaping @Sendable (QueryError) -> JobFailure = { JobFailure($0, message: $0.description) }
     ) {
+        let graph = isDistributed ? graph.keepingKeyFiltersForWorkers : graph
         var sinks: [any Sink] = []
         let sinkIndexes = destinations.map { destination -> Int? in
             guard case .sink(let sink, _, _) = destination else {
@@ -73,7 +74,7 @@ package final class QueryJob: GraphJob {
             sinks.append(sink)
             return sinks.count - 1
         }
-        let inputs = graph.stages.map { $0.inputs(withKeyFilters: !isDistributed) }
+        let inputs = graph.stages.map(\.inputs)
         self.stages = zip(graph.stages, inputs).map { stage, inputs in
             StageShape(
                 parallelism: stage.parallelism,
@@ -142,7 +143,9 @@ package final class QueryJob: GraphJob {
     /// Returns the partitions that a subtask reads, because the channel of a row is its partition.
     package func channels(for subtask: SubtaskID, from producer: Int) -> [Int] {
         let stage = self.graph.stages[subtask.stage.rawValue]
-        if stage.broadcastInputs.contains(where: { $0.stages.contains(producer) }) { return [0] }
+        if let edge = stage.wholeInputs.first(where: { $0.stages.contains(producer) }) {
+            return Array(0..<edge.partitionCount)
+        }
         guard let edge = stage.partitionedInputs.first(where: { $0.stages.contains(producer) }) else { return [] }
         return Array(stride(from: subtask.index, to: edge.partitionCount, by: stage.parallelism))
     }
@@ -208,10 +211,11 @@ extension QueryStage {
         }
     }
 
-    /// Returns the edges that the stage reads, once for each use.
-    func inputs(withKeyFilters: Bool) -> [Edge] {
-        self.partitionedInputs + self.broadcastInputs + (withKeyFilters ? self.scan?.keyFilters.map(\.edge) ?? [] : [])
-    }
+    /// The edges that the stage reads, once for each use.
+    var inputs: [Edge] { self.partitionedInputs + self.wholeInputs }
+
+    /// The edges from which join tables and key filters are built.
+    var wholeInputs: [Edge] { self.broadcastInputs + (self.scan?.keyFilters.map(\.edge) ?? []) }
 
     fileprivate var title: String {
         let label = self.scan.map { "scan \($0.table.summary)" } ?? self.labels.first ?? "query"

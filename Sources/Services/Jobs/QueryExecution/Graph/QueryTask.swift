@@ -40,7 +40,7 @@ final class QueryTask: StageTask {
             self.edges = job.edges
             return
         }
-        let inputs = self.stage.inputs(withKeyFilters: false)
+        let inputs = self.stage.inputs
         self.edges = EdgeStore(readers: inputs)
         self.receiver = EdgeReceiver(inputs, into: self.edges, self.context)
     }
@@ -62,8 +62,7 @@ final class QueryTask: StageTask {
             let isLocal = !self.services.storesEdges
             let inputs = try shared.inputs(from: self.edges, isLocal: isLocal, self.context)
             // If another subtask has built a table, this task's copy of its rows has not been taken.
-            for producer in self.stage.broadcastInputs.flatMap(\.stages) where !isLocal && !self.isPartitioned(producer)
-            {
+            for producer in self.stage.wholeInputs.flatMap(\.stages) where !isLocal && !self.isPartitioned(producer) {
                 self.edges.release(stage: producer)
             }
             let output = try self.makeOutput(shared)

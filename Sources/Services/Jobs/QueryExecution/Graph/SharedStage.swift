@@ -21,21 +21,21 @@ final class SharedStage: Sendable {
 
     /// Returns the join tables and key filters, building those that no other subtask has built.
     ///
-    /// If `isLocal` is false, `edges` belongs to the calling subtask and key filters are ignored.
+    /// If `isLocal` is false, `edges` belongs to the calling subtask.
     func inputs(
         from edges: EdgeStore,
         isLocal: Bool,
         _ context: OperatorContext
     ) throws(QueryError) -> StageInputs {
         var builds = [BroadcastBuild?](repeating: nil, count: self.joins.count)
-        var filters = [KeyFilter?](repeating: nil, count: isLocal ? self.hints.count : 0)
+        var filters = [KeyFilter?](repeating: nil, count: self.hints.count)
         let count = builds.count + filters.count
         // The first pass skips what another subtask is building, so that the subtasks share the work.
         for step in 0..<2 * count {
             let (index, waits) = (step % count, step >= count)
             if index < filters.count {
                 let (hint, once) = self.hints[index]
-                let filter = try once.value(waits: waits, keepsError: true) { () throws(QueryError) in
+                let filter = try once.value(waits: waits, keepsError: isLocal) { () throws(QueryError) in
                     try KeyFilter(edges.take(hint.edge), key: hint.key, context)
                 }
                 filters[index] = filter.flatMap(\.self)
@@ -49,9 +49,10 @@ final class SharedStage: Sendable {
         return StageInputs(builds: builds.compactMap(\.self), keyFilters: filters) { edges.take($0, partition: $1) }
     }
 
-    /// Whether every table that needs the output of a stage has been built.
+    /// Whether every table and key filter that needs the output of a stage has been built.
     func hasTables(from producer: Int) -> Bool {
         self.joins.allSatisfy { !$0.edge.stages.contains(producer) || $0.build.hasValue }
+            && self.hints.allSatisfy { !$0.step.edge.stages.contains(producer) || $0.filter.hasValue }
     }
 
     func addResult(_ rows: HeldRows, order: Int) { self.result.withLock { $0.pieces.append((order, rows)) } }

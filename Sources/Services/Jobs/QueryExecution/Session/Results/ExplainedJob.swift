@@ -40,7 +40,7 @@ package struct ExplainedJob: Sendable {
     }
 
     private static func inputs(of stage: QueryStage) -> [Int] {
-        Set(stage.inputs(withKeyFilters: false).flatMap(\.stages)).sorted().map { $0 + 1 }
+        Set((stage.partitionedInputs + stage.broadcastInputs).flatMap(\.stages)).sorted().map { $0 + 1 }
     }
 
     private static func escaped(_ text: String) -> String {
