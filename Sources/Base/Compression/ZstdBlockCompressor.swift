@@ -5,9 +5,11 @@ private import CZstd
 package struct ZstdBlockCompressor: ~Copyable {
     private let context: OpaquePointer
 
-    /// Creates a compressor with a level from 1 (fastest) to 19.
+    /// Creates a compressor with a level from -20 (fastest) to 19, other than 0.
+    ///
+    /// Negative levels leave out the entropy coding of literals.
     package init(level: Int = 1) throws(CompressionError) {
-        precondition((1...19).contains(level), "zstd has levels from 1 to 19")
+        precondition((-20...19).contains(level) && level != 0, "the level is from -20 to 19, and not 0")
         guard let context = unsafe ZSTD_createCCtx() else { throw .outOfMemory }
         unsafe ZSTD_CCtx_setParameter(context, ZSTD_c_compressionLevel, Int32(level))
         unsafe ZSTD_CCtx_setParameter(context, ZSTD_c_checksumFlag, 1)

@@ -10,7 +10,7 @@ package import Environment
 /// Memory: about 3 MiB for each thread that is spilling, and 4 bytes for each block.
 package final class DiskSpillStore: SpillStore {
     private let spill: SpillFile
-    private let codecs = SpillCodecPool()
+    private let codecs: SpillCodecPool
 
     /// Creates a store.
     ///
@@ -18,6 +18,13 @@ package final class DiskSpillStore: SpillStore {
     ///   - disk: The disk that holds the file.
     ///   - directory: The directory, which is created on the first spill. No file is ever visible in it.
     package init(disk: any Disk, directory: String) {
+        self.codecs = SpillCodecPool()
+        self.spill = SpillFile(disk: disk, directory: directory)
+    }
+
+    /// Creates a store that compresses with the given level of zstd.
+    package init(disk: any Disk, directory: String, compressionLevel: Int) {
+        self.codecs = SpillCodecPool(level: compressionLevel)
         self.spill = SpillFile(disk: disk, directory: directory)
     }
 

@@ -8,10 +8,12 @@ final class SpillCodec {
     /// A buffer for a header and the largest possible frame.
     let buffer: UnsafeMutableRawBufferPointer
 
+    private let level: Int
     private var compressor: ZstdBlockCompressor?
     private var decompressor: ZstdBlockDecompressor?
 
-    init() {
+    init(level: Int) {
+        self.level = level
         let length = SpillBlock.headerLength + ZstdBlockCompressor.bound(SpillLimits.blockBytes)
         unsafe self.buffer = .allocate(byteCount: length, alignment: 64)
     }
@@ -22,7 +24,7 @@ final class SpillCodec {
 
     /// Compresses `content` into the buffer after the space for the header, and returns the length of the frame.
     func compress(_ content: UnsafeRawBufferPointer) throws(CompressionError) -> Int {
-        if self.compressor == nil { self.compressor = try ZstdBlockCompressor() }
+        if self.compressor == nil { self.compressor = try ZstdBlockCompressor(level: self.level) }
         let destination = unsafe UnsafeMutableRawBufferPointer(rebasing: self.buffer[SpillBlock.headerLength...])
         return try unsafe self.compressor?.compress(content, into: destination) ?? 0
     }
@@ -45,6 +47,9 @@ final class SpillCodec {
 /// the peak number of threads that spill concurrently.
 final class SpillCodecPool: Sendable {
     private let idle = Mutex<[CodecSlot]>([])
+    private let level: Int
+
+    init(level: Int = 1) { self.level = level }
 
     func withCodec<Result, Failure: Error>(
         _ body: (SpillCodec) throws(Failure) -> Result
@@ -55,7 +60,7 @@ final class SpillCodecPool: Sendable {
     }
 
     private func take() -> SpillCodec {
-        self.idle.withLock { $0.popLast() }?.codec ?? SpillCodec()
+        self.idle.withLock { $0.popLast() }?.codec ?? SpillCodec(level: self.level)
     }
 
     private func give(_ codec: SpillCodec) {

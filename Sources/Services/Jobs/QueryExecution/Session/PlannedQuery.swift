@@ -20,7 +20,12 @@ struct PlannedQuery {
         let spillDirectory: String
         let isDistributed: Bool
 
-        var spill: any SpillStore { DiskSpillStore(disk: LocalDisk(), directory: self.spillDirectory) }
+        /// The zstd level of spilled rows, which takes less processor time and more disk space than level 1.
+        private static let spillLevel = -5
+
+        var spill: any SpillStore {
+            DiskSpillStore(disk: LocalDisk(), directory: self.spillDirectory, compressionLevel: Self.spillLevel)
+        }
     }
 
     let graph: QueryGraph
