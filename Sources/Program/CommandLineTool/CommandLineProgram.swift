@@ -75,7 +75,23 @@ package enum CommandLineProgram {
             let own = Array(arguments.dropFirst())
             arguments = ["node"] + (try NodeSettings(own, variables: variables)).completed(own)
         }
-        return try RootCommand.parseAsRoot(arguments)
+        return try self.frequentCommand(arguments) ?? RootCommand.parseAsRoot(arguments)
+    }
+
+    /// Parses a valid call of a command whose start-up time matters, or returns nil for any other arguments.
+    ///
+    /// Parsing from the root also inspects the other commands, which slows the start. It is still needed
+    /// for help texts and usage errors.
+    private static func frequentCommand(_ arguments: [String]) -> (any ParsableCommand)? {
+        let expected: any ParsableCommand.Type
+        switch arguments.first {
+        case "sql": expected = SQLCommand.self
+        case "run": expected = RunCommand.self
+        case "worker": expected = WorkerCommand.self
+        default: return nil
+        }
+        guard let command = try? expected.parseAsRoot(Array(arguments.dropFirst())) else { return nil }
+        return type(of: command) == expected ? command : nil
     }
 
     /// Prints the help text or usage error that the argument parser threw.

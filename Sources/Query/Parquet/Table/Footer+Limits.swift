@@ -68,7 +68,8 @@ extension Scalar {
         switch self {
         case .boolean(let value): value ? 1 : 0
         case .int64(let value): Double(value)
-        case .int128(let value): Double(value)
+        // The conversion of a 128-bit integer is generic, and takes microseconds.
+        case .int128(let value): Int64(exactly: value).map { Double($0) } ?? Double(value)
         case .double(let value): value.isFinite ? value : nil
         case .null, .bytes: nil
         }
