@@ -23,6 +23,14 @@ import Testing
         #expect(verdicts == [.uneven(operator: "reduce", subtask: 0, count: 2, percent: 90)])
     }
 
+    @Test func `a combiner is recommended only for a reduce`() {
+        let texts = ["reduce", "inner join on a = b"].map {
+            BatchDiagnosis.Verdict.uneven(operator: $0, subtask: 0, count: 2, percent: 90).description
+        }
+
+        #expect(texts.map { $0.contains(":combiner") } == [true, false])
+    }
+
     @Test func `a map that is idle while splits wait has a slow input`() {
         var status = BatchStatus.healthy
         status.operators[0].busyPercent = 12

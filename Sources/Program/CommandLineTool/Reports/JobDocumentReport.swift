@@ -112,18 +112,20 @@ struct JobDocumentReport {
     private static func text(of job: ProgramResult.Job) -> String {
         let name = PlainText.line(job.name)
         let output = PlainText.line(job.output)
-        var text = "  \(name): \(job.state), \(job.outputRecords) records in \(output), \(job.seconds) s"
+        let records = "\(job.outputRecords) \(job.outputRecords == 1 ? "record" : "records")"
+        var text = "  \(name): \(job.state), \(records) in \(output), \(job.seconds) s"
         guard let count = job.rejectedRecords, count > 0 else { return text }
-        text += "\n  \(name): \(count) records were rejected, for example:"
+        text += "\n  \(name): \(count) \(count == 1 ? "record was" : "records were") rejected, for example:"
         for example in job.rejectedExamples ?? [] { text += "\n    \(PlainText.line(example))" }
         return text
     }
 
     private static func line(of status: StreamStatus) -> String {
-        let records = Quantity.exact(status.inputRecords ?? 0)
+        let count = status.inputRecords ?? 0
+        let records = "\(Quantity.exact(count)) \(count == 1 ? "record" : "records")"
         let results = Quantity.exact(status.outputRecords ?? 0)
         let rate = status.inputPerSecond.map { ", \(Quantity.exact($0)) records/s" } ?? ""
-        return "\(PlainText.line(status.job)): \(status.state), \(records) records in, \(results) out\(rate)"
+        return "\(PlainText.line(status.job)): \(status.state), \(records) in, \(results) out\(rate)"
     }
 }
 

@@ -107,7 +107,9 @@ final class JSONCellReader: CellReader {
     private func error(in line: Columns.Bytes) -> QueryError {
         let problem = self.problem(in: line)
         let message = "cannot read \(self.input.location(of: self.window.offset, in: self.resource)): \(problem)"
-        return QueryError("invalid-record", message, help: "set on_error => 'skip' to skip such records")
+        let isTable = ["csv", "tsv"].contains(FileName(self.resource).formatExtension)
+        let help = isTable ? "if the file is CSV, read it with read_csv" : "set on_error => 'skip' to skip such records"
+        return QueryError("invalid-record", message, help: help)
     }
 
     /// Finds the member of each requested column in each record.

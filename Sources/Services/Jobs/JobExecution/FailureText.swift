@@ -48,7 +48,10 @@ package struct FailureText {
     private func text(ofUndecodable place: RecordPlace, _ reason: String) -> String {
         let line = self.sight.line(of: place)
         let record = line.map { ". The record: \($0.text)" } ?? ""
-        return "cannot decode the record at \(Self.text(of: place, line)): \(reason); \(self.skipAdvice)\(record)"
+        let extensions = place.resource.split(separator: "/").last?.lowercased().split(separator: ".").dropFirst() ?? []
+        let isTable = reason.hasSuffix("one JSON value per line") && extensions.contains { $0 == "csv" || $0 == "tsv" }
+        let advice = isTable ? "if the file is CSV, give its source :format 'csv :header true" : self.skipAdvice
+        return "cannot decode the record at \(Self.text(of: place, line)): \(reason); \(advice)\(record)"
     }
 
     /// Returns the error message with the position in the input and the line of the program.

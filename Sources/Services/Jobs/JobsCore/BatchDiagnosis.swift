@@ -68,7 +68,11 @@ extension BatchDiagnosis.Verdict: CustomStringConvertible {
         case .starting: "the job has not read anything yet: its workers are starting, or its input is being listed"
         case .uneven(let name, let subtask, let count, let percent):
             "subtask \(subtask) of \(name) received \(percent) % of the records of all \(count) subtasks: a few keys "
-                + "account for most of the records; add a :combiner to reduce them before the shuffle"
+                + "account for most of the records; "
+                // Only a map-reduce job has an operator with this name, and only such a job takes a combiner.
+                + (name == "reduce"
+                    ? "add a :combiner to reduce them before the shuffle"
+                    : "filter or aggregate the records with those keys at an earlier step")
         case .slowInput(let percent):
             "the input is slow: the map stage was busy only \(percent) % of the time"
         case .spilling(let bytes):
