@@ -286,6 +286,53 @@ class Operators(WithPrograms):
         self.assertEqual([json.loads(line) for line in self.weir("run", program, "--quiet").stdout.splitlines()], rows)
 
 
+class Fields(WithPrograms):
+    ORDERS = '{"user": 9, "cents": 1}\n{"user": 1, "cents": 2}\n{"user": 2, "cents": 3, "note": "gift"}\n'
+
+    def with_users(self, clauses, types=":types 'infer"):
+        self.write("users.csv", "id,country\n1,DE\n2,FR\n3,JP\n")
+        users = f"""(source users (distributed-files "users.csv" :format 'csv :header true {types}))"""
+        return self.program(f"{users} {clauses}", orders=self.ORDERS)
+
+    def test_a_misspelled_field_causes_a_warning(self):
+        join = "(left-join (orders :user) (users :id))"
+        for flow, expected in [
+            ("(join (orders :usr) (users :id))", "'orders.jsonl' has a field 'usr'"),
+            (f"{join} (group-by :contry (aggregate :n (count)))", "'orders.jsonl' or 'users.csv' has a field 'contry'"),
+            (f"{join} (group-by :country (aggregate :n (sum :cnts)))", "did you mean 'cents'?"),
+            (f"{join} (top 1 :by (descending :cnts))", "has a field 'cnts'"),
+            (f"{join} (distinct :usr)", "has a field 'usr'"),
+            (f"{join} (columns :cnts 'bigint)", "has a field 'cnts'"),
+            (f"{join} (group-by :country (aggregate :total (count))) (sort :cents)", "Their fields are country, total"),
+            ("(join (orders :user) (users :id) (lambda (a b) (get b :contry)))", "has a field 'contry'"),
+        ]:
+            self.assertIn(expected, self.weir("run", self.with_users(f"(flow r {flow}) (sink r (stdout))")).stderr)
+
+    def test_correct_fields_cause_no_warning(self):
+        flow = """(left-join (orders :user) (users :id)) (filter (lambda (r) (not (get r :void nil)))) (sort :note)
+            (group-by [:country (lambda (r) 1)] (aggregate :n (count))) (sort :key-2 :n)
+            (map (lambda (r) {:new (get r :n)})) (sort :new)"""
+        self.assertNotIn("warning", self.weir("run", self.with_users(f"(flow r {flow}) (sink r (stdout))")).stderr)
+
+    def test_a_join_of_text_with_numbers_causes_a_warning(self):
+        done = self.weir("run", self.with_users("(flow r (join (orders :user) (users :id))) (sink r (stdout))", types=""))
+        self.assertIn("the right key :id is text and the left key :user is a number", done.stderr)
+
+    def test_an_outer_join_is_written_as_csv_with_empty_cells(self):
+        sink = """(sink r (distributed-path "out" :format 'csv :header true))"""
+        program = self.with_users(f"(flow r (full-join (orders :user) (users :id)) (sort :cents)) {sink}")
+        for options in [[], ["--processes", "2"]]:
+            self.weir("run", program, "--overwrite", *options)
+            text = "".join(part.read_text() for part in sorted((self.directory / "out").glob("part-*")))
+            self.assertEqual(text, "id,country,user,cents,note\n3,JP,,,\n,,9,1,\n1,DE,1,2,\n2,FR,2,3,gift\n")
+
+    def test_a_csv_file_that_is_read_as_json_gets_advice(self):
+        self.write("table.csv", "id,country\n1,DE\n")
+        program = self.program('(source t (distributed-files "table.csv")) (sink t (stdout))')
+        self.assertIn("give its source :format 'csv", self.weir("run", program, code=1).stderr)
+        self.assertIn("read it with read_csv", self.weir("sql", "FROM read_json('table.csv')", code=1).stderr)
+
+
 class Errors(WithPrograms):
     ROWS = '{"n":1}\n{"n":0}\nbroken\n{"n":"x"}\n{"n":2}\n'
     CLAUSES = """(flow f t (flat-map (lambda (r) [1 (get r :n)])) (map (lambda (n) {:n (+ n 0)}))

@@ -3,9 +3,7 @@ internal import Engine
 package import FluentSyntax
 package import JobPlan
 
-/// A sampler that reads the first records of a program's JSON input files.
-///
-/// For tabular input, the run itself reports missing columns.
+/// A sampler that reads the first records of a program's JSON files, or of CSV files with a header.
 package struct SourceSampler: RecordSampling {
     private let connectors: any ConnectorResolver
 
@@ -18,7 +16,8 @@ package struct SourceSampler: RecordSampling {
     }
 
     package func sample(_ source: ConnectorCall, _ format: RecordFormat) -> RecordSample? {
-        guard source.name == "distributed-files", format == .json else { return nil }
+        let isTable = if case .csv(let dialect) = format { dialect.hasHeader } else { false }
+        guard source.name == "distributed-files", format == .json || isTable else { return nil }
         // A followed file is sampled from its start like any other file.
         let call = ConnectorCall(
             name: source.name,
@@ -27,7 +26,7 @@ package struct SourceSampler: RecordSampling {
             range: source.range
         )
         guard let made = try? self.connectors.makeSource(call.settings(overwriting: false)) else { return nil }
-        let records = JSONDocumentSource(made, use: .fields)
+        let records: any Source = isTable ? made : JSONDocumentSource(made, use: .fields)
         let framing = Framing.lines(lengthLimit: Self.lineBytesLimit)
         var survey = RecordSurvey(format)
         let splits = made.sampleSplits()

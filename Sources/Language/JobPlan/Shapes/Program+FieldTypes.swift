@@ -4,8 +4,7 @@ extension Program {
     /// Returns warnings for jobs that use text as a number, access a list by field name, or read a missing field.
     ///
     /// Only definite mistakes are reported. CSV fields are assumed to be text. Other records are assumed to resemble
-    /// the
-    /// records that `sampler` reads. `parameters` contains the command-line parameters.
+    /// the records that `sampler` reads. `parameters` contains the command-line parameters.
     package func mistakenFields(
         sampling sampler: (any RecordSampling)? = nil,
         parameters: [String: String] = [:]
@@ -15,23 +14,24 @@ extension Program {
             if case .define(let name, let value) = form.kind { definitions[name] = value }
         }
         return self.forms.flatMap { form -> [Diagnostic] in
-            guard case .defineJob(let job) = form.kind, job.dataflow == nil else { return [] }
+            guard case .defineJob(let job) = form.kind else { return [] }
             var check = FieldCheck(job, KnownValues(definitions: definitions, parameters: parameters), sampler)
-            check.visitJob()
+            if let dataflow = job.dataflow { check.visit(dataflow) } else { check.visitJob() }
             return check.diagnostics
         }
     }
 }
 
 /// A checker that validates a job's functions against the known shape of its records.
-private struct FieldCheck {
-    private let job: JobForm
-    private let known: KnownValues
-    private let sampler: (any RecordSampling)?
+struct FieldCheck {
+    /// The job, or the clause of a dataflow that is being checked.
+    var job: JobForm
+    let known: KnownValues
+    let sampler: (any RecordSampling)?
 
-    /// The resource whose first records were sampled.
-    private var resource = ""
-    private var shapes: [Variable: FieldShape] = [:]
+    /// The resources whose first records were sampled, or none if a step has determined the fields.
+    var resources: [String] = []
+    var shapes: [Variable: FieldShape] = [:]
     private var emitted: [FieldShape] = []
     private(set) var diagnostics: [Diagnostic] = []
 
@@ -43,14 +43,17 @@ private struct FieldCheck {
 
     private var definitions: [String: Expression] { self.known.definitions }
 
-    private func option(_ name: String) -> Expression? { self.job.options.first { $0.name == name }?.value }
+    func option(_ name: String) -> Expression? { self.job.options.first { $0.name == name }?.value }
 
     // MARK: Jobs
 
     mutating func visitJob() {
         let record = self.record()
         _ = self.shape(of: self.option("time"), calledWith: record)
-        if let processor = self.job.processor { return self.visit(processor, record) }
+        if let processor = self.job.processor {
+            _ = self.visit(processor, record)
+            return
+        }
         if let map = self.lambda(self.option("map")), let parameter = map.parameters.last {
             self.shapes[parameter] = record
             _ = self.shape(of: map.body)
@@ -70,9 +73,10 @@ private struct FieldCheck {
         let source = self.option("input") ?? self.option("source")
         let format = self.option("format")
         if let sampler = self.sampler,
-            let sample = self.known.sample(source, format: format, of: self.job, with: sampler)
+            let (call, format) = self.known.input(source, format: format, of: self.job), format == .json,
+            let sample = sampler.sample(call, format)
         {
-            self.resource = sample.resource
+            self.resources = [sample.resource]
             return sample.shape
         }
         return FieldShape(
@@ -83,7 +87,7 @@ private struct FieldCheck {
         )
     }
 
-    private func lambda(_ function: Expression?) -> Lambda? {
+    func lambda(_ function: Expression?) -> Lambda? {
         switch function?.kind {
         case .lambda(let lambda): return lambda
         case .global(let name):
@@ -93,7 +97,8 @@ private struct FieldCheck {
         }
     }
 
-    private mutating func visit(_ processor: ProcessorForm, _ record: FieldShape) {
+    /// Checks the clauses of a processor, and returns the shape of the records before they are grouped.
+    mutating func visit(_ processor: ProcessorForm, _ record: FieldShape) -> FieldShape {
         var record = record
         var stages = processor.stages[...]
         for (index, step) in processor.steps.enumerated() {
@@ -126,10 +131,11 @@ private struct FieldCheck {
                 }
             if let total, shape == .text { self.checkTotal(total, of: .texts, at: input.range) }
         }
+        return record
     }
 
     /// Returns the shape of the result of applying a field accessor or function to a record.
-    private mutating func shape(of function: Expression?, calledWith record: FieldShape) -> FieldShape {
+    mutating func shape(of function: Expression?, calledWith record: FieldShape) -> FieldShape {
         if case .constant(.keyword(let name)) = function?.kind, let function {
             if record == .texts { self.reportName(":\(name)", at: function.range) }
             if case .fields = record {
@@ -145,7 +151,7 @@ private struct FieldCheck {
     // MARK: Expressions
 
     /// Checks an expression and each of its subexpressions once, and returns its shape.
-    private mutating func shape(of expression: Expression) -> FieldShape {
+    mutating func shape(of expression: Expression) -> FieldShape {
         switch expression.kind {
         case .constant(.string): return .text
         case .constant(.integer), .constant(.float): return .number
@@ -273,9 +279,15 @@ private struct FieldCheck {
     {
         let place = path.isEmpty ? "" : " in '\(path.joined(separator: "."))'"
         let nearest = Self.nearest(to: name, among: names).map { "did you mean '\($0)'? " } ?? ""
+        guard !self.resources.isEmpty else {
+            let message = "the records of this flow have no field '\(name)'\(place)"
+            let help = "\(nearest)Their fields are \(names.joined(separator: ", "))"
+            return self.report("unknown-field", message, help: help, at: range)
+        }
+        let resources = self.resources.map { "'\($0)'" }.joined(separator: " or ")
         self.report(
             "unknown-field",
-            "none of the first records of '\(self.resource)' has a field '\(name)'\(place)",
+            "none of the first records of \(resources) has a field '\(name)'\(place)",
             help: "\(nearest)If the field is optional, give it a default: (get … :\(name) nil)",
             at: range
         )
@@ -350,7 +362,7 @@ private struct FieldCheck {
         )
     }
 
-    private mutating func report(_ code: String, _ message: String, help: String, at range: SourceRange) {
+    mutating func report(_ code: String, _ message: String, help: String, at range: SourceRange) {
         // A function may be used twice, and a field may be read in several places.
         let isKnown = self.diagnostics.contains { $0.code == code && ($0.range == range || $0.message == message) }
         guard !isKnown else { return }
@@ -359,7 +371,7 @@ private struct FieldCheck {
 
     private static let textLimit = 60
 
-    private static func text(_ expression: Expression) -> String {
+    static func text(_ expression: Expression) -> String {
         let text = ExpressionPrinter().text(expression)
         return text.count <= Self.textLimit ? text : "…"
     }

@@ -56,13 +56,13 @@ struct KnownValues {
         return values.count == expressions.count ? values : nil
     }
 
-    /// Samples the records of a source, or returns nil if the source is not known statically or cannot be read.
-    func sample(
+    /// Returns a source and its format, or nil if they are not known statically.
+    func input(
         _ source: Expression?,
         format: Expression?,
-        of job: JobForm,
-        with sampler: any RecordSampling
-    ) -> RecordSample? {
+        standard: RecordFormat = .text,
+        of job: JobForm
+    ) -> (call: ConnectorCall, format: RecordFormat)? {
         guard let source, case .connector(let call)? = self.value(of: source), call.name != StreamSourceCall.union
         else {
             return nil
@@ -70,7 +70,7 @@ struct KnownValues {
         let fallback = format.map { self.value(of: $0) }
         if case .some(.none) = fallback { return nil }
         var reader = JobOptionReader(form: job, values: [:], range: source.range)
-        let format = reader.format(of: call, fallback: fallback ?? nil)
-        return reader.problems.isEmpty ? sampler.sample(call, format) : nil
+        let format = reader.format(of: call, fallback: fallback ?? nil, standard: standard)
+        return reader.problems.isEmpty ? (call, format) : nil
     }
 }

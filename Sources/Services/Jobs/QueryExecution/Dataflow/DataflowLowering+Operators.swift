@@ -136,6 +136,14 @@ extension DataflowLowering {
         return Records(.rows(self.aggregate(plan, keyCount: keys.count, calls), .fields(fields)), at: range)
     }
 
+    /// Returns a plan whose only row has each distinct list of the records' field names.
+    func fieldNames(of records: Records) throws(QueryError) -> Plan {
+        let names = try self.plan(records, [RecordOutput(.whole(at: records.range), .fieldNames, for: "a CSV sink")])
+        let lists = self.aggregate(names, keyCount: 1, [])
+        let all = try Self.call("string_agg", [lists.columns[0].expression, .literal(.bytes([]), .bytea)])
+        return self.aggregate(lists, keyCount: 0, [("field names", all)])
+    }
+
     private static func call(_ name: String, _ arguments: [Term]) throws(QueryError) -> Expressions.AggregateCall {
         guard let call = try Expressions.AggregateCall.make(name, arguments) else {
             preconditionFailure("\(name) is an aggregate function")

@@ -59,6 +59,9 @@ final class DataflowLowering {
     private var named: [String: () -> Records] = [:]
     private var deadLetters: [Plan] = []
 
+    /// The flows in which the unmatched records of an outer join may lack fields.
+    private var incompleteFlows: Set<String> = []
+
     /// The number of steps after which a chain is compiled, which limits the depth of its function.
     private static let chainLimit = 64
 
@@ -75,7 +78,12 @@ final class DataflowLowering {
         }
         for flow in self.definition.flows {
             var records = try self.records(of: flow)
-            for step in flow.steps { records = try self.apply(step, to: records) }
+            var isIncomplete = flow.head.isOuterJoin || flow.head.inputs.contains(where: self.incompleteFlows.contains)
+            for step in flow.steps {
+                records = try self.apply(step, to: records, isIncomplete: isIncomplete)
+                if step.operation.determinesFields { isIncomplete = false }
+            }
+            if isIncomplete { self.incompleteFlows.insert(flow.name) }
             if case .columns = flow.steps.last?.operation, case .rows(let plan, let input) = records.origin {
                 let shared = self.identifiers.makeShared(flow.name, plan, isMaterialised: true)
                 self.tables[flow.name] = (shared, plan.columns.map { Field(self.identifiers.names[$0.id], $0.type) })
@@ -85,12 +93,26 @@ final class DataflowLowering {
             }
         }
         for sink in self.definition.sinks {
-            self.roots.append(
-                Root(plan: try self.encoded(self.records(sink.input)), call: sink.call, format: sink.format)
-            )
+            let isIncomplete = self.incompleteFlows.contains(sink.input)
+            try self.write(self.records(sink.input), to: sink.call, as: sink.format, isIncomplete: isIncomplete)
         }
         guard case .deadLetter(let call) = self.definition.settings.onError else { return }
         self.roots.append(Root(plan: self.union(self.deadLetters), call: call, format: nil))
+    }
+
+    private func write(
+        _ records: Records,
+        to call: ConnectorCall,
+        as format: RecordFormat,
+        isIncomplete: Bool
+    ) throws(QueryError) {
+        guard isIncomplete, case .csv = format else {
+            return self.roots.append(Root(plan: try self.encoded(records), call: call, format: format))
+        }
+        // Each part must have all columns from its first line on, so the field names are collected first.
+        let make = try self.sharing(records, as: "records for CSV")
+        let plan = try self.encoded(make()).joined(.left, self.fieldNames(of: make()), on: .always)
+        self.roots.append(Root(plan: plan, call: call, format: format))
     }
 
     // MARK: Names
@@ -136,9 +158,14 @@ final class DataflowLowering {
 
     // MARK: Steps
 
-    private func apply(_ step: DataflowDefinition.Step, to input: Records) throws(QueryError) -> Records {
+    private func apply(
+        _ step: DataflowDefinition.Step,
+        to input: Records,
+        isIncomplete: Bool
+    ) throws(QueryError) -> Records {
         switch step.operation {
-        case .records(let segment): return try self.apply(segment, to: input, at: step.range)
+        case .records(let segment):
+            return try self.apply(segment, to: input, isIncomplete: isIncomplete, at: step.range)
         case .group(let segment): return try self.group(input, by: segment, at: step.range)
         case .sort(let keys): return try self.sort(input, by: keys, count: nil, at: step.range)
         case .top(let top): return try self.top(top, of: input, at: step.range)
@@ -151,6 +178,7 @@ final class DataflowLowering {
     private func apply(
         _ segment: DataflowDefinition.Segment,
         to input: Records,
+        isIncomplete: Bool,
         at range: SourceRange
     ) throws(QueryError) -> Records {
         var records = input
@@ -164,7 +192,7 @@ final class DataflowLowering {
             let make = try self.sharing(records, as: side.name)
             var copies = make()
             copies.chain = link.chain
-            self.roots.append(Root(plan: try self.encoded(copies), call: side.sink, format: side.format))
+            try self.write(copies, to: side.sink, as: side.format, isIncomplete: isIncomplete)
             records = make()
         }
         return records
@@ -275,6 +303,22 @@ final class DataflowLowering {
             source: self.environment.program,
             range: range
         )
+    }
+}
+
+extension DataflowDefinition.Head {
+    fileprivate var isOuterJoin: Bool {
+        if case .join(let join) = self { [.left, .right, .full].contains(join.kind) } else { false }
+    }
+}
+
+extension DataflowDefinition.Operation {
+    /// Whether all results have the same fields, whatever the input is.
+    fileprivate var determinesFields: Bool {
+        switch self {
+        case .group, .columns: true
+        case .records, .sort, .top, .limit, .distinct: false
+        }
     }
 }
 

@@ -24,6 +24,8 @@ struct RecordOutput: Sendable {
         case extreme(isMinimum: Bool)
         /// The length and the value, so that cells can be concatenated, or NULL for nil.
         case element
+        /// The names of a map's fields as ``RecordPadding`` reads them, or NULL for any other value.
+        case fieldNames
         case sql(SQLType)
     }
 
@@ -75,6 +77,7 @@ struct RecordOutput: Sendable {
         switch self.encoding {
         case .optionalKey where value.has(.nil), .extreme where value.has(.nil), .element where value.has(.nil):
             rows.appendNull()
+        case .fieldNames where !value.has(.map): rows.appendNull()
         case .presence(let isCondition):
             if isCondition ? value.isTruthy : !value.has(.nil) { rows.append(word: 1) } else { rows.appendNull() }
         case .number: return Self.append(number: value, to: rows)
@@ -99,6 +102,7 @@ struct RecordOutput: Sendable {
             buffer.append(littleEndian: UInt32(0))
             try ValueCodec.encode(value, into: &buffer)
             buffer.replace(at: 0, littleEndian: UInt32(truncatingIfNeeded: buffer.count - 4))
+        case .fieldNames: try RecordPadding.appendNames(of: value, to: &buffer)
         default: try ValueCodec.encode(value, into: &buffer)
         }
     }
@@ -166,7 +170,7 @@ enum ValueDecoding: Sendable {
         }
     }
 
-    private static func length(in bytes: Engine.Bytes, at offset: Int) -> Int {
+    static func length(in bytes: Engine.Bytes, at offset: Int) -> Int {
         (0..<4).reduce(0) { $0 | Int(bytes[offset + $1]) << (8 * $1) }
     }
 

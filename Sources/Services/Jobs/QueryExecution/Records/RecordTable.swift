@@ -219,9 +219,12 @@ private final class RecordTableReader: TableReader {
 }
 
 /// An encoder that writes a column of records, or of finished lines if it has no writer.
+///
+/// A second column, if there is one, has the field names with which ``RecordPadding`` completes each record.
 final class RecordEncoder: TableEncoder {
     private let writer: RecordLineWriter?
     private let source: SourceFile
+    private var padding: RecordPadding?
 
     init(_ writer: RecordLineWriter?, source: SourceFile) {
         self.writer = writer
@@ -235,8 +238,12 @@ final class RecordEncoder: TableEncoder {
             for row in 0..<batch.count { try output(texts.bytes(at: row)) }
             return
         }
+        if self.padding == nil, batch.count > 0, batch.columns.count > 1, !batch.columns[1].isNull(0) {
+            self.padding = try RecordPadding(names: Engine.Bytes(batch.columns[1].texts.bytes(at: 0)))
+        }
         for row in 0..<batch.count {
-            do { try writer.append(encoded: Engine.Bytes(texts.bytes(at: row))) } catch {
+            let record = Engine.Bytes(texts.bytes(at: row))
+            do { try writer.append(encoded: self.padding?.padded(record) ?? record) } catch {
                 throw QueryError(error, FailureText(source: self.source))
             }
         }
