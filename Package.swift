@@ -185,7 +185,10 @@ let query: [Target] = [
     target("Query/QueryPlan", ["Columns", "Expressions"]),
     target("Query/StreamQuery", ["Columns", "Expressions", "QueryPlan"]),
     target("Query/SQLBinder", ["Columns", "Expressions", "QueryPlan", "SQLSyntax", "StreamQuery"], isCold: true),
+    target("Query/StreamPlanning", ["Columns", "Expressions", "QueryPlan", "StreamQuery"], isCold: true),
     target("Query/QueryEngine", ["Columns", "Expressions", "QueryPlan"]),
+    target("Query/StreamOperators", ["Columns", "Expressions", "QueryEngine", "QueryPlan", "RowState", "StreamQuery"]),
+    target("Query/StreamFormats", ["Columns", "ConnectorKit", "Engine", "SQLBinder", "StreamQuery", "TableFormats"]),
     target("Query/Parquet", ["Columns", "Compression"]),
     target(
         "Query/TableFormats",
@@ -535,6 +538,14 @@ let testTargets: [Target] = [
             "Columns", "ConnectorKit", "FluentSyntax", "JobExecution", "JobsCore", "QueryExecution", "QueryPlan",
             "SQLBinder", "SQLSyntax", "TableFormats", "WorkerService",
         ]
+    ),
+    tests(
+        "StreamPlanningTests",
+        ["Columns", "CoreTypes", "Expressions", "QueryPlan", "SQLBinder", "SQLSyntax", "StreamPlanning", "StreamQuery"]
+    ),
+    tests(
+        "UpdatingOperatorTests",
+        ["Columns", "CoreTypes", "Expressions", "QueryEngine", "RowState", "StreamOperators", "StreamQuery"]
     ),
     tests("TidyTests", []),
     tests("RowStateTests", ["RowState", "CoreTypes"]),
