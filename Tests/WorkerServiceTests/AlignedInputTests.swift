@@ -16,6 +16,17 @@ import Testing
         )
     }
 
+    @Test func `an aligned tick follows the same input whichever channel is ahead`() {
+        let inbox = Self.makeInbox()
+        var input = AlignedInput(inbox, alignsTicks: true)
+        inbox.push([.tick(1), .watermark(5)], channel: 0)
+        func drained() -> [String] { AnyIterator { input.next() }.map { "\($0)" } }
+        #expect(drained() == ["mark"])
+
+        inbox.push([.watermark(9), .tick(1)], channel: 1)
+        #expect(drained().suffix(2) == ["clock(1)", "time(5)"])
+    }
+
     @Test func `an unaligned checkpoint captures the elements that precede the barriers`() throws {
         let inbox = Self.makeInbox()
         var input = AlignedInput(inbox)

@@ -9,6 +9,8 @@ package import WireFormat
 package protocol StreamExtension: Sendable {
     /// The interval in milliseconds at which stages receive the time, or nil if they do not need it.
     var tickMilliseconds: Int64? { get }
+    /// Whether every stage must receive a tick after the same input, because ticks take the place of barriers.
+    var alignsTicks: Bool { get }
     /// The advice in the error for a record that cannot be decoded.
     var skipAdvice: String { get }
 

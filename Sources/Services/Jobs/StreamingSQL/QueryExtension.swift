@@ -33,6 +33,8 @@ struct QueryExtension: StreamExtension {
         self.outputs.contains { $0.destination == nil } ? Self.watchedMilliseconds : Self.flushMilliseconds
     }
 
+    var alignsTicks: Bool { !self.resources.hasCheckpoints }
+
     var skipAdvice: String { "set the table's option on_error = 'skip' to skip such records" }
 
     func framing(of source: Int) -> Framing { self.lowered.tables[source].framing }

@@ -35,6 +35,8 @@ struct AlignedInput {
 
     /// The last clock time that each channel's sender has reported.
     private var ticks: [Int64]
+    /// Whether a channel is blocked after a tick until all other channels have reached that time.
+    private let alignsTicks: Bool
     private var nextChannel = 0
 
     /// The checkpoint whose barrier has arrived on at least one channel.
@@ -46,7 +48,9 @@ struct AlignedInput {
     private var takenNumber = Int64.min
 
     /// Creates an input whose elements are counted by `meter`.
-    init(_ inbox: StreamInbox, meter: SubtaskMeter = SubtaskMeter(), ports: PortClock? = nil) {
+    init(_ inbox: StreamInbox, meter: SubtaskMeter = SubtaskMeter(), ports: PortClock? = nil, alignsTicks: Bool = false)
+    {
+        self.alignsTicks = alignsTicks
         self.ports = ports
         self.inbox = inbox
         self.meter = meter
@@ -67,15 +71,20 @@ struct AlignedInput {
 
     /// Returns the next element, polling the channels in turn, or nil if none is available.
     mutating func next() -> Arrival? {
+        // Waiting for a tick and for a barrier at the same time could block all channels.
+        let lastTick = self.alignsTicks && self.checkpoint == nil ? self.leastTick ?? .max : .max
         for _ in 0..<self.inbox.channelCount {
             let channel = self.nextChannel
             self.nextChannel = (channel + 1) % self.inbox.channelCount
-            guard !self.aligned[channel], !self.ended[channel] else { continue }
+            guard !self.aligned[channel], !self.ended[channel], self.ticks[channel] <= lastTick else { continue }
             guard let element = self.inbox.take(from: channel) else { continue }
             return self.take(element, from: channel)
         }
         return nil
     }
+
+    /// The time that all open channels have reached.
+    private var leastTick: Int64? { self.ticks.indices.lazy.filter { !self.ended[$0] }.map { self.ticks[$0] }.min() }
 
     private mutating func take(_ element: StreamElement, from channel: Int) -> Arrival {
         switch element {
@@ -96,13 +105,14 @@ struct AlignedInput {
         case .idle: return self.pass(self.ports?.setIdle(channel) ?? self.clock.setIdle(channel))
         case .tick(let now):
             self.ticks[channel] = now
-            let least = self.ticks.indices.filter { !self.ended[$0] }.map { self.ticks[$0] }.min() ?? now
-            if least > .min { return .clock(least) }
+            if let least = self.leastTick, least > .min { return .clock(least) }
         case .barrier(let number):
             guard number > self.takenNumber else { return .mark }
             self.aligned[channel] = true
             self.checkpoint = number
-        case .end: self.ended[channel] = true
+        case .end:
+            self.ended[channel] = true
+            if self.alignsTicks, let least = self.leastTick, least > .min { return .clock(least) }
         }
         return .mark
     }

@@ -7,6 +7,8 @@ internal import Storage
 struct ExternalStage: StageOperator {
     private let operation: any ExternalOperator
     private let output: BranchOutput
+    /// Whether the stage only writes sinks, which must not see a part of an update.
+    private let isSink: Bool
     /// The records for the edges that apply a function, or nil if there are none.
     private let emitted: EmittedRecords?
     /// The buffer for the records that arrive on an edge that applies a function.
@@ -32,6 +34,7 @@ struct ExternalStage: StageOperator {
         self.operation = operation
         self.output = BranchOutput(outputs)
         self.emitted = emitted
+        self.isSink = outputs.isEmpty
     }
 
     var next: (any KeyedOutput)? { self.output }
@@ -98,7 +101,7 @@ struct ExternalStage: StageOperator {
                 try self.operation.advance(to: watermark)
             }
             // Event time advances without an idle stage, so rows that it holds back would become late.
-            if isIdle, !self.isIdle { try self.operation.tick() }
+            if isIdle, !self.isIdle, !self.isSink { try self.operation.tick() }
         case .clock(let now):
             guard now > self.lastTick else { return }
             (self.lastTick, self.pendingTick) = (now, now)

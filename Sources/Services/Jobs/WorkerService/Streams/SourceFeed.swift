@@ -17,9 +17,6 @@ final class SourceFeed {
     /// Whether the clock has ticked since the watermark was last examined.
     private(set) var isForced = false
 
-    /// The processing time to send downstream, if an early firing is due.
-    var clockTime: Int64?
-
     private let parts: Range<Int>
     private let isBounded: Bool
     private let idleAfter: Int64
@@ -75,7 +72,6 @@ final class SourceFeed {
 
     /// Sends the watermark downstream if the next stage needs it or the clock has ticked.
     func advance() throws(EngineError) {
-        if let now = self.clockTime.take() { try self.stage.pass(clock: now) }
         try self.stage.advance(isComplete: self.isComplete, isForced: self.isForced)
         self.isForced = false
         self.collect()

@@ -51,7 +51,12 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
         self.progress = StageProgress(slot: slot)
         self.next = stage.next
         self.stage = stage
-        self.input = AlignedInput(inbox, meter: wiring.counters.meter(slot: slot), ports: ports)
+        self.input = AlignedInput(
+            inbox,
+            meter: wiring.counters.meter(slot: slot),
+            ports: ports,
+            alignsTicks: wiring.alignsTicks
+        )
         self.outcomes = outcomes
         self.outlets = outlets
         self.lastNumber = lastNumber

@@ -65,6 +65,8 @@ final class StreamSourceSubtask: StreamSubtask {
     private let earlyMilliseconds: Int64?
     private let sourceAlignment: SourceAlignment?
     private var earlyAt: Int64?
+    /// The processing time to send downstream, if an early firing is due.
+    private var clockTime: Int64?
 
     /// Whether the next stage is applying backpressure.
     private var isBlocked = false
@@ -179,9 +181,22 @@ final class StreamSourceSubtask: StreamSubtask {
         guard let span = self.earlyMilliseconds else { return }
         if let due = self.earlyAt {
             guard now >= due else { return }
-            for feed in self.feeds { feed.clockTime = now }
+            self.clockTime = now
         }
         self.earlyAt = now + span
+    }
+
+    /// Sends the watermark of a feed, after any tick that is due.
+    ///
+    /// All feeds send a tick at once, because a stage that aligns ticks blocks each channel until the others have one.
+    private func advance(_ feed: SourceFeed) throws(EngineError) {
+        if let now = self.clockTime.take() {
+            for feed in self.feeds {
+                try feed.stage.pass(clock: now)
+                feed.collect()
+            }
+        }
+        try feed.advance()
     }
 
     private func poll() throws(EngineError) -> SubtaskStep {
@@ -196,13 +211,13 @@ final class StreamSourceSubtask: StreamSubtask {
                 return try self.stepBlock(of: feed)
             case .progressed:
                 try feed.checkOrder()
-                try feed.advance()
+                try self.advance(feed)
                 return .progressed
             case .nothing:
                 isFinished = false
                 hasTicked = hasTicked || feed.isForced
-                try feed.advance()
-            case .finished: try feed.advance()
+                try self.advance(feed)
+            case .finished: try self.advance(feed)
             }
         }
         if isFinished, self.isComplete { return try self.finish() }
@@ -228,13 +243,13 @@ final class StreamSourceSubtask: StreamSubtask {
         if !hasMore {
             self.open = nil
             feed.input.endBlock(feed.stage)
-            try feed.advance()
+            try self.advance(feed)
             try self.align()
             self.publish()
         } else if self.openTicks > Self.openTicksLimit {
             // Advance within the block, so that slow functions do not delay windows until its end.
             self.openTicks = 0
-            try feed.advance()
+            try self.advance(feed)
         } else if feed.stage.isFull {
             feed.collect()
         }
@@ -372,6 +387,8 @@ struct StreamWiring {
 
     /// The gate that holds back output until all input has been read, or nil if output is not delayed.
     let hold: OutputHold?
+    /// Whether stages align ticks as they align barriers.
+    var alignsTicks = false
 }
 
 /// A shared, thread-safe reference to the number of the latest unaligned checkpoint.

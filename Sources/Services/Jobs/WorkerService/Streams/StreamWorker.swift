@@ -233,7 +233,8 @@ package final class StreamWorker: StreamExecution {
             earlyMilliseconds: self.stream.earlyMilliseconds,
             sourceAlignment: self.sourceAlignment,
             unaligned: self.unaligned,
-            hold: self.endpoints.hold
+            hold: self.endpoints.hold,
+            alignsTicks: self.stream.external?.alignsTicks ?? false
         )
     }
 
