@@ -134,7 +134,7 @@ struct RunSession {
             let program = QueryProgram(
                 source,
                 options: queryOptions,
-                connectors: ConnectorCatalog(defaults: ConnectorDefaults.values(options.parameters)),
+                connectors: QueryFile.connectors(options.parameters),
                 observer: observer
             )
             return RunnableProgram(run: program.run, cancel: program.cancel)

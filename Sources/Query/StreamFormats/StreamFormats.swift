@@ -27,6 +27,7 @@ package struct StreamFormats: Sendable {
         plain.format = options.format
         plain.options = options.rest
         if options.connector == .standardOutput { plain.connector = "stdout" }
+        if options.connector == .map { (plain.connector, plain.paths) = ("distributed-map", options.paths) }
         if options.onError != .fail { plain.options["on_error"] = TableOption(.text("skip")) }
         return plain
     }

@@ -74,7 +74,8 @@ struct NodeProgramRunner: ProgramRunner {
         options.cluster = QueryCluster(attempt.cluster, ownOutputs: attempt.ownOutputs, attempt.sharedInputLauncher)
         options.trace = attempt.trace
         let source = SourceFile(name: submission.name, bytes: submission.source)
-        return QueryProgram(source, options: options, connectors: connectors, observer: observer)
+        let tables = MapTables(connectors) { [data] in data }
+        return QueryProgram(source, options: options, connectors: tables, observer: observer)
     }
 
     /// Removes the journals of all jobs that have ended, not only that of the given job, because a node may have

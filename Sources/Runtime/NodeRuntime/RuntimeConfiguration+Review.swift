@@ -1,4 +1,3 @@
-internal import StreamingSQL
 internal import ConnectorKit
 internal import FluentSyntax
 internal import JobExecution
@@ -7,6 +6,7 @@ internal import JobPlan
 package import JobsCore
 package import ProgramRuntime
 internal import QueryExecution
+internal import StreamingSQL
 
 extension RuntimeConfiguration {
     func content(of program: JobSubmission) -> SlotQueue.Content {
@@ -58,7 +58,8 @@ extension RuntimeConfiguration {
         (options.parameters, options.streams) = (submission.runParameters, QueryStreams())
         let session = QuerySession(
             options: options,
-            connectors: self.connectors(options.parameters),
+            // Checking a statement accesses no map.
+            connectors: MapTables(self.connectors(options.parameters), nodeDirectory: nil),
             observer: ProgramReport()
         )
         let source = SourceFile(name: submission.name, bytes: submission.source)

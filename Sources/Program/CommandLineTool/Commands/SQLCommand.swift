@@ -42,6 +42,8 @@ struct SQLCommand: ToolCommand {
     )
     var parameters: [ParameterDefinition] = []
 
+    @OptionGroup var address: ServerAddress
+
     @OptionGroup var resources: ResourceOptions
 
     @Option(
@@ -83,7 +85,7 @@ struct SQLCommand: ToolCommand {
         (options.memoryBytes, options.tableBytes) = (self.resources.memory, self.resources.tableMemory)
         let shell = SQLShell(
             options: options,
-            connectors: ConnectorCatalog(defaults: ConnectorDefaults.values(options.parameters)),
+            connectors: QueryFile.connectors(options.parameters, server: self.address.server),
             format: self.output.format,
             console: console
         )

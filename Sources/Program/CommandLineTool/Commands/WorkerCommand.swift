@@ -100,7 +100,8 @@ struct WorkerCommand: ToolCommand {
                 let connectors = ConnectorCatalog(defaults: ConnectorDefaults.values(description.parameters))
                 // A dataflow has a plan too, but only the job of a program has option values.
                 if !description.plan.isEmpty, description.optionValues.isEmpty {
-                    return try WorkerQuery.prepare(description, connectors, streams: QueryStreams())
+                    let tables = MapTables(connectors, nodeDirectory: self.credentials)
+                    return try WorkerQuery.prepare(description, tables, streams: QueryStreams())
                 }
                 return try WorkerProgram(
                     connectors: connectors,

@@ -1,3 +1,4 @@
+internal import APIClient
 import JobExecution
 import ArgumentParser
 import StreamingSQL
@@ -37,11 +38,18 @@ enum QueryFile {
         ProgramParameters(names: QueryText(source).parameterNames, isComplete: true)
     }
 
+    /// Returns the connectors of SQL statements, which reach maps through a node.
+    static func connectors(_ parameters: [String: String], server: String? = nil) -> MapTables {
+        MapTables(ConnectorCatalog(defaults: ConnectorDefaults.values(parameters))) {
+            RemoteCluster(try ServerAddress.parse(server.map { ["--server=\($0)"] } ?? []).client())
+        }
+    }
+
     /// Creates a session for commands that examine statements without running them.
     static func session(_ options: QueryOptions, console: Console) -> QuerySession {
         QuerySession(
             options: options,
-            connectors: ConnectorCatalog(defaults: ConnectorDefaults.values(options.parameters)),
+            connectors: Self.connectors(options.parameters),
             observer: SilentObserver(console: console)
         )
     }

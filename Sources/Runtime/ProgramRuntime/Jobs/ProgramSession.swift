@@ -142,7 +142,8 @@ package final class ProgramSession: Sendable {
         (options.parameters, options.settings, options.trace) = (run.parameters, run.settings, run.trace)
         (options.streams, options.streaming) = (QueryStreams(), run.streaming)
         (options.isClusterWorker, options.streamCluster) = (true, run.cluster)
-        return QueryProgram(source, options: options, connectors: connectors, observer: self.report)
+        let tables = MapTables(connectors, nodeDirectory: self.nodeDirectory)
+        return QueryProgram(source, options: options, connectors: tables, observer: self.report)
     }
 
     private func options(_ description: ProgramDescription, _ security: NodeTLS?) -> RunOptions {
