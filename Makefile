@@ -107,7 +107,7 @@ bench-services: build ## Benchmark services against nginx, Node, etcd and Erlang
 	@scripts/setup --bench-cluster
 	scripts/bench-services $(WEIR) $(if $(FILTER),--filter '$(FILTER)')
 
-.PHONY: sql-tools check-sql chaos-sql bench-sql
+.PHONY: sql-tools check-sql chaos-sql bench-sql bench-nexmark
 SQL_PYTHON := .build/sql/bin/python
 sql-tools:
 	@scripts/setup --sql
@@ -121,6 +121,9 @@ chaos-sql: build sql-tools ## Run the TPC-H queries in SUITES on three nodes, an
 
 bench-sql: build sql-tools ## Benchmark the TPC-H queries in SUITES against DuckDB (FILTER=parquet selects rows)
 	$(SQL_PYTHON) scripts/bench-sql $(WEIR) --suites $(SUITES) $(if $(FILTER),--filter '$(FILTER)')
+
+bench-nexmark: build sql-tools ## Check the Nexmark streams against DuckDB and measure them (FILTER=q05 selects queries; FLINK=DIR adds Flink)
+	$(SQL_PYTHON) scripts/bench-nexmark $(WEIR) --filter '$(FILTER)' $(if $(FLINK),--flink $(FLINK))
 
 demo-stream: build test-broker ## Run the clickstream job between two Kafka topics, and show events produced, windows written and lag
 	scripts/demo-stream $(WEIR)
@@ -191,6 +194,7 @@ verify-part-4: build test-broker
 	scripts/soak $(WEIR) --seconds 60
 
 verify-part-5: build check-sql
+	$(SQL_PYTHON) scripts/bench-nexmark $(WEIR) --only check --events 50000
 	scripts/chaos-store $(WEIR)
 	scripts/chaos-data $(WEIR) --faults 8
 	scripts/chaos-eventual $(WEIR) --faults 3
