@@ -137,5 +137,5 @@ extension ActorRequest {
 extension Value {
     /// Returns whether this value, which must be a string, symbol or keyword, equals `name`.
     @inline(__always)
-    func isCalled(_ name: StaticString) -> Bool { Bytes.areEqual(self.text, Value(.keyword, lasting: name).text) }
+    func isCalled(_ name: StaticString) -> Bool { self.text.matches(Value(.keyword, lasting: name).text) }
 }

@@ -39,7 +39,7 @@ package struct NumberedReply: Hashable, Sendable {
     @inline(__always)
     static func message(in content: Bytes) -> Bytes {
         let end = self.prefix.count &+ 8
-        guard content.count > end, Bytes.areEqual(content.slice(0, self.prefix.count), self.prefix) else {
+        guard content.count > end, content.slice(0, self.prefix.count).matches(self.prefix) else {
             return content
         }
         return content.slice(end, content.count)

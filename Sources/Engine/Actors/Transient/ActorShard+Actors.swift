@@ -10,8 +10,10 @@ extension ActorShard {
 
     /// Returns the encoded state of an actor, or nil if the actor does not exist.
     package func state(of actor: TransientID) -> [UInt8]? {
-        self.cells.slot(of: actor).map { self.cells.slots[$0].state }
+        self.cells.slot(of: actor).map { self.cells.state(at: $0) }
     }
+
+    package func contains(_ actor: TransientID) -> Bool { self.cells.slot(of: actor) != nil }
 
     /// Sets the encoded state of an actor, creating the actor if it does not exist.
     package mutating func setState(_ state: [UInt8], of actor: TransientID) {
@@ -32,8 +34,8 @@ extension ActorShard {
     }
 
     /// Calls `body` for each actor, in an order that is determined by the keys.
-    package func forEachActor(_ body: (TransientID, _ state: [UInt8]) -> Void) {
-        for cell in self.cells.slots where !cell.isFree { body(cell.id, cell.state) }
+    package func forEachActor(_ body: (TransientID) -> Void) {
+        for slot in 0..<self.cells.slotCount where !self.cells[slot].isFree { body(self.cells[slot].id) }
     }
 
     /// Returns the number of messages for each actor, counting both the queue and `batches`.

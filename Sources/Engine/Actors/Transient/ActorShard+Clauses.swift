@@ -58,19 +58,38 @@ extension ActorShard {
         do throws(EvaluationError) {
             // Copy the inputs, because a suspended clause outlives the queue.
             let key = try Self.copy(name.key, to: &self.machine.workspace.arena)
-            var stored: Value?
-            self.cells.slots[slot].state.withBytes {
-                stored = self.machine.workspace.arena.makeText(.string, copying: $0)
-            }
-            let state = try Self.decode(stored?.text, in: &self.machine.workspace.arena)
             let text = try Self.copy(NumberedReply.message(in: content), to: &self.machine.workspace.arena)
+            let cell = self.cells[slot]
+            let state =
+                cell.isLive || cell.stateBytes >= LiveState.minimumBytes
+                ? try self.largeState(at: slot) : try self.decodedState(at: slot)
             let message = try Self.decode(text, in: &self.machine.workspace.arena)
             self.machine.host.begin(name.type, key: key, state: state, isTraced: isTraced)
-            let taken = try self.machine.call(self.actors.functions[name.type].receive, state, message)
+            let taken = try self.machine.call(self.receivers[name.type], state, message)
             return self.end(slot, isTaken: taken.isTruthy, since: self.machine.workspace.limits.steps)
         } catch {
             return self.interrupted(by: error)
         }
+    }
+
+    @inline(__always)
+    private mutating func decodedState(at slot: Int) throws(EvaluationError) -> Value {
+        let copy = try Self.copy(self.cells[slot].encoding, to: &self.machine.workspace.arena)
+        return try Self.decode(copy, in: &self.machine.workspace.arena)
+    }
+
+    /// Returns a large state, which is made live if possible, and lends its heap to the clause.
+    @inline(never)
+    private mutating func largeState(at slot: Int) throws(EvaluationError) -> Value {
+        if !self.cells[slot].isLive {
+            let before = self.machine.workspace.arena.usedBytes
+            let state = try self.decodedState(at: slot)
+            self.cells.makeLive(state, decodedBytes: self.machine.workspace.arena.usedBytes - before, at: slot)
+            guard self.cells[slot].isLive else { return state }
+        }
+        let live = self.cells.useLiveState(at: slot)
+        self.machine.host.live = live
+        return live.value
     }
 
     @inline(never)
@@ -84,6 +103,8 @@ extension ActorShard {
     private mutating func failure(_ error: EvaluationError) -> ClauseOutcome {
         (self.machine.host.event, self.machine.host.base.work) = (nil, nil)
         self.machine.host.caller.abandon(on: self.machine.host.environment, because: error.code.message)
+        // A thrown value may be part of the live state.
+        defer { (self.machine.host.live, self.machine.host.newLiveState) = (nil, nil) }
         return .failed(error, value: self.machine.encoding(of: error))
     }
 
@@ -104,11 +125,10 @@ extension ActorShard {
         self.stepsLeft &-= Self.messageSteps &+ steps &- self.machine.workspace.allStepsLeft &+ byteCount >> 4
         let state = self.machine.host.newState.bytes
         if state.count > 0 {
-            guard self.hasCapacity || state.count <= self.cells.slots[slot].state.count else {
-                return self.failure(EvaluationError(.host(message: Self.fullReason), at: SourceRange(start: 0, end: 0)))
-            }
+            guard self.mayStore(state.count, at: slot) else { return self.failureForCapacity() }
             self.cells.setState(state, at: slot)
         }
+        if self.machine.host.live != nil, !self.endLiveState(at: slot) { return self.failureForCapacity() }
         guard isTaken, self.machine.host.isPlain else {
             return .ended(self.machine.host.takeClauseEffects(isTaken: isTaken))
         }
@@ -118,22 +138,47 @@ extension ActorShard {
     }
 
     @inline(__always)
+    private func mayStore(_ byteCount: Int, at slot: Int) -> Bool {
+        self.hasCapacity || byteCount <= self.cells[slot].stateBytes
+    }
+
+    @inline(never)
+    private mutating func failureForCapacity() -> ClauseOutcome {
+        self.failure(EvaluationError(.host(message: Self.fullReason), at: SourceRange(start: 0, end: 0)))
+    }
+
+    /// Takes the heap back from the clause, and stores the new state if it is in that heap.
+    ///
+    /// Returns false if the state may not grow.
+    @inline(never)
+    private mutating func endLiveState(at slot: Int) -> Bool {
+        guard let live = self.machine.host.live.take(), let entry = self.machine.host.newLiveState.take() else {
+            return true
+        }
+        guard self.mayStore(entry.encodedBytes, at: slot) else { return false }
+        self.cells.setState(entry, in: live, at: slot)
+        return true
+    }
+
+    @inline(__always)
     private static func copy(_ bytes: Bytes, to arena: inout Arena) throws(EvaluationError) -> Bytes {
-        guard let copy = arena.makeText(.string, copying: bytes) else { throw self.failure(.outOfMemory, arena) }
-        return copy.text
+        guard let memory = unsafe arena.allocate(bytes.count)?.assumingMemoryBound(to: UInt8.self) else {
+            throw self.failure(.outOfMemory, arena)
+        }
+        unsafe bytes.copy(to: memory)
+        return unsafe Bytes(start: memory, count: bytes.count)
     }
 
     /// Decodes a value from `bytes`, which must be in the arena.
-    ///
-    /// If `bytes` is nil, copying them to the arena failed, and an out-of-memory error is thrown.
     @inline(__always)
-    private static func decode(_ bytes: Bytes?, in arena: inout Arena) throws(EvaluationError) -> Value {
-        guard let bytes else { throw self.failure(.outOfMemory, arena) }
+    private static func decode(_ bytes: Bytes, in arena: inout Arena) throws(EvaluationError) -> Value {
+        if let value = ShortValueCodec.decode(bytes, in: &arena) { return value }
         do throws(ValueDecodingError) { return try ValueCodec.decode(bytes, in: &arena, text: .borrowed) } catch {
             throw self.failure(error, arena)
         }
     }
 
+    @inline(never)
     private static func failure(_ error: ValueDecodingError, _ arena: borrowing Arena) -> EvaluationError {
         let code: EvaluationError.Code =
             error == .outOfMemory

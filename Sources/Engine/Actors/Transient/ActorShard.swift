@@ -38,6 +38,12 @@ package struct ActorShard: ~Copyable {
     package let setting: Setting
     package private(set) var actors: CompiledActors
     package private(set) var homes = TransientPlacement.alone
+
+    /// The `receive` function of each actor type.
+    private(set) var receivers: [FunctionIndex]
+
+    /// Whether the placement involves other nodes.
+    private var isInCluster = false
     var cells = ActorCells()
     var machine: Machine<TransientHost>
 
@@ -54,7 +60,7 @@ package struct ActorShard: ~Copyable {
     /// The outgoing batches for other shards.
     ///
     /// `forNodes` holds those for other nodes.
-    private var forShards: [[UInt8]]
+    private var forShards: ShardBatches
     private var forNodes: [(node: UInt32, rows: [UInt8])] = []
     private var hasBatches = false
 
@@ -86,8 +92,10 @@ package struct ActorShard: ~Copyable {
         self.setting = setting
         self.actors = actors
         self.isCancelled = isCancelled
-        self.forShards = Array(repeating: [], count: setting.shardCount)
+        self.receivers = actors.functions.map(\.receive)
+        self.forShards = ShardBatches(shardCount: setting.shardCount)
         self.machine = Self.makeMachine(actors, setting)
+        self.cells.liveBytesLimit = ActorLimits.liveStateBytes / setting.shardCount
         self.machine.stop(when: isCancelled)
         self.machine.host.random = SplitMix64(seed: seed)
         // Start at a random request number, so that replies to an earlier incarnation of an actor do not match.
@@ -101,12 +109,14 @@ package struct ActorShard: ~Copyable {
     /// Switches to newly compiled code after the program has added definitions.
     package mutating func use(_ actors: CompiledActors) {
         self.actors = actors
+        self.receivers = actors.functions.map(\.receive)
         self.spares = []
         self.exchangeMachine(with: WaitingClause(Self.makeMachine(actors, self.setting)))
     }
 
     package mutating func use(_ homes: TransientPlacement) {
         self.homes = homes
+        self.isInCluster = homes.nodes != nil
         self.machine.host.base.nodes = homes.nodes
     }
 
@@ -150,7 +160,7 @@ package struct ActorShard: ~Copyable {
             }
             guard self.stepsLeft > 0 else { return .busy }
             let row = MessageRow(at: self.position, of: self.queue.bytes)
-            guard !row.isSignal, let slot = self.cells.slot(of: row.name), !self.cells.slots[slot].isHeld else {
+            guard !row.isSignal, let slot = self.cells.slot(of: row.name), !self.cells[slot].isHeld else {
                 guard !self.machine.host.world.isBrief else { return .busy }
                 self.position += row.bytes.count
                 self.stepsLeft -= Self.messageSteps
@@ -181,24 +191,29 @@ package struct ActorShard: ~Copyable {
         while position < rows.count {
             let row = MessageRow(at: position, of: rows)
             position &+= row.bytes.count
-            let isSpawned = self.machine.host.messages.types[row.name.type].placement == .anywhere
-            // A message for a node that is down stays on this node, which rejects it.
-            if let node = self.homes.node(of: row.name, isSpawned: isSpawned), node != self.homes.itself {
-                self.send(row, to: node)
-                continue
-            }
+            if self.isInCluster, self.sendToOtherNode(row) { continue }
             let shard = row.name.shard(of: self.setting.shardCount)
             if shard == self.setting.number {
                 self.arrivals.append(row.bytes)
             } else {
-                if self.forShards[shard].isEmpty { self.forShards[shard].reserveCapacity(Self.firstBatchBytes) }
-                unsafe self.forShards[shard].append(contentsOf: row.bytes.buffer)
+                self.forShards.append(row.bytes, for: shard)
                 self.hasBatches = true
             }
         }
     }
 
-    private static var firstBatchBytes: Int { 960 }
+    /// Sends a message if its receiver is on another node, and returns whether it is.
+    @inline(never)
+    private mutating func sendToOtherNode(_ row: MessageRow) -> Bool {
+        let isSpawned =
+            if case .anywhere = self.machine.host.messages.types[row.name.type].placement { true } else { false }
+        // A message for a node that is down stays on this node, which rejects it.
+        guard let node = self.homes.node(of: row.name, isSpawned: isSpawned), node != self.homes.itself else {
+            return false
+        }
+        self.send(row, to: node)
+        return true
+    }
 
     private mutating func send(_ row: MessageRow, to node: UInt32) {
         self.hasBatches = true
@@ -211,9 +226,7 @@ package struct ActorShard: ~Copyable {
     /// Removes the outgoing batches for other shards and nodes, and passes them to the callbacks.
     package mutating func takeBatches(forShard: (Int, [UInt8]) -> Void, forNode: (UInt32, [UInt8]) -> Void) {
         guard exchange(&self.hasBatches, with: false) else { return }
-        for shard in self.forShards.indices where !self.forShards[shard].isEmpty {
-            forShard(shard, exchange(&self.forShards[shard], with: []))
-        }
+        self.forShards.take(forShard)
         for (node, rows) in self.forNodes { forNode(node, rows) }
         self.forNodes.removeAll(keepingCapacity: true)
     }

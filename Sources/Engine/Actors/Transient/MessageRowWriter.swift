@@ -25,7 +25,8 @@ package struct MessageRowWriter: ~Copyable {
     @inline(__always)
     private func type(called name: Value) -> Int? {
         guard name.isText else { return nil }
-        return self.types.firstIndex { Bytes.areEqual($0.name.text, name.text) }
+        for index in 0..<self.types.count where self.types[index].name.text.matches(name.text) { return index }
+        return nil
     }
 
     @inline(__always)
@@ -37,9 +38,13 @@ package struct MessageRowWriter: ~Copyable {
     ///
     /// Returns nil if the arguments are invalid or the key might not be in canonical form.
     package func reference(_ arguments: UnsafeBufferPointer<Value>, in arena: inout Arena) -> Value? {
-        guard let type = self.type(called: unsafe arguments[0]) else { return nil }
-        let key = unsafe arguments.count > 1 ? arguments[1] : .nil
-        let isShort = key.has(.string) && key.count + self.types[type].name.count + 1 < DataLimits.keyBytes
+        unsafe self.reference(called: arguments[0], arguments.count > 1 ? arguments[1] : .nil, in: &arena)
+    }
+
+    @inline(__always)
+    func reference(called name: Value, _ key: Value, in arena: inout Arena) -> Value? {
+        guard let type = self.type(called: name) else { return nil }
+        let isShort = key.has(.string) && key.count &+ name.count &+ 1 < DataLimits.keyBytes
         let fits =
             switch self.types[type].placement {
             case .singleton: key.has(.nil)
@@ -52,7 +57,7 @@ package struct MessageRowWriter: ~Copyable {
     /// Returns the index of the target's type if the target is a transient actor of this program.
     @inline(__always)
     func transientType(of target: ActorReference.Fields) -> Int? {
-        guard target.program.isText, Bytes.areEqual(target.program.text, self.programName.text),
+        guard target.program.isText, target.program.text.matches(self.programName.text),
             let type = self.type(called: target.type), !self.types[type].isDurable
         else { return nil }
         return type
@@ -65,6 +70,32 @@ package struct MessageRowWriter: ~Copyable {
     /// Returns false and writes nothing if the key or content cannot be encoded or is too large.
     @inline(__always)
     mutating func append(_ content: Value, to type: Int, _ key: Value?) -> Bool {
+        self.appendShort(content, to: type, key) || self.appendLong(content, to: type, key)
+    }
+
+    /// Appends a message if ``ShortValueCodec`` handles it, and the key is its own canonical form.
+    @inline(__always)
+    private mutating func appendShort(_ content: Value, to type: Int, _ key: Value?) -> Bool {
+        self.rows.reserve(ShortValueCodec.reservedBytes)
+        let start = unsafe self.rows.end
+        let limit = unsafe start + min(self.rows.spareCount, ShortValueCodec.bytesLimit)
+        let keyStart = unsafe start + MessageRow.headerBytes
+        var keyEnd = unsafe keyStart
+        if let key {
+            guard key.has(.integer) || key.has(.string) && key.count < DataLimits.keyBytes,
+                let end = unsafe ShortValueCodec.write(key, at: keyStart, limit: limit)
+            else { return false }
+            unsafe keyEnd = end
+        }
+        let name = unsafe ActorName(type, Bytes(start: keyStart, count: keyEnd - keyStart))
+        guard let end = unsafe ShortValueCodec.write(content, at: keyEnd, limit: limit) else { return false }
+        unsafe MessageRow.writeHeader(name, contentCount: end - keyEnd, isSignal: false, at: start)
+        unsafe self.rows.accept(upTo: end)
+        return true
+    }
+
+    @inline(never)
+    private mutating func appendLong(_ content: Value, to type: Int, _ key: Value?) -> Bool {
         let start = MessageRow.begin(in: &self.rows)
         do throws(ValueWalkError) {
             if let key { try ValueCodec.encodeKey(key, into: &self.rows) }

@@ -35,42 +35,46 @@ extension TransientHost {
         at range: SourceRange,
         in arena: inout Arena
     ) throws(EvaluationError) -> Bool {
+        if self.sendDirectly(message, to: target, in: &arena) { return true }
         let fields = ActorReference.Fields(target)
         if fields.reply.has(.nil) { try self.checkLoad(at: range) }
-        guard !self.isTraced else { return false }
-        if let request = ActorRequest(fields) { return try self.reply(request, with: message, at: range) }
-        guard let type = self.messages.transientType(of: fields),
-            let content = ActorMessage.content(message, forActor: fields, in: &arena)
-        else { return false }
-        return try self.post(content, to: type, fields.key, by: .send, at: range)
+        if !self.isTraced, ActorRequest(fields) != nil || self.messages.transientType(of: fields) != nil {
+            try self.checkCount(.send, at: range)
+        }
+        return false
     }
 
-    @inline(__always)
+    /// Sends a message to a transient actor or a reply to a client, or returns false without any effect.
+    mutating func sendDirectly(_ message: Value, to target: Value, in arena: inout Arena) -> Bool {
+        guard !self.isTraced, self.maySend else { return false }
+        let fields = ActorReference.Fields(target)
+        if let request = ActorRequest(fields) { return self.reply(request, with: message) }
+        guard !(self.world.isOverloaded && fields.reply.has(.nil)), let type = self.messages.transientType(of: fields),
+            let content = ActorMessage.content(message, forActor: fields, in: &arena),
+            self.messages.append(content, to: type, fields.key)
+        else { return false }
+        self.sendCount &+= 1
+        return true
+    }
+
     private mutating func post(
-        _ content: Value,
+        request content: Value,
         to type: Int,
         _ key: Value?,
-        by builtin: Builtin,
         at range: SourceRange
     ) throws(EvaluationError) -> Bool {
-        try self.checkCount(builtin, at: range)
+        try self.checkCount(.ask, at: range)
         guard self.messages.append(content, to: type, key) else { return false }
         self.sendCount &+= 1
         return true
     }
 
-    private mutating func reply(
-        _ request: ActorRequest,
-        with value: Value,
-        at range: SourceRange
-    ) throws(EvaluationError) -> Bool {
-        try self.checkCount(.send, at: range)
+    @inline(never)
+    private mutating func reply(_ request: ActorRequest, with value: Value) -> Bool {
         // Use the space after the last row as a scratch buffer.
         let start = self.messages.rows.count
         defer { self.messages.rows.truncate(to: start) }
-        guard (try? ValueCodec.encodeNamingFunctions(value, into: &self.messages.rows)) != nil,
-            self.messages.rows.count - start <= ActorLimits.valueBytes
-        else { return false }
+        guard Self.append(value, to: &self.messages.rows) else { return false }
         self.replies.append(
             ClauseReply(request: request, content: self.messages.rows.slice(start, self.messages.rows.count).array)
         )
@@ -80,12 +84,12 @@ extension TransientHost {
     }
 
     @inline(__always)
+    private var maySend: Bool {
+        self.sendCount < ActorLimits.effects && self.messages.rows.count &+ self.replyBytes < ActorLimits.effectBytes
+    }
+
     private func checkCount(_ builtin: Builtin, at range: SourceRange) throws(EvaluationError) {
-        guard self.sendCount < ActorLimits.effects,
-            self.messages.rows.count &+ self.replyBytes < ActorLimits.effectBytes
-        else {
-            throw ActorHost.tooManyEffects(builtin, at: range)
-        }
+        guard self.maySend else { throw ActorHost.tooManyEffects(builtin, at: range) }
     }
 
     /// Sends a request and returns the value to pass to `await`.
@@ -101,7 +105,7 @@ extension TransientHost {
         let fields = ActorReference.Fields(unsafe arguments[0])
         if !self.isTraced, fields.reply.has(.nil), let type = self.messages.transientType(of: fields),
             let content = self.content(asking: unsafe arguments[1], number, in: &arena),
-            try self.post(content, to: type, fields.key, by: .ask, at: range)
+            try self.post(request: content, to: type, fields.key, at: range)
         {
             self.requests[number] = .some(MessageRow(at: start, of: self.messages.rows.bytes).name.id)
         } else {

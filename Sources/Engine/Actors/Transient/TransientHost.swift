@@ -27,8 +27,14 @@ struct TransientHost: ~Copyable, MachineHost {
     /// Whether each message is wrapped in an envelope, which requires the slow path.
     private(set) var isTraced = false
 
-    /// The encoded new state, or an empty buffer if the state is unchanged.
+    /// The encoded new state, or an empty buffer if the state is unchanged or the new state is live.
     private(set) var newState = ByteBuffer()
+
+    /// The storage of the state, or nil if the state was decoded into the machine's arena.
+    var live: LiveState?
+
+    /// The new state, if it is in the heap of ``live``.
+    var newLiveState: StateHeap.Entry?
 
     /// The replies that the clause has sent to clients.
     var replies: [ClauseReply] = []
@@ -74,7 +80,7 @@ struct TransientHost: ~Copyable, MachineHost {
 
     /// Prepares to run a clause of the given actor.
     ///
-    /// The key and state must be in the machine's arena.
+    /// The key must be in the machine's arena, and the state in the arena or in ``live``.
     @inline(__always)
     mutating func begin(_ type: Int, key: Bytes, state: Value, isTraced: Bool) {
         (self.type, self.key, self.state, self.isTraced) = (type, key, state, isTraced)
@@ -156,6 +162,18 @@ struct TransientHost: ~Copyable, MachineHost {
         try self.base.makeConnector(call, at: range, in: &arena)
     }
 
+    @inline(__always)
+    mutating func performDirectly(_ operation: ActorOperation, _ arguments: Elements, in arena: inout Arena) -> Value? {
+        switch operation {
+        case .become: self.become(arguments[0]) ? Value.nil : nil
+        case .send: self.sendDirectly(arguments[1], to: arguments[0], in: &arena) ? Value.nil : nil
+        case .address:
+            self.messages.reference(called: arguments[0], arguments.count > 1 ? arguments[1] : .nil, in: &arena)
+        case .ownAddress: self.ownAddress(in: &arena)
+        case .ownKey: self.ownKey(in: &arena)
+        }
+    }
+
     mutating func perform(
         _ builtin: Builtin,
         _ arguments: UnsafeBufferPointer<Value>,
@@ -172,11 +190,11 @@ struct TransientHost: ~Copyable, MachineHost {
         case .state: return self.state
         case .now: return Value(self.world.millisecondsSince1970)
         case .groupKey: value = self.ownKey(in: &arena)
-        case .selfAddress:
-            value = self.ownKey(in: &arena).flatMap { self.messages.reference(self.type, $0, in: &arena) }
+        case .selfAddress: value = self.ownAddress(in: &arena)
         case .actorAddress: value = unsafe self.messages.reference(arguments, in: &arena)
         case .become:
-            try self.become(unsafe arguments[0], at: range)
+            let state = unsafe arguments[0]
+            if !self.become(state) { _ = try state.encodedForActors(by: .become, "the state", at: range) }
             return .nil
         case .send: if try unsafe self.send(arguments[1], to: arguments[0], at: range, in: &arena) { return .nil }
         case .ask: return try unsafe self.ask(arguments, at: range, in: &arena)
@@ -218,22 +236,57 @@ struct TransientHost: ~Copyable, MachineHost {
         self.base.namedData = namedData
     }
 
-    private mutating func become(_ state: Value, at range: SourceRange) throws(EvaluationError) {
+    /// Records the new state.
+    ///
+    /// Returns false if the state cannot be stored. The clause may then catch the error and keep the previous state.
+    private mutating func become(_ state: Value) -> Bool {
+        if self.live != nil, self.becomeLive(state) { return true }
         let start = self.newState.count
-        guard (try? ValueCodec.encodeNamingFunctions(state, into: &self.newState)) != nil,
-            self.newState.count - start <= ActorLimits.valueBytes
-        else {
-            // The clause may catch the error and keep the previous state.
-            self.newState.truncate(to: start)
-            _ = try state.encodedForActors(by: .become, "the state", at: range)
-            return
-        }
+        guard Self.append(state, to: &self.newState) else { return false }
         if start > 0 { self.newState.removeFirst(start) }
+        self.newLiveState = nil
+        return true
+    }
+
+    @inline(never)
+    private mutating func becomeLive(_ state: Value) -> Bool {
+        // The lower threshold keeps a state near the minimum size from changing its form with every message.
+        guard let entry = self.live?.heap.add(state), entry.encodedBytes >= LiveState.minimumBytes / 2 else {
+            return false
+        }
+        self.newLiveState = entry
+        self.newState.removeAll()
+        return true
+    }
+
+    /// Appends the encoding of a state or reply.
+    ///
+    /// Returns false and appends nothing if the value cannot be encoded or is too large.
+    @inline(__always)
+    static func append(_ value: Value, to buffer: inout ByteBuffer) -> Bool {
+        ShortValueCodec.append(value, to: &buffer) || Self.appendLong(value, to: &buffer)
+    }
+
+    @inline(never)
+    private static func appendLong(_ value: Value, to buffer: inout ByteBuffer) -> Bool {
+        let start = buffer.count
+        guard (try? ValueCodec.encodeNamingFunctions(value, into: &buffer)) != nil,
+            buffer.count - start <= ActorLimits.valueBytes
+        else {
+            buffer.truncate(to: start)
+            return false
+        }
+        return true
+    }
+
+    private func ownAddress(in arena: inout Arena) -> Value? {
+        self.ownKey(in: &arena).flatMap { self.messages.reference(self.type, $0, in: &arena) }
     }
 
     /// Returns the actor's key as a value, or nil if the arena is full.
     @inline(__always)
     func ownKey(in arena: inout Arena) -> Value? {
-        self.key.count == 0 ? Value.nil : try? ValueCodec.decode(self.key, in: &arena, text: .borrowed)
+        if let key = ShortValueCodec.decode(self.key, in: &arena) { return key }
+        return self.key.count == 0 ? Value.nil : try? ValueCodec.decode(self.key, in: &arena, text: .borrowed)
     }
 }

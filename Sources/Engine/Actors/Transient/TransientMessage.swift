@@ -186,10 +186,18 @@ struct MessageRow {
     @inline(__always)
     static func end(at start: Int, _ type: Int, _ keyCount: Int, isSignal: Bool, in buffer: inout ByteBuffer) {
         let keyEnd = start + Self.headerBytes + keyCount
-        let hash = ActorName(type, buffer.slice(start + Self.headerBytes, keyEnd)).hash
-        buffer.replace(at: start, littleEndian: hash)
-        buffer.replace(at: start + 4, littleEndian: UInt32(type) | UInt32(keyCount) << 16)
-        buffer.replace(at: start + 8, littleEndian: UInt32(buffer.count - keyEnd) | (isSignal ? Self.signalBit : 0))
+        let name = ActorName(type, buffer.slice(start + Self.headerBytes, keyEnd))
+        let header = unsafe buffer.end - (buffer.count - start)
+        unsafe Self.writeHeader(name, contentCount: buffer.count - keyEnd, isSignal: isSignal, at: header)
+    }
+
+    @inline(__always)
+    static func writeHeader(_ name: ActorName, contentCount: Int, isSignal: Bool, at start: UnsafeMutableRawPointer) {
+        let receiver = UInt32(truncatingIfNeeded: name.type | name.key.count << 16)
+        let length = UInt32(contentCount) | (isSignal ? Self.signalBit : 0)
+        unsafe start.storeBytes(of: name.hash.littleEndian, as: UInt32.self)
+        unsafe start.storeBytes(of: receiver.littleEndian, toByteOffset: 4, as: UInt32.self)
+        unsafe start.storeBytes(of: length.littleEndian, toByteOffset: 8, as: UInt32.self)
     }
 }
 

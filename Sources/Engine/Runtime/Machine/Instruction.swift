@@ -181,4 +181,8 @@ package enum Opcode: UInt8, Sendable {
     case endTransaction
     /// a ← whether the transaction must be retried after failing with pending error number b.
     case failTransaction
+    /// a ← ``ActorOperation`` number c, called with `extra` arguments starting at b
+    case actorOperation
+    /// Jumps by c unless a is a list of `extra` elements that starts with the name in constant number b.
+    case jumpUnlessMessage
 }

@@ -9,11 +9,6 @@ extension Machine where Host: ~Copyable {
         case .storeGlobal: try self.define(i.wide, as: registers[i.a])
         case .makeClosure: registers[i.a] = try self.workspace.makeClosure(i, registers)
         case .patchCapture: registers[i.a].closureCaptures[Int(i.b)] = registers[i.c]
-        case .makeList:
-            let values = try self.settle(registers.slice(i.b, Int(i.c)))
-            let elements = try self.workspace.makeElements(Int(i.c))
-            elements.copy(values)
-            registers[i.a] = Value(.list, of: elements)
         case .makeMap:
             let pairs = try self.settle(registers.slice(i.b, 2 * Int(i.c)))
             registers[i.a] = try self.workspace.makeMap(pairs, .assoc)
@@ -40,6 +35,16 @@ extension Machine where Host: ~Copyable {
         case .connector: try self.makeConnector(i, registers)
         default: preconditionFailure("the main loop handles this instruction")
         }
+    }
+
+    @inline(never)
+    mutating func makeList(_ values: Elements) throws(Code) -> Value {
+        let elements = try self.workspace.makeElements(values.count)
+        for index in 0..<values.count {
+            if values[index].has(.stream) { values[index] = try self.materialise(values[index]) }
+            elements[index] = values[index]
+        }
+        return Value(.list, of: elements)
     }
 
     private func loadGlobal(_ slot: Int) throws(Code) -> Value {
@@ -87,6 +92,19 @@ extension Machine where Host: ~Copyable {
             return value
         }
         return try self.perform(builtin, arguments)
+    }
+
+    /// Performs an actor operation, and looks up its source range only if the host declines the direct call.
+    @inline(never)
+    mutating func performActorOperation(
+        _ i: Instruction,
+        _ registers: Registers,
+        _ pc: UnsafePointer<Instruction>
+    ) throws(Code) -> Value {
+        unsafe self.next = pc
+        let (operation, arguments) = (i.actorOperation, registers.slice(i.b, Int(i.extra)))
+        if let value = self.host.performDirectly(operation, arguments, in: &self.workspace.arena) { return value }
+        return try self.perform(operation.builtin, arguments)
     }
 
     mutating func perform(_ builtin: Builtin, _ arguments: Elements) throws(Code) -> Value {

@@ -113,13 +113,9 @@ extension Machine where Host: ~Copyable {
                 unsafe self.next = pc
                 try self.append(self.settled(registers[i.b]), to: i.a, registers)
             case .jumpUnlessList:
-                if unsafe try !self.isList(i, registers, pc) { unsafe pc += i.jump }
-            case .jumpUnlessHead:
-                let head = registers[i.a]
-                let isHead =
-                    (head.has(.symbol) || head.has(.keyword))
-                    && Bytes.areEqual(head.text, registers[i.b].text)
-                if !isHead { unsafe pc += i.jump }
+                if unsafe try !self.isList(i, count: Int(i.b), registers, pc) { unsafe pc += i.jump }
+            case .jumpUnlessHead: if !Self.isName(registers[i.a], like: registers[i.b]) { unsafe pc += i.jump }
+            case .jumpUnlessMessage: if unsafe try !self.isMessage(i, registers, constants, pc) { unsafe pc += i.jump }
             case .loadElement: registers[i.a] = registers[i.b].elements[Int(i.c)]
             case .jumpUnlessMap: if !registers[i.a].has(.map) { unsafe pc += i.wide }
             case .matchKey:
@@ -139,7 +135,11 @@ extension Machine where Host: ~Copyable {
             case .builtin:
                 unsafe self.next = pc
                 registers[i.a] = try self.perform(i, registers)
-            case .loadGlobal, .storeGlobal, .makeClosure, .patchCapture, .makeList, .makeMap, .builderBegin,
+            case .actorOperation: registers[i.a] = unsafe try self.performActorOperation(i, registers, pc)
+            case .makeList:
+                unsafe self.next = pc
+                registers[i.a] = try self.makeList(registers.slice(i.b, Int(i.c)))
+            case .loadGlobal, .storeGlobal, .makeClosure, .patchCapture, .makeMap, .builderBegin,
                 .builderAppendAll, .builderFinish, .iterateBegin, .rangeBegin, .checkFunction, .noMatch, .pushHandler,
                 .pushCleanup, .popHandler, .rethrow, .connector, .beginTransaction, .endTransaction, .failTransaction:
                 unsafe self.next = pc
@@ -196,10 +196,28 @@ extension Machine where Host: ~Copyable {
         _ = unsafe self.splitAgain(&pc, registers)
     }
 
-    /// Returns whether register a holds a list of b elements.
+    @inline(__always)
+    private mutating func isMessage(
+        _ i: Instruction,
+        _ registers: Registers,
+        _ constants: UnsafePointer<Value>,
+        _ pc: UnsafePointer<Instruction>
+    ) throws(Code) -> Bool {
+        guard unsafe try self.isList(i, count: Int(i.extra), registers, pc) else { return false }
+        return Self.isName(registers[i.a].elements[0], like: unsafe constants[Int(i.b)])
+    }
+
+    /// Returns whether the head of a list is a symbol or keyword with the text of `name`.
+    @inline(__always)
+    private static func isName(_ head: Value, like name: Value) -> Bool {
+        (head.has(.symbol) || head.has(.keyword)) && head.text.matches(name.text)
+    }
+
+    /// Returns whether register a holds a list of `count` elements.
     @inline(__always)
     private mutating func isList(
         _ i: Instruction,
+        count: Int,
         _ registers: Registers,
         _ pc: UnsafePointer<Instruction>
     ) throws(Code) -> Bool {
@@ -207,7 +225,7 @@ extension Machine where Host: ~Copyable {
             unsafe self.next = pc
             registers[i.a] = try self.materialise(registers[i.a])
         }
-        return registers[i.a].has(.list) && registers[i.a].count == Int(i.b)
+        return registers[i.a].has(.list) && registers[i.a].count == count
     }
 
     @inline(never)

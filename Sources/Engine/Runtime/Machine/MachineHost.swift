@@ -52,6 +52,11 @@ package protocol MachineHost: ~Copyable {
         in arena: inout Arena
     ) throws(EvaluationError) -> Value
 
+    /// Performs an actor operation if it succeeds without waiting.
+    ///
+    /// If this returns nil, it has had no effect, and the machine calls ``perform(_:_:at:in:)`` instead.
+    mutating func performDirectly(_ operation: ActorOperation, _ arguments: Elements, in arena: inout Arena) -> Value?
+
     /// Returns the result of `get` on a handle if it is available immediately.
     ///
     /// If this returns nil, the machine calls ``perform(_:_:at:in:)`` instead.
@@ -113,6 +118,12 @@ package struct PairCursorReference {
 
 extension MachineHost where Self: ~Copyable {
     package mutating func localValue(of key: Value, in handle: Value, arena: inout Arena) -> Value? { nil }
+
+    package mutating func performDirectly(
+        _ operation: ActorOperation,
+        _ arguments: Elements,
+        in arena: inout Arena
+    ) -> Value? { nil }
 
     package var pairCursor: PairCursorReference? { nil }
 

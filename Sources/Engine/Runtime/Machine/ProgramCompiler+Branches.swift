@@ -107,13 +107,9 @@ extension ProgramCompiler {
             let jump = builder.emit(Instruction(.jumpUnlessList, a: value, b: parts.count), range)
             return try [jump] + self.compileElements(parts, from: 0, of: value, in: &builder, at: range)
         case .message(let head, let parts):
-            let jump = builder.emit(Instruction(.jumpUnlessList, a: value, b: parts.count + 1), range)
-            let first = builder.allocate(2)
-            builder.emit(Instruction(.loadElement, a: first, b: value, c: 0), range)
             let symbol = try self.constant(.symbol(head), scope: builder.scope, at: range)
-            self.load(symbol, to: first + 1, in: &builder, range)
-            let other = builder.emit(Instruction(.jumpUnlessHead, a: first, b: first + 1), range)
-            return try [jump, other] + self.compileElements(parts, from: 1, of: value, in: &builder, at: range)
+            let jumps = self.compileHead(symbol, count: parts.count + 1, of: value, in: &builder, at: range)
+            return try jumps + self.compileElements(parts, from: 1, of: value, in: &builder, at: range)
         case .map(let entries):
             var jumps = [builder.emit(Instruction(.jumpUnlessMap, a: value), range)]
             for entry in entries {
@@ -128,6 +124,24 @@ extension ProgramCompiler {
             let jumps = try self.compilePattern(inner, of: value, in: &builder, at: range)
             return try jumps + self.compileBranch(condition, unless: true, in: &builder)
         }
+    }
+
+    /// Compiles the test for a list of `count` elements that starts with the name in constant number `symbol`.
+    private func compileHead(
+        _ symbol: Int,
+        count: Int,
+        of value: Int,
+        in builder: inout FunctionBuilder,
+        at range: SourceRange
+    ) -> [Int] {
+        if let count = UInt8(exactly: count), symbol <= UInt16.max {
+            return [builder.emit(Instruction(.jumpUnlessMessage, extra: count, a: value, b: symbol), range)]
+        }
+        let jump = builder.emit(Instruction(.jumpUnlessList, a: value, b: count), range)
+        let first = builder.allocate(2)
+        builder.emit(Instruction(.loadElement, a: first, b: value, c: 0), range)
+        self.load(symbol, to: first + 1, in: &builder, range)
+        return [jump, builder.emit(Instruction(.jumpUnlessHead, a: first, b: first + 1), range)]
     }
 
     private mutating func compileElements(

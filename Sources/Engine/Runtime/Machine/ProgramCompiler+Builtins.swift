@@ -62,15 +62,11 @@ extension ProgramCompiler {
         if arguments.count == 1, case .variable(let variable) = arguments[0].kind,
             case .register(let known) = builder.locations[variable.id]
         {
-            let call = Instruction(.builtin, extra: count, a: register, b: known, c: Int(builtin.rawValue))
-            builder.emit(call, range)
+            builder.emit(.calling(builtin, count, from: known, to: register), range)
             return
         }
         let first = try self.compileArguments(arguments, in: &builder)
-        builder.emit(
-            Instruction(.builtin, extra: count, a: register, b: first, c: Int(builtin.rawValue)),
-            range
-        )
+        builder.emit(.calling(builtin, count, from: first, to: register), range)
     }
 
     /// Compiles arithmetic that has a dedicated instruction.

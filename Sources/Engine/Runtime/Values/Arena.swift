@@ -100,17 +100,20 @@ package struct Arena: ~Copyable {
     }
 
     private mutating func rewind() {
-        for index in 1..<(unsafe self.chunks.count) { unsafe self.chunks[index].deallocate() }
-        unsafe self.chunks.removeSubrange(1...)
+        if unsafe self.chunks.count > 1 || !self.keptChunks.isEmpty { self.freeExtraChunks() }
         unsafe self.cursor = self.chunks[0].baseAddress.unsafelyUnwrapped
         unsafe self.end = self.cursor + self.chunks[0].count
         unsafe self.lastEnd = nil
         self.usedBytes = 0
         self.unpin()
-        if unsafe !self.keptChunks.isEmpty {
-            unsafe Self.deallocate(self.keptChunks)
-            unsafe self.keptChunks = []
-        }
+    }
+
+    @inline(never)
+    private mutating func freeExtraChunks() {
+        for index in 1..<(unsafe self.chunks.count) { unsafe self.chunks[index].deallocate() }
+        unsafe self.chunks.removeSubrange(1...)
+        unsafe Self.deallocate(self.keptChunks)
+        unsafe self.keptChunks = []
     }
 
     // MARK: Garbage collection

@@ -29,9 +29,14 @@ package struct ByteBuffer: ~Copyable {
     }
 
     /// Empties the buffer, and shrinks its capacity to at most `capacityLimit`.
+    @inline(__always)
     package mutating func removeAll(capacityLimit: Int) {
         self.count = 0
-        guard self.capacity > capacityLimit else { return }
+        if self.capacity > capacityLimit { self.shrink(to: capacityLimit) }
+    }
+
+    @inline(never)
+    private mutating func shrink(to capacityLimit: Int) {
         unsafe self.start.deallocate()
         self.capacity = capacityLimit
         unsafe self.start = .allocate(capacity: capacityLimit)
@@ -95,6 +100,10 @@ package struct ByteBuffer: ~Copyable {
     /// The caller may write up to the number of bytes reserved with ``reserve(_:)`` at this address.
     @inline(__always)
     var end: UnsafeMutablePointer<UInt8> { unsafe self.start + self.count }
+
+    /// The number of bytes that can be written at ``end``.
+    @inline(__always)
+    var spareCount: Int { self.capacity &- self.count }
 
     /// Extends the buffer to include the bytes that were written at ``end``, up to the given address.
     @inline(__always)

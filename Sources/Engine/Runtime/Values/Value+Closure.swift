@@ -64,8 +64,13 @@ extension Value {
 
     /// Allocates a function value that refers to its function by name only, or returns nil if the arena is full.
     static func function(named name: Value, in arena: inout Arena) -> Value? {
-        let function = self.closure(of: Self.noFunction, capturing: 1, in: &arena)
-        function?.closureCaptures[0] = name
-        return function
+        arena.makeElements(2).map { self.function(named: name, in: $0) }
+    }
+
+    /// Builds a function value that refers to its function by name only, in the space of two values.
+    static func function(named name: Value, in space: Elements) -> Value {
+        (space[0], space[1]) = (.nil, name)
+        unsafe UnsafeMutableRawPointer(space.start).storeBytes(of: Self.noFunction, as: UInt32.self)
+        return Value(.function, bits: UInt64(UInt(bitPattern: unsafe space.start)), count: 1)
     }
 }

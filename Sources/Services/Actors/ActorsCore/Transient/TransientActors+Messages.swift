@@ -91,7 +91,7 @@ extension TransientActors {
             self.namedTimers.cancel(name, of: actor)
             return self.open(.message(.message(content)), for: actor)
         }
-        guard self.shard.state(of: actor) != nil || self.admit(actor, for: signal) else { return }
+        guard self.shard.contains(actor) || self.admit(actor, for: signal) else { return }
         switch signal {
         case .message(.message(let content, let envelope), _): self.give(content, envelope, to: actor)
         case .message(.watch(let watcher), let failureNotice):

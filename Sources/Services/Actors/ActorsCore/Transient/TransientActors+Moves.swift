@@ -69,7 +69,7 @@ extension TransientActors {
                 // If the key moved back to this node, these messages would be older than some that were already
                 // handled.
                 if before.node(of: actor, types) == homes.itself { self.giveUp(on: actor, resident) }
-            } else if self.shard.state(of: actor) != nil || !self.mayArrive(actor) {
+            } else if self.shard.contains(actor) || !self.mayArrive(actor) {
                 self.release(actor, resident)
                 self.settle(actor)
             }
@@ -173,7 +173,7 @@ extension TransientActors {
         // Later messages from the same sender may already have been handled.
         let hasLeft =
             !self.isOwn(message.receiver) && self.formerNodes(of: message.receiver).contains(self.shard.homes.itself)
-        guard self.shard.state(of: message.receiver) == nil, !hasLeft else {
+        guard !self.shard.contains(message.receiver), !hasLeft else {
             return self.reject(signal, from: message.receiver, Self.movedReason)
         }
         let resident = self.expect(message.receiver, until: self.moment.now + Self.arrivalMilliseconds)
@@ -189,7 +189,7 @@ extension TransientActors {
     /// current state.
     mutating func welcome(_ actor: TransientID, with migration: MigrationState) {
         self.removals.end = max(self.removals.end, self.moment.now + Self.arrivalMilliseconds)
-        guard self.shard.state(of: actor) == nil, self.shard.hasCapacity, self.types[actor.type].placement != .anywhere,
+        guard !self.shard.contains(actor), self.shard.hasCapacity, self.types[actor.type].placement != .anywhere,
             self.shard.homes.node(of: actor, self.types) != nil
         else { return }
         self.shard.setState(migration.state, of: actor)

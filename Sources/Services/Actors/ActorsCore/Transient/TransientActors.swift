@@ -298,7 +298,7 @@ package struct TransientActors: ~Copyable {
     /// The states of all actors.
     package var states: [ActorAddress: [UInt8]] {
         var states: [ActorAddress: [UInt8]] = [:]
-        self.shard.forEachActor { states[self.address(of: $0)] = $1 }
+        self.shard.forEachActor { states[self.address(of: $0)] = self.shard.state(of: $0) }
         return states
     }
 
@@ -318,7 +318,7 @@ package struct TransientActors: ~Copyable {
 
     func actors(where isMeant: (TransientID) -> Bool) -> [TransientID] {
         var found: [TransientID] = []
-        self.shard.forEachActor { actor, _ in if isMeant(actor) { found.append(actor) } }
+        self.shard.forEachActor { actor in if isMeant(actor) { found.append(actor) } }
         return found
     }
 

@@ -75,24 +75,22 @@ package struct TransientSurvey: Hashable, Sendable {
         var counts = types.map { ActorCensus.Count(program: program, type: $0.name) }
         let (listed, node) = (types.firstIndex { $0.name == request.type }, actors.shard.homes.itself)
         var (members, byteCount, isComplete) = ([Member](), 0, true)
-        func note(_ actor: TransientID, _ state: [UInt8], _ messageCount: Int) {
-            counts[actor.type].actorCount += state.isEmpty ? 0 : 1
+        func note(_ actor: TransientID, exists: Bool, _ messageCount: Int) {
+            counts[actor.type].actorCount += exists ? 1 : 0
             counts[actor.type].messageCount += messageCount
             guard actor.type == listed, request.key.map({ $0 == actor.key }) ?? true else { return }
-            let member = Member(
-                key: actor.key,
-                state: request.showsStates ? state : [],
-                messageCount: messageCount,
-                node: node
-            )
             isComplete =
                 byteCount < Self.bytesLimit / shardCount && (!request.showsStates || members.count < Self.shownLimit)
             guard isComplete else { return }
+            let state = request.showsStates ? actors.shard.state(of: actor) : nil
+            let member = Member(key: actor.key, state: state ?? [], messageCount: messageCount, node: node)
             byteCount += member.key.count + member.state.count + MemoryLayout<Member>.size
             members.append(member)
         }
-        actors.shard.forEachActor { note($0, $1, messages.removeValue(forKey: $0) ?? 0) }
-        for (actor, count) in messages.sorted(by: { TransientID.precedes($0.key, $1.key) }) { note(actor, [], count) }
+        actors.shard.forEachActor { note($0, exists: true, messages.removeValue(forKey: $0) ?? 0) }
+        for (actor, count) in messages.sorted(by: { TransientID.precedes($0.key, $1.key) }) {
+            note(actor, exists: false, count)
+        }
         self.counts = zip(types, counts).filter { !$0.0.isDurable }.map(\.1)
         (self.members, self.isComplete) = (members, isComplete)
     }
