@@ -115,13 +115,14 @@ final class StatementRun {
         self.draft = (isDeferred ? self.deferred : nil) ?? JobDraft()
         self.draft.settings = self.session.settings
         do throws(QueryError) {
-            let context = BindingContext(
+            var context = BindingContext(
                 catalog: self.session.catalog,
                 resolver: self,
                 identifiers: self.draft.identifiers,
                 parameters: self.session.options.parameters,
                 nowMicroseconds: self.draft.nowMicroseconds
             )
+            context.clock = { SystemWallClock().millisecondsSince1970 * 1_000 }
             let bound = try context.bind(statement)
             if let target = bound.target, self.mustFollowDeferred(target.reference),
                 self.deferred?.conflicts(with: target) == true

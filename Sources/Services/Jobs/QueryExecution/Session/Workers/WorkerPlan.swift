@@ -124,7 +124,7 @@ struct WorkerPlan {
         // Earlier versions cannot bind a declaration, and run only jobs that need no more than its fields and options.
         let statements = member.views.filter { name, _ in
             guard !isStream, case .table(let definition, _) = member.catalog[name] else { return true }
-            return definition.external?.needsDeclaration == true
+            return definition.external?.needsDeclaration == true || definition.hasComputedColumns
         }
         writer.write(statements.sorted { $0.key < $1.key }.map(\.value)) { view, writer in
             let isEarlier = view.source != text.source.bytes

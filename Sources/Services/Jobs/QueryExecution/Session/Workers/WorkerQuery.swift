@@ -132,13 +132,14 @@ package enum WorkerQuery {
         var draft = JobDraft()
         draft.settings = resolver.settings
         let bind = { [identifiers = draft.identifiers] (statement: Statement, catalog: Catalog) throws(QueryError) in
-            let context = BindingContext(
+            var context = BindingContext(
                 catalog: catalog,
                 resolver: resolver,
                 identifiers: identifiers,
                 parameters: description.parameters,
                 nowMicroseconds: plan.nowMicroseconds
             )
+            context.clock = { SystemWallClock().millisecondsSince1970 * 1_000 }
             return try context.bind(statement)
         }
         for member in plan.members {
