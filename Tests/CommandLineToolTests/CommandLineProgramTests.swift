@@ -31,9 +31,9 @@ import Testing
         #expect(
             call.notes == """
                 error: unknown command 'chek'; did you mean 'check'? \
-                the commands are run, sql, schema, check, fmt, explain, sim, checkpoint, savepoint, why, history, node, \
-                nodes, eval, submit, jobs, job, cancel, results, logs, trace, rescale, actors, actor, services, data, \
-                cluster, config, completion, manual, help
+                the commands are run, sql, schema, check, fmt, explain, sim, checkpoint, savepoint, verify, why, \
+                history, node, nodes, eval, submit, jobs, job, cancel, results, logs, trace, rescale, actors, actor, \
+                services, data, cluster, config, completion, manual, help
 
                 """
         )

@@ -32,7 +32,7 @@ struct RootCommand: ParsableCommand {
         subcommands: [
             RunCommand.self, SQLCommand.self, SchemaCommand.self, CheckCommand.self, FormatCommand.self,
             ExplainCommand.self, SimulateCommand.self, CheckpointCommand.self,
-            SavepointCommand.self, WhyCommand.self, HistoryCommand.self, NodeCommand.self,
+            SavepointCommand.self, VerifyCommand.self, WhyCommand.self, HistoryCommand.self, NodeCommand.self,
             NodesCommand.self, EvalCommand.self, SubmitCommand.self, JobsCommand.self, JobCommand.self,
             CancelCommand.self, ResultsCommand.self, LogsCommand.self, TraceCommand.self, RescaleCommand.self,
             ActorsCommand.self, ActorCommand.self, ServicesCommand.self, StoreCommand.self,

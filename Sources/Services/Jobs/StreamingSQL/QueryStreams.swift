@@ -22,7 +22,7 @@ package struct QueryStreams: StreamBackend {
 struct PlannedStreamQuery: PlannedStream {
     let explained: ExplainedStream
     private let draft: StreamDraft
-    private let lowered: LoweredQuery
+    let lowered: LoweredQuery
     private let outputs: [QueryExtension.Output]
 
     init(_ draft: StreamDraft) throws(QueryError) {

@@ -1,0 +1,109 @@
+internal import Columns
+internal import ConnectorKit
+internal import Expressions
+internal import FluentSyntax
+internal import QueryExecution
+internal import QueryPlan
+internal import Storage
+internal import StreamFormats
+internal import StreamQuery
+
+/// The reasons why a correct sink of a stream may differ from a recomputation of its query.
+struct Doubts {
+    /// The reasons why the recomputation proves nothing, even if it equals the sink.
+    private(set) var aboutAnyResult: [String] = []
+    /// The reasons why a difference need not be a fault.
+    private(set) var aboutDifferences: [String] = []
+    /// Whether the query has aggregates, whose floating-point results depend on the order of the rows.
+    private(set) var hasSums = false
+
+    /// The functions that the binder replaces with the time at which the statement starts.
+    private static let clockNames: Set<Substring> = [
+        "now", "current_timestamp", "transaction_timestamp", "statement_timestamp", "localtimestamp", "current_date",
+        "today", "current_time", "localtime",
+    ]
+
+    init(about index: Int, in run: Verification, expected: NetRows) {
+        let output = run.draft.outputs[index]
+        self.examine(output.plan)
+        self.examineStages(of: index, in: run.lowered)
+        let words = String(decoding: run.draft.source.bytes, as: UTF8.self).lowercased()
+            .split { !$0.isLetter && !$0.isNumber && $0 != "_" }
+        if words.contains(where: Self.clockNames.contains) { self.note("the statements may read the current time") }
+        if run.manifest.isSavepoint { self.note("the job may have written more rows since the savepoint") }
+        guard let destination = run.destination(of: output) else { return }
+        let sink = destination.sinkSettings
+        if sink.options["exactly-once"] == .boolean(false) { self.note("the sink is not written exactly once") }
+        let sharing = run.draft.outputs.count { other in
+            let settings = run.destination(of: other)?.sinkSettings
+            return settings?.name == sink.name && settings?.arguments == sink.arguments
+        }
+        if sharing > 1 { self.note("several statements write this sink") }
+        if case .upserts(let keys) = destination.accepts,
+            Set(expected.counts.keys.map { row in keys.map { row[$0] } }).count < expected.counts.values.reduce(0, +)
+        {
+            self.note("the query has several rows for one key, of which the sink keeps the last to arrive")
+        }
+    }
+
+    private mutating func note(_ reason: String) {
+        if !self.aboutDifferences.contains(reason) { self.aboutDifferences.append(reason) }
+    }
+
+    private mutating func examine(_ root: LogicalPlan) {
+        var (pending, seen) = ([root], Set<Int>())
+        while let plan = pending.popLast() {
+            pending += plan.inputs
+            var expressions = plan.expressions
+            switch plan.operation {
+            case .shared(let shared) where seen.insert(shared.id).inserted: pending.append(shared.plan)
+            case .values(let rows): expressions = rows.flatMap(\.self)
+            case .aggregate(_, let calls):
+                self.hasSums = true
+                if let call = calls.first(where: { Self.orderedNames.contains($0.function) }) {
+                    self.note("the result of \(call.function) may depend on the order in which rows arrive")
+                }
+            case .window: self.hasSums = true
+            // The statements that fill tables in memory from queries do not run during a verification.
+            case .scan(let table, _) where !(table is StreamInputTable) && table.statistics.rowCount == 0:
+                self.aboutAnyResult = ["the table '\(table.summary)' is empty here, but the job may have filled it"]
+            default: break
+            }
+            if expressions.contains(where: \.isVolatile) {
+                self.aboutAnyResult = ["the query calls a volatile function, so it has no single correct result"]
+            }
+        }
+    }
+
+    /// The aggregates whose results depend on the order of their input.
+    private static let orderedNames: Set = [
+        "first", "last", "any_value", "string_agg", "list", "array_agg", "json_agg", "arg_min", "arg_max",
+    ]
+
+    /// Examines the stages and sources from which the rows of a sink come.
+    private mutating func examineStages(of sink: Int, in lowered: LoweredQuery) {
+        let stages = lowered.query.stages
+        var pending = stages.indices.filter { index in
+            if case .sink(sink, _) = stages[index].operation { true } else { false }
+        }
+        var seen: Set<Int> = []
+        while let index = pending.popLast() {
+            guard seen.insert(index).inserted else { continue }
+            switch stages[index].operation {
+            case .windowAggregate, .session, .intervalJoin, .windowRank, .firstRow(_, .some), .over:
+                self.note("the query uses event time, so rows may have been late or be in windows that are still open")
+            default: break
+            }
+            if stages[index].timeToLive != nil { self.note("state_ttl is set, so state may have expired") }
+            for edge in stages[index].edges {
+                for case .lookup in edge.steps { self.note("a lookup table may have changed since the job read it") }
+                switch edge.producer {
+                case .stage(let stage): pending.append(stage)
+                case .source(let source) where lowered.tables[source].sourceSettings.options["follow"] != nil:
+                    self.note("a followed file may have been rotated or truncated since the job read it")
+                case .source: break
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,132 @@
+internal import Columns
+internal import CoreTypes
+internal import StreamQuery
+internal import Synchronization
+
+/// The memory limit of the rows that a verification keeps.
+final class RowBudget: Sendable {
+    private let limitBytes: Int
+    private let used = Atomic(0)
+
+    init(limitBytes: Int) { self.limitBytes = limitBytes }
+
+    /// Accounts for more memory, or for less if `byteCount` is negative.
+    func charge(_ byteCount: Int) throws(QueryError) {
+        guard self.used.add(byteCount, ordering: .relaxed).newValue > self.limitBytes else { return }
+        let limit = Quantity.memory(Int64(self.limitBytes))
+        throw .undecided("the rows need more than \(limit), which is half of the memory limit; raise --memory")
+    }
+}
+
+/// The rows that remain after a sequence of changes, each with the number of times that it occurs.
+struct NetRows: Sendable {
+    /// The cells of a row, in which a double is stored as its bit pattern so that NaN equals itself.
+    typealias Row = [Scalar]
+
+    private(set) var counts: [Row: Int64] = [:]
+    private var rowsByKey: [Row: Row] = [:]
+    private let budget: RowBudget
+    /// The columns by which a row replaces another, if there are any.
+    private let keys: [Int]
+    /// Whether the retraction of an unknown row is ignored, as it is in a source.
+    private let ignoresUnknown: Bool
+
+    /// The largest relative difference between two floating-point sums that are considered equal.
+    static let tolerance = 1e-9
+
+    init(_ budget: RowBudget, keys: [Int] = [], ignoresUnknown: Bool = false) {
+        self.budget = budget
+        self.keys = keys
+        self.ignoresUnknown = ignoresUnknown
+    }
+
+    mutating func apply(_ changes: ChangeBatch) throws(QueryError) {
+        for index in 0..<changes.count {
+            let row = changes.rows.columns.map { column -> Scalar in
+                let cell = column[index]
+                guard case .double(let value) = cell else { return cell }
+                return .int64(Int64(bitPattern: (value.isNaN ? .nan : value == 0 ? 0 : value).bitPattern))
+            }
+            let weight = changes.weights?.int64s[index] ?? 1
+            guard !self.keys.isEmpty else {
+                try self.add(row, self.ignoresUnknown ? max(weight, -self.counts[row, default: 0]) : weight)
+                continue
+            }
+            let key = self.keys.map { row[$0] }
+            if let old = self.rowsByKey.removeValue(forKey: key) { try self.add(old, -1) }
+            guard weight > 0 else { continue }
+            self.rowsByKey[key] = row
+            try self.add(row, 1)
+        }
+    }
+
+    private mutating func add(_ row: Row, _ weight: Int64) throws(QueryError) {
+        let old = self.counts[row, default: 0]
+        let new = old + weight
+        self.counts[row] = new == 0 ? nil : new
+        guard (old == 0) != (new == 0) else { return }
+        // The estimate includes the headers of the arrays and the slots of the dictionaries.
+        var size = self.keys.isEmpty ? 96 : 256
+        for cell in row { if case .bytes(let bytes) = cell { size += 80 + bytes.count } else { size += 32 } }
+        try self.budget.charge(old == 0 ? size : -size)
+    }
+
+    /// Returns the value of a cell of a row.
+    static func value(_ cell: Scalar, _ type: SQLType) -> Scalar {
+        type == .double && cell != .null ? .double(self.double(cell)) : cell
+    }
+
+    private static func double(_ cell: Scalar) -> Double {
+        if case .int64(let bits) = cell { Double(bitPattern: UInt64(bitPattern: bits)) } else { .nan }
+    }
+
+    /// Passes the rows to `body` in batches, with each row repeated as often as it occurs.
+    func forEachBatch(_ types: [SQLType], _ body: (ColumnBatch) throws(QueryError) -> Void) throws(QueryError) {
+        let rows = self.counts.flatMap { repeatElement($0.key, count: Int(max($0.value, 0))) }
+        for start in stride(from: 0, to: rows.count, by: ColumnBatch.rowLimit) {
+            let part = rows[start...].prefix(ColumnBatch.rowLimit)
+            let columns = types.enumerated().map { index, type in
+                Column(type.storage, part.map { Self.value($0[index], type) })
+            }
+            try body(ColumnBatch(columns, count: part.count))
+        }
+    }
+
+    /// Returns how many more times each row occurs here than in `other`, for the rows for which that is not zero.
+    ///
+    /// Two rows cancel out if they differ only within the tolerance, and only in the `inexact` columns.
+    func subtracting(_ other: NetRows, inexact: [Int]) -> [Row: Int64] {
+        var excess = self.counts.merging(other.counts.lazy.map { ($0.key, -$0.value) }, uniquingKeysWith: +)
+            .filter { $0.value != 0 }
+        guard !inexact.isEmpty else { return excess }
+        let isFinite = { (cell: Scalar) in Self.double(cell).isFinite }
+        let groups = Dictionary(grouping: excess.keys) { row in
+            row.indices.map { inexact.contains($0) && isFinite(row[$0]) ? Scalar.boolean(true) : row[$0] }
+        }
+        for group in groups.values {
+            let sorted = group.map { row in (row: row, sums: inexact.map { row[$0] }.filter(isFinite).map(Self.double))
+            }
+            .sorted { $0.sums.lexicographicallyPrecedes($1.sums) }
+            var ours = sorted.filter { excess[$0.row, default: 0] > 0 }[...]
+            var theirs = sorted.filter { excess[$0.row, default: 0] < 0 }[...]
+            while let left = ours.first, let right = theirs.first {
+                let apart = zip(left.sums, right.sums).first { abs($0 - $1) > Self.tolerance * max(abs($0), abs($1)) }
+                if let apart {
+                    if apart.0 < apart.1 { ours.removeFirst() } else { theirs.removeFirst() }
+                    continue
+                }
+                let count = min(excess[left.row, default: 0], -excess[right.row, default: 0])
+                excess[left.row, default: 0] -= count
+                excess[right.row, default: 0] += count
+                if excess[left.row] == 0 { ours.removeFirst() }
+                if excess[right.row] == 0 { theirs.removeFirst() }
+            }
+        }
+        return excess.filter { $0.value != 0 }
+    }
+}
+
+extension QueryError {
+    /// Returns the reason why a verification has no result.
+    static func undecided(_ reason: String) -> QueryError { QueryError("undecided", reason) }
+}

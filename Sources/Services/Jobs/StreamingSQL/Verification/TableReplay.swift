@@ -1,0 +1,162 @@
+internal import Columns
+internal import ConnectorKit
+internal import CoreTypes
+internal import Expressions
+internal import Platform
+internal import StreamFormats
+internal import StreamQuery
+internal import TableFormats
+
+/// A reader of the changes of a table, from its start to the positions of a checkpoint or to its current end.
+struct TableReplay {
+    typealias Receiver = (ChangeBatch) throws(QueryError) -> Void
+
+    /// The time in milliseconds without a message after which a source is considered unavailable.
+    private static let silenceLimit: Int64 = 30_000
+    private static let pollMilliseconds: Int64 = 20
+
+    private let table: StreamInputTable
+    private let decoder: ChangeDecoder
+    /// The positions at which to stop, by the names of the splits within the source, or nil to read everything.
+    private let ends: [(name: String, position: Int64)]?
+    /// The evaluator of the event time, if the stream rejects the rows that have none.
+    private let time: Evaluator?
+
+    init(_ table: StreamInputTable, fields: [Int], ends: [(name: String, position: Int64)]?) throws(QueryError) {
+        self.table = table
+        self.decoder = try table.makeDecoder(fields: fields)
+        self.ends = ends
+        let watermark = table.streaming.changes == .appends ? table.streaming.watermark : nil
+        self.time = try watermark.map { watermark throws(QueryError) in
+            let time = watermark.expression ?? .column(watermark.field, table.fields[watermark.field].type)
+            return try Evaluator([
+                time.replacingColumns { id, type in fields.firstIndex(of: id).map { .column($0, type) } }
+            ])
+        }
+    }
+
+    func read(_ connectors: any ConnectorResolver, receive: Receiver) throws(QueryError) {
+        var call = self.table.sourceSettings
+        guard call.name == "kafka-topic" || call.name == "distributed-files" else {
+            throw self.failure("only files and Kafka topics can be read again")
+        }
+        if self.ends == nil {
+            let options = call.options.filter { $0.key != "from" }
+            call = ConnectorSettings(name: call.name, arguments: call.arguments, options: options)
+        }
+        guard call.options["from", default: .string("earliest")] == .string("earliest") else {
+            throw self.failure("it does not start at the earliest record, and a checkpoint does not record the start")
+        }
+        do {
+            let source = try connectors.makeSource(call)
+            if let messages = source as? any StreamSource, !self.table.streaming.isBounded {
+                try self.readMessages(messages, receive)
+            } else if source is any StreamSource || source is any PipeSource {
+                throw self.failure("a pipe can be read only once")
+            } else {
+                try self.readFiles(source, receive)
+            }
+        } catch {
+            throw error as? QueryError ?? self.failure((error as? ConnectorError)?.message ?? "\(error)")
+        }
+    }
+
+    private func failure(_ reason: String) -> QueryError {
+        .undecided("cannot read '\(self.table.streaming.name)' from its start: \(reason)")
+    }
+
+    private func readFiles(_ source: any Source, _ receive: Receiver) throws {
+        // The name of a split is its file and its start, which are joined by "@".
+        var ranges: [String: [Range<Int64>]] = [:]
+        for (name, position) in self.ends ?? [] {
+            guard let mark = name.lastIndex(of: "@"), let start = Int64(name[mark...].dropFirst()) else {
+                throw self.failure("the checkpoint has the unknown split '\(name)'")
+            }
+            if position > start { ranges[String(name[..<mark]), default: []].append(start..<position) }
+        }
+        let block = SourceBlock(capacity: 1 << 20)
+        block.acceptsOversizedLines = true
+        for split in try source.enumerateSplits(framing: self.table.framing, targetBytes: 1 << 50) {
+            guard let wanted = self.ends == nil ? [0..<Int64.max] : ranges.removeValue(forKey: split.resource) else {
+                continue
+            }
+            let reader = try source.makeReader(for: split, framing: self.table.framing)
+            defer { reader.close() }
+            let end = wanted.map(\.upperBound).max() ?? 0
+            var reached: Int64 = 0
+            while reached < end, try reader.poll(into: block) == .block {
+                self.decoder.begin(block, of: split)
+                try self.decode(receive) { offset in wanted.contains { $0.contains(block.position + Int64(offset)) } }
+                reached = block.position + Int64(block.count)
+            }
+            guard reached >= end || self.ends == nil else {
+                throw self.failure("the file '\(split.resource)' is shorter than it was at the checkpoint")
+            }
+        }
+        if let lost = ranges.keys.min() { throw self.failure("the file '\(lost)' no longer exists") }
+    }
+
+    private func readMessages(_ source: any StreamSource, _ receive: Receiver) throws {
+        var splits = try source.discoverSplits()
+        var ends = splits.map { _ in Int64.max }
+        if let known = self.ends?.filter({ $0.position > 0 }) {
+            let byTitle = Dictionary(splits.map { (source.title(ofSplit: $0.name), $0) }) { $1 }
+            var seen: Set<String> = []
+            splits = try known.map { end in
+                let title = source.title(ofSplit: end.name)
+                guard let split = byTitle[title], seen.insert(title).inserted else {
+                    throw self.failure("'\(title)' has been removed or replaced")
+                }
+                return split
+            }
+            ends = known.map(\.position)
+        }
+        let titles = splits.map { source.title(ofSplit: $0.name) }
+        if let cut = splits.firstIndex(where: { $0.position > 0 }) {
+            throw self.failure("the records of '\(titles[cut])' before offset \(splits[cut].position) were deleted")
+        }
+        let (wakeup, block) = (Wakeup(), MessageBlock(capacity: 4_096))
+        let reader = try source.makeStreamReader { wakeup.signal() }
+        defer { reader.close() }
+        try reader.add(splits)
+        var (next, pending, silence) = (splits.map(\.position), Set(splits.indices), Int64(0))
+        while !pending.isEmpty {
+            block.removeAll()
+            try reader.poll(into: block)
+            self.decoder.begin(block)
+            try self.decode(receive) { block[$0].position < ends[block[$0].split] }
+            for index in 0..<block.count where next[block[index].split] < ends[block[index].split] {
+                next[block[index].split] = block[index].position + 1
+            }
+            for split in pending {
+                let isAtEnd = reader.advance(of: split) == .caughtUp && reader.endPosition(of: split) == next[split]
+                guard next[split] >= ends[split] || isAtEnd else { continue }
+                guard next[split] == ends[split] || self.ends == nil else {
+                    throw self.failure("'\(titles[split])' no longer has the last record that the job had read")
+                }
+                pending.remove(split)
+                try reader.setPaused(split, true)
+            }
+            silence = block.count > 0 ? 0 : silence + Self.pollMilliseconds
+            guard silence < Self.silenceLimit else { throw self.failure(reader.warning ?? "no more records arrive") }
+            if block.count == 0, !pending.isEmpty { wakeup.wait(milliseconds: Self.pollMilliseconds) }
+        }
+    }
+
+    /// Decodes the current block, and passes on the changes of the wanted records that the stream would accept.
+    private func decode(_ receive: Receiver, isWanted: (Int) -> Bool) throws(QueryError) {
+        while let decoded = try self.decoder.next() {
+            let skips = self.ends != nil && self.table.onError != .fail
+            if !skips, let rejected = decoded.rejected.first(where: { isWanted($0.record) }) {
+                throw self.failure("it has a malformed record: \(rejected.reason)")
+            }
+            let rows = decoded.changes.rows
+            var kept = (0..<rows.count).filter { isWanted(Int(decoded.records.rows[$0])) }
+            if let time, !kept.isEmpty {
+                let times = try? time.evaluate(rows)[0]
+                kept.removeAll { times?.isNull($0) ?? (try? time.evaluate(rows[$0..<$0 + 1])[0].isNull(0)) ?? true }
+            }
+            if !kept.isEmpty { try receive(decoded.changes.gathered(Selection(kept))) }
+        }
+    }
+}

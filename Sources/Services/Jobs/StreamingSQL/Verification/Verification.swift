@@ -1,0 +1,231 @@
+internal import Columns
+internal import ConnectorKit
+internal import CoreTypes
+internal import Environment
+internal import Expressions
+internal import Platform
+internal import QueryExecution
+internal import QueryPlan
+internal import SQLBinder
+internal import Storage
+internal import StreamFormats
+internal import StreamQuery
+internal import Synchronization
+internal import TableFormats
+internal import WorkerService
+
+/// One comparison of the sinks of a stream with a batch query over the input that a checkpoint covers.
+struct Verification {
+    static let undelivered = QueryError.undecided(
+        "the output of the checkpoint has not been delivered yet; resume the job, which delivers it"
+    )
+
+    /// The maximum number of missing rows, and of unexpected rows, that are shown for a sink.
+    private static let shownRowLimit = 20
+    private static let shownCellLimit = 200
+    /// The options of a table that do not apply when its contents are read once.
+    private static let unreadOptions: Set = [
+        "overwrite", "durable", "directories", "compression", "follow", "source.monitor-interval", "on_error",
+        "ignore_errors", "dead_letter_path",
+    ]
+
+    let draft: StreamDraft
+    let lowered: LoweredQuery
+    let manifest: CheckpointManifest
+    private let store: DiskCheckpointStore
+    private let options: QueryOptions
+    private let budget: RowBudget
+
+    init(
+        _ draft: StreamDraft,
+        _ lowered: LoweredQuery,
+        _ manifest: CheckpointManifest,
+        _ store: DiskCheckpointStore,
+        options: QueryOptions
+    ) {
+        (self.draft, self.lowered, self.manifest, self.store) = (draft, lowered, manifest, store)
+        var options = options
+        options.memoryBytes = (options.memoryBytes ?? max(AvailableMemory.bytes() ?? 2 << 30, 128 << 20) / 2) / 2
+        self.options = options
+        self.budget = RowBudget(limitBytes: Int(options.memoryBytes ?? 0))
+    }
+
+    // MARK: Sinks
+
+    func readSinks() -> [Result<NetRows, QueryError>] {
+        self.draft.outputs.map { output in Result { () throws(QueryError) in try self.read(output) } }
+    }
+
+    func destination(of output: StreamDraft.Output) -> StreamDestination? {
+        output.reference.flatMap {
+            try? self.draft.formats.destination($0, fields: output.fields, primaryKey: output.primaryKey)
+        }
+    }
+
+    private func read(_ output: StreamDraft.Output) throws(QueryError) -> NetRows {
+        guard var reference = output.reference, let destination = self.destination(of: output),
+            destination.sinkSettings.name != "stdout"
+        else { throw .undecided("the rows are printed or discarded, so they cannot be read back") }
+        (reference.fields, reference.watermark, reference.primaryKey) = (output.fields, nil, [])
+        reference.tableName = output.name
+        reference.options = reference.options.filter { !Self.unreadOptions.contains($0.key) }
+        if reference.options["format"] == nil { reference.format = reference.format ?? "json" }
+        // Debezium changes are summed without their key, so the order of the parts does not matter.
+        if case .upserts(let keys) = destination.accepts { reference.primaryKey = keys }
+        var rows = NetRows(self.budget, keys: reference.primaryKey)
+        guard try self.hasDelivered(output.name, to: destination.sinkSettings) else { return rows }
+        let (formats, fields) = (FormatCatalog(connectors: self.draft.connectors), Array(output.fields.indices))
+        let table = try self.draft.formats.table(reference, opening: formats.table)
+        guard let stored = table.stored else {
+            try TableReplay(table, fields: fields, ends: nil).read(self.draft.connectors) {
+                changes throws(QueryError) in
+                try rows.apply(changes)
+            }
+            return rows
+        }
+        let request = ScanRequest(columns: fields)
+        let reader = try stored.makeReader(for: request)
+        for split in try stored.splits(for: request) {
+            try reader.open(split)
+            while case let count = try reader.advance(), count > 0 {
+                let columns = try fields.map { field throws(QueryError) in try reader.column(field, rows: nil) }
+                try rows.apply(ChangeBatch(ColumnBatch(columns, count: count)))
+            }
+        }
+        guard reader.rejectedCount == 0 else { throw .undecided("the sink has malformed records") }
+        return rows
+    }
+
+    /// Returns whether a sink may have rows, and throws if the output of the checkpoint has not reached it.
+    private func hasDelivered(_ name: String, to sink: ConnectorSettings) throws(QueryError) -> Bool {
+        let key = WrittenOutput.Sink.side(name).rawValue
+        let tokens = self.manifest.deliveries.filter { $0.sink == key }.map(\.token)
+        guard sink.name == "distributed-path", case .string(let path)? = sink.arguments.first else {
+            let delivered = (try? self.store.deliveredCheckpoint(of: key)) ?? 0
+            guard tokens.isEmpty || self.manifest.isSavepoint || delivered >= self.manifest.number else {
+                throw Self.undelivered
+            }
+            return true
+        }
+        // A token is the path of a part that has not been moved into the directory yet.
+        for parts in tokens.map({ $0.split(separator: "/").map(String.init) }) {
+            let staged = try? LocalDisk().list(([path] + parts.dropLast()).joined(separator: "/"))
+            if staged?.contains(parts.last ?? "") == true { throw Self.undelivered }
+        }
+        guard let names = try? LocalDisk().list(path) else { throw .undecided("cannot list the directory '\(path)'") }
+        return names.contains { !$0.hasPrefix("_") && !$0.hasPrefix(".") }
+    }
+
+    // MARK: Recomputation
+
+    /// Returns the rows that a source had delivered at the checkpoint.
+    private func replay(_ source: StreamQuery.Source, _ table: StreamInputTable) throws(QueryError) -> MemoryTable {
+        let prefix = source.name + ":"
+        let ends = self.manifest.splits.filter { $0.name.hasPrefix(prefix) }.map {
+            (name: String($0.name.dropFirst(prefix.count)), position: $0.position)
+        }
+        guard !ends.isEmpty || table.sourceSettings.options["follow"] != nil else {
+            throw .undecided("the checkpoint has no positions of '\(source.name)'; use the file and --mode of the job")
+        }
+        var batches: [ColumnBatch] = []
+        // The stream does not decode the other fields, so their values cannot make a record malformed.
+        let keep = { (batch: ColumnBatch) throws(QueryError) in
+            let columns = table.fields.indices.map { field in
+                source.fields.firstIndex(of: field).map { batch.columns[$0] }
+                    ?? Column(table.fields[field].type.storage, repeating: .null, count: batch.count)
+            }
+            var copy = BatchBuilder(columns.map(\.storage), capacity: batch.count)
+            copy.append(ColumnBatch(columns, count: batch.count))
+            try self.budget.charge(copy.byteCount)
+            batches.append(copy.batch)
+        }
+        let kind = table.streaming.changes
+        let keys = kind == .upserts ? table.streaming.primaryKey.compactMap(source.fields.firstIndex) : []
+        var net = NetRows(self.budget, keys: keys, ignoresUnknown: true)
+        try TableReplay(table, fields: source.fields, ends: ends).read(self.draft.connectors) {
+            changes throws(QueryError) in
+            if kind == .appends { try keep(changes.rows) } else { try net.apply(changes) }
+        }
+        try net.forEachBatch(source.fields.map { table.fields[$0].type }, keep)
+        return MemoryTable(table.summary, table.fields, batches)
+    }
+
+    private func recompute() throws(QueryError) -> [NetRows] {
+        let (identifiers, sources) = (self.draft.identifiers, self.lowered.query.sources)
+        if let split = self.manifest.splits.first(where: { split in
+            !sources.contains { split.name.hasPrefix($0.name + ":") }
+        }) {
+            throw .undecided("the job also read '\(split.name)' as a stream; use the file and --mode of the job")
+        }
+        let identity = { (table: any Table) in
+            identifiers.declarations[ObjectIdentifier(table)]?.key ?? AnyHashable(ObjectIdentifier(table))
+        }
+        var (tables, shared) = ([AnyHashable: MemoryTable](), [Int: SharedPlan]())
+        for (source, table) in zip(sources, self.lowered.tables) {
+            tables[identity(table)] = try self.replay(source, table)
+        }
+        func replaced(_ original: LogicalPlan) -> LogicalPlan {
+            var plan = original
+            plan.inputs = plan.inputs.map(replaced)
+            if case .scan(let table, let fields) = plan.operation, let rows = tables[identity(table)] {
+                plan.operation = .scan(rows, fields: fields)
+            } else if case .shared(let old) = plan.operation {
+                let new =
+                    shared[old.id]
+                    ?? identifiers.makeShared(old.name, replaced(old.plan), isMaterialised: old.isMaterialised)
+                (shared[old.id], plan.operation) = (new, .shared(new))
+            }
+            return plan
+        }
+        let results = Mutex(self.draft.outputs.map { _ in NetRows(self.budget) })
+        try self.draft.recompute(self.draft.outputs.map { replaced($0.plan) }, options: self.options) {
+            index,
+            batch throws(QueryError) in
+            try results.withLock { results throws(QueryError) in try results[index].apply(ChangeBatch(batch)) }
+        }
+        return results.withLock { $0 }
+    }
+
+    // MARK: Comparison
+
+    func compare(_ sinks: [Result<NetRows, QueryError>]) -> [SinkVerdict] {
+        var recomputed: Result<[NetRows], QueryError>?
+        return self.draft.outputs.indices.map { index in
+            do throws(QueryError) {
+                let actual = try sinks[index].get()
+                let expected = recomputed ?? Result { () throws(QueryError) in try self.recompute() }
+                recomputed = expected
+                return self.verdict(on: index, expected: try expected.get()[index], actual: actual)
+            } catch {
+                let reason = error.code == "undecided" ? error.message : self.draft.render(error)
+                return SinkVerdict(sink: self.draft.outputs[index].name, reasons: [reason])
+            }
+        }
+    }
+
+    private func verdict(on index: Int, expected: NetRows, actual: NetRows) -> SinkVerdict {
+        let (output, doubts) = (self.draft.outputs[index], Doubts(about: index, in: self, expected: expected))
+        let inexact = output.fields.indices.filter { doubts.hasSums && output.fields[$0].type == .double }
+        let excess = expected.subtracting(actual, inexact: inexact)
+        var verdict = SinkVerdict(sink: output.name, expectedCount: expected.counts.values.reduce(0, +))
+        verdict.missingCount = excess.values.reduce(0) { $0 + max($1, 0) }
+        verdict.unexpectedCount = excess.values.reduce(0) { $0 + max(-$1, 0) }
+        for (label, sign) in [("missing", Int64(1)), ("unexpected", -1)] {
+            let rows = excess.lazy.filter { $0.value.signum() == sign }.prefix(Self.shownRowLimit).map { row, count in
+                let cells = zip(row, output.fields).map { "\($1.name) = \(Self.text($0, $1.type))" }
+                return label + (abs(count) == 1 ? ": " : " \(abs(count)) times: ") + cells.joined(separator: ", ")
+            }
+            verdict.rows += rows.sorted()
+        }
+        verdict.reasons = doubts.aboutAnyResult + (excess.isEmpty ? [] : doubts.aboutDifferences)
+        verdict.outcome = !verdict.reasons.isEmpty ? .undecided : excess.isEmpty ? .equal : .different
+        return verdict
+    }
+
+    private static func text(_ cell: Scalar, _ type: SQLType) -> String {
+        guard cell != .null else { return "NULL" }
+        let whole = TextConversion.text(of: NetRows.value(cell, type), type).unicodeScalars
+        let text = String(whole.prefix(self.shownCellLimit)) + (whole.count > self.shownCellLimit ? "…" : "")
+        return type.isNumeric || type == .boolean ? text : "'\(text.replacing("'", with: "''"))'"
+    }
+}
