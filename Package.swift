@@ -548,6 +548,13 @@ let testTargets: [Target] = [
         "UpdatingOperatorTests",
         ["Columns", "CoreTypes", "Expressions", "QueryEngine", "RowState", "StreamOperators", "StreamQuery"]
     ),
+    tests(
+        "TimedOperatorTests",
+        [
+            "Columns", "CoreTypes", "Expressions", "QueryEngine", "QueryPlan", "RowState", "StreamOperators",
+            "StreamQuery",
+        ]
+    ),
     tests("TidyTests", []),
     tests("RowStateTests", ["RowState", "CoreTypes"]),
     tests("CompressionTests", ["Compression", "CoreTypes"]),
