@@ -62,7 +62,7 @@ struct VerifyCommand: ToolCommand {
         options.streams = verifier
         var findings = QueryFile.session(options, console: console).check(source)
         // A job that reads only bounded files has a checkpoint only if it ran with --mode stream.
-        if self.query.mode == nil, findings.failure == nil, verifier.reports.isEmpty {
+        if self.query.mode == nil, verifier.reports.isEmpty {
             options.mode = .stream
             findings = QueryFile.session(options, console: console).check(source)
         }

@@ -30,7 +30,7 @@ struct Doubts {
         let words = String(decoding: run.draft.source.bytes, as: UTF8.self).lowercased()
             .split { !$0.isLetter && !$0.isNumber && $0 != "_" }
         if words.contains(where: Self.clockNames.contains) { self.note("the statements may read the current time") }
-        if run.manifest.isSavepoint { self.note("the job may have written more rows since the savepoint") }
+        if run.isCopy { self.note("the job may have written more rows since the savepoint") }
         guard let destination = run.destination(of: output) else { return }
         let sink = destination.sinkSettings
         if sink.options["exactly-once"] == .boolean(false) { self.note("the sink is not written exactly once") }

@@ -51,7 +51,7 @@ struct TableReplay {
             let source = try connectors.makeSource(call)
             if let messages = source as? any StreamSource, !self.table.streaming.isBounded {
                 try self.readMessages(messages, receive)
-            } else if source is any StreamSource || source is any PipeSource {
+            } else if source is any StreamSource || (source as? any PipeSource)?.pipeStream != nil {
                 throw self.failure("a pipe can be read only once")
             } else {
                 try self.readFiles(source, receive)

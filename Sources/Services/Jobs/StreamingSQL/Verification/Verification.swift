@@ -50,6 +50,11 @@ struct Verification {
         self.budget = RowBudget(limitBytes: Int(options.memoryBytes ?? 0))
     }
 
+    /// Whether the checkpoint is a copy outside the state directory, in which a stopped job also leaves a savepoint.
+    var isCopy: Bool {
+        self.manifest.isSavepoint && (try? LocalDisk().list(self.store.directory))?.contains("status") != true
+    }
+
     // MARK: Sinks
 
     func readSinks() -> [Result<NetRows, QueryError>] {
@@ -70,6 +75,8 @@ struct Verification {
         reference.tableName = output.name
         reference.options = reference.options.filter { !Self.unreadOptions.contains($0.key) }
         if reference.options["format"] == nil { reference.format = reference.format ?? "json" }
+        // A stream writes CSV records without a header.
+        if case .csv = destination.content { reference.options["header"] = TableOption(.text("false")) }
         // Debezium changes are summed without their key, so the order of the parts does not matter.
         if case .upserts(let keys) = destination.accepts { reference.primaryKey = keys }
         var rows = NetRows(self.budget, keys: reference.primaryKey)
@@ -102,7 +109,7 @@ struct Verification {
         let tokens = self.manifest.deliveries.filter { $0.sink == key }.map(\.token)
         guard sink.name == "distributed-path", case .string(let path)? = sink.arguments.first else {
             let delivered = (try? self.store.deliveredCheckpoint(of: key)) ?? 0
-            guard tokens.isEmpty || self.manifest.isSavepoint || delivered >= self.manifest.number else {
+            guard tokens.isEmpty || self.isCopy || delivered >= self.manifest.number else {
                 throw Self.undelivered
             }
             return true
@@ -112,8 +119,13 @@ struct Verification {
             let staged = try? LocalDisk().list(([path] + parts.dropLast()).joined(separator: "/"))
             if staged?.contains(parts.last ?? "") == true { throw Self.undelivered }
         }
-        guard let names = try? LocalDisk().list(path) else { throw .undecided("cannot list the directory '\(path)'") }
-        return names.contains { !$0.hasPrefix("_") && !$0.hasPrefix(".") }
+        do {
+            return try LocalDisk().list(path).contains { !$0.hasPrefix("_") && !$0.hasPrefix(".") }
+        } catch {
+            // A job that has written no rows leaves no directory.
+            guard error.reason == .notFound else { throw .undecided("cannot list the directory '\(path)'") }
+            return false
+        }
     }
 
     // MARK: Recomputation
