@@ -1,4 +1,5 @@
 import ArgumentParser
+internal import JobsCore
 import CoreTypes
 import FluentSyntax
 import QueryExecution

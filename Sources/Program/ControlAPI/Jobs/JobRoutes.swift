@@ -198,14 +198,7 @@ struct JobRoutes {
             try await self.follow(from, with: &program, context)
         }
         try context.checkAccess(to: program.programName)
-        guard program.isAcceptable else {
-            throw Problem(
-                .contentTooLarge,
-                "cannot accept '\(program.name)': the limits are \(JobSubmission.sourceBytesLimit >> 20) MiB for a "
-                    + "program and \(JobSubmission.parametersLimit) args of "
-                    + "\(JobSubmission.parameterBytesLimit >> 10) KiB each; read large data from files instead"
-            )
-        }
+        try Self.checkSize(of: program)
         if program.isSQL { program.isStreamingSQL = false }
         let found = try await review(program)
         if let problem = found.problem { throw Problem(.unprocessableContent, problem) }
@@ -217,6 +210,17 @@ struct JobRoutes {
             throw Problem(.conflict, "cannot start from '\(program.savepoint)': the program has no stream")
         }
         return Candidate(program: program, review: found)
+    }
+
+    private static func checkSize(of program: JobSubmission) throws {
+        guard program.isAcceptable else {
+            throw Problem(
+                .contentTooLarge,
+                "cannot accept '\(program.name)': the limits are \(JobSubmission.sourceBytesLimit >> 20) MiB for a "
+                    + "program and \(JobSubmission.parametersLimit) args of "
+                    + "\(JobSubmission.parameterBytesLimit >> 10) KiB each; read large data from files instead"
+            )
+        }
     }
 
     /// Configures a program to resume from the given job, either from that job's stream checkpoints or by taking over

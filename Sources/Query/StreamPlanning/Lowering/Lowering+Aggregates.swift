@@ -333,11 +333,8 @@ extension Lowering {
         var outline: Outline
         switch method.kind {
         case .window(let key):
-            outline = Outline(
-                "window-rank",
-                .windowRank(step, window: time(method.partition[key], keys[key])),
-                label: label
-            )
+            let window = time(method.partition[key], keys[key])
+            outline = Outline("window-rank", .windowRank(step, window: window), label: label)
         case .firstRow:
             outline = Outline(
                 "first",
@@ -358,19 +355,11 @@ extension Lowering {
         outline.shape =
             "\(ranks); \(keys.count) keys; order [\(self.lineage.text(method.order))]; rows "
             + self.describe(flow, keys: keys)
-        flow = self.addStage(
-            outline,
-            [(flow, keys)],
-            layout: flow.layout + (step.outputsRank ? [rank].compactMap(\.self) : []),
-            node
-        )
+        let added = step.outputsRank ? [rank].compactMap(\.self) : []
+        flow = self.addStage(outline, [(flow, keys)], layout: flow.layout + added, node)
         guard let rank, !step.outputsRank else { return flow }
-        self.project(
-            &flow,
-            flow.layout.map { ($0, $0.expression) } + [
-                (rank, .literal(.int64(Int64(method.ranks.lowerBound)), .bigint))
-            ]
-        )
+        let onlyRank = Expression.literal(.int64(Int64(method.ranks.lowerBound)), .bigint)
+        self.project(&flow, flow.layout.map { ($0, $0.expression) } + [(rank, onlyRank)])
         return flow
     }
 }
