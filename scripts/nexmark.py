@@ -7,7 +7,7 @@ and three quarters come from a popular bidder. Events are one millisecond apart,
 import pathlib
 import re
 
-import duckdb
+import duckdb  # type: ignore[import-not-found, unused-ignore]
 
 QUERIES = pathlib.Path(__file__).resolve().parent.parent / "Benchmarks/nexmark"
 TIME = "`dateTime` TIMESTAMP(3)"
@@ -82,7 +82,8 @@ def for_duckdb(name: str) -> str:
         seconds = [int(number) for number in re.findall(r"'(\d+)'", call[2])]
         slide, size = seconds[0], seconds[-1]
         start = f'time_bucket(INTERVAL {slide} SECOND, "dateTime") - to_seconds(n * {slide})'
-        return f"(SELECT *, {start} AS window_start, window_start + INTERVAL {size} SECOND AS window_end FROM {call[1]}, range({size // slide}) t(n))"
+        end = f"window_start + INTERVAL {size} SECOND"
+        return f"(SELECT *, {start} AS window_start, {end} AS window_end FROM {call[1]}, range({size // slide}) t(n))"
 
     if name == "q11":
         return SESSIONS
