@@ -137,7 +137,8 @@ class StreamingSQLOverFiles(WithOrders):
         lines = ['{"shop":"a","cents":5,"at":"2024-01-01 00:00:00"}', "{", '{"shop":"b","cents":1}',
                  '{"shop":"c","cents":9000000000,"at":"2024-01-01 00:00:01"}']
         (self.root / "orders.jsonl").write_text("\n".join(lines) + "\n")
-        query = f"CREATE TABLE orders ({COLUMNS}) WITH (path = 'orders.jsonl', follow = true POLICY); SELECT shop, cents::INTEGER FROM orders"
+        query = f"CREATE TABLE orders ({COLUMNS}) WITH (path = 'orders.jsonl', follow = true POLICY); "
+        query += "SELECT shop, cents::INTEGER FROM orders"
         options = ["--format", "csv", "--until-idle", "300ms"]
         done = self.command("sql", query.replace("POLICY", ", on_error = 'dead_letter', dead_letter_path = 'dead'"), *options)
         self.assertEqual(done.stdout.splitlines()[1:], ["a,5"])
@@ -147,7 +148,8 @@ class StreamingSQLOverFiles(WithOrders):
     def test_a_file_is_joined_as_a_lookup_in_each_worker(self) -> None:
         self.append(self.orders)
         (self.root / "shops.csv").write_text("shop,town\nshop-1,Oslo\nshop-2,Oslo\n")
-        query = self.text(follows=True).split(";")[0] + "; SELECT town AS shop, sum(cents) AS cents FROM orders JOIN 'shops.csv' USING (shop) GROUP BY town"
+        query = self.text(follows=True).split(";")[0]
+        query += "; SELECT town AS shop, sum(cents) AS cents FROM orders JOIN 'shops.csv' USING (shop) GROUP BY town"
         done = self.command("sql", query, "--format", "csv", "--until-idle", "700ms", "--processes", "2")
         self.assertEqual(net_rows(done.stdout), {"Oslo": totals(self.orders)["shop-1"] + totals(self.orders)["shop-2"]})
 
