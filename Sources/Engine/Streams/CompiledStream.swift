@@ -96,7 +96,17 @@ package final class CompiledStream: Sendable {
                 )
             }
         }
-        self.edges = try graph.edges.map { edge throws(CompilationError) in
+        self.edges = try Self.edges(of: graph, &compiler)
+        self.order = order ?? .bounded(graph.sources[0].settings.outOfOrdernessBound ?? outOfOrdernessBound)
+        self.program = compiler.finish()
+        self.routing = Self.routing(parallelism)
+    }
+
+    private static func edges(
+        of graph: StreamGraph,
+        _ compiler: inout ProgramCompiler
+    ) throws(CompilationError) -> [CompiledEdge?] {
+        try graph.edges.map { edge throws(CompilationError) in
             guard !edge.isExternal, case .stage(let stage) = edge.producer, graph.directOutput(of: stage) == nil else {
                 return nil
             }
@@ -105,9 +115,6 @@ package final class CompiledStream: Sendable {
                 probe: try ProbeFunctions(edge.probe, &compiler)
             )
         }
-        self.order = order ?? .bounded(graph.sources[0].settings.outOfOrdernessBound ?? outOfOrdernessBound)
-        self.program = compiler.finish()
-        self.routing = Self.routing(parallelism)
     }
 
     private static func routing(_ parallelism: Int) -> Routing {

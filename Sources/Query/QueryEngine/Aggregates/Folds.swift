@@ -286,7 +286,8 @@ extension AggregateState {
 }
 
 extension QueryError {
-    package static func aggregateOverflow(_ function: String, _ type: SQLType, _ arguments: [Expression]) -> QueryError {
+    package static func aggregateOverflow(_ function: String, _ type: SQLType, _ arguments: [Expression]) -> QueryError
+    {
         QueryError(
             "overflow",
             "cannot compute \(function): the result is out of range for \(type)",

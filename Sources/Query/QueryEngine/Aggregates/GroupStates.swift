@@ -38,7 +38,9 @@ package final class GroupStates {
     }
 
     /// Returns the merged states of consecutive groups, for a layout without holistic states.
-    package func states(of groups: Range<Int>) -> [Column] { self.accumulators.flatMap { $0?.states(of: groups) ?? [] } }
+    package func states(of groups: Range<Int>) -> [Column] {
+        self.accumulators.flatMap { $0?.states(of: groups) ?? [] }
+    }
 
     /// Ends the input, and returns the results of the calls for the groups in order.
     package func results(groupCount: Int) throws(QueryError) -> BatchSequence {

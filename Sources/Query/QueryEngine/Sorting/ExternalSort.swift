@@ -22,8 +22,13 @@ package final class ExternalSort {
     private var runs: [(run: any BatchRun, level: Int)] = []
     private var recordRowLimit = ColumnBatch.rowLimit
 
-    package init(_ schema: SortSchema, limit: Int? = nil, allowanceBytes: Int, expectedCount: Int = 0, context: OperatorContext)
-    {
+    package init(
+        _ schema: SortSchema,
+        limit: Int? = nil,
+        allowanceBytes: Int,
+        expectedCount: Int = 0,
+        context: OperatorContext
+    ) {
         self.schema = schema
         self.limit = limit ?? .max
         self.allowanceBytes = allowanceBytes
