@@ -92,9 +92,8 @@ import WireFormat
         let full = StreamStatusReport(StreamStatus()).json.text
 
         #expect(full.hasPrefix(#"{"job":"","state":"","warning":null,"checkpointProblem":null,"slowestSplit":null,"#))
-        #expect(
-            full.hasSuffix(#""checkpointInterval":null,"delivering":null,"recoveryMilliseconds":null,"operators":[]}"#)
-        )
+        #expect(full.contains(#""checkpointInterval":null,"delivering":null,"recoveryMilliseconds":null,"#))
+        #expect(full.hasSuffix(#""unknownRetractions":null,"expiredKeys":null,"operators":[]}"#))
     }
 }
 
