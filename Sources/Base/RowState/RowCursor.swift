@@ -9,7 +9,7 @@
     @exclusivity(unchecked) private var hash: UInt64 = 0
     @exclusivity(unchecked) private var isReversed = false
 
-    /// The bound at which the scan starts, and then the current entry key.
+    /// The bound at which the scan starts, or the current entry key once the scan has started.
     @exclusivity(unchecked) private var current = HeldBytes()
     /// The bound at which the scan ends.
     @exclusivity(unchecked) private var limit = HeldBytes()
@@ -84,7 +84,7 @@
         }
         if spot.hasRun, spot.entry < spot.page.end(ofRun: spot.run) { return spot }
         guard unsafe self.tree.mayContinue(self.hash, around: spot.place) else { return nil }
-        // An eviction changes no places.
+        // An eviction does not move slots in the index.
         try self.store.makeRoom()
         return unsafe try self.tree.continuation(of: self.position.with(self.limit.bytes), after: spot.place)
     }

@@ -1,7 +1,7 @@
 extension RowStateStore {
-    /// The last change of a key that was restored without one.
+    /// The change time of a key that was restored without one.
     ///
-    /// Its lifetime starts when it is first examined.
+    /// The key's time to live starts when the key is first examined.
     static var unknownTime: Int64 { .min }
 
     private static func lead(of time: Int64) -> UInt64 { UInt64(bitPattern: time) ^ (1 << 63) }

@@ -1,12 +1,12 @@
 /// The keyed state of one subtask: ordered entries under each key, and timers.
 ///
 /// An entry maps an *entry key* to a value. Both are byte strings and may be empty. Entries are ordered by their entry
-/// keys as unsigned bytes, with a prefix first. A key exists while it has an entry.
+/// keys as unsigned bytes, and a prefix sorts before any longer key. A key exists while it has an entry.
 /// `docs/decisions/0112-the-state-of-rows-is-a-tree-of-small-pages.md` describes the design.
 ///
-/// ## Pointers
-/// A value that the store returns is not aligned, and is valid only until the next call of a method of the store or of
-/// one of its cursors. It must not be an argument of that call, so copy it first. Arguments are never retained.
+/// ## Pointers A value that the store returns is not aligned, and is valid only until the next call of a method of the
+/// store or of one of its cursors. It must not be an argument of that call, so copy it first. Arguments are never
+/// retained.
 ///
 /// Isolation: one thread. The contents of frozen pieces may be encoded on any thread.
 @safe package final class RowStateStore {
@@ -23,11 +23,13 @@
     let expiresKeys: Bool
     let pool: PagePool
 
-    /// The entries, by hash, key and entry key.
+    /// The entries, ordered by hash, key and entry key.
     let entries: PageTree
-    /// The timers, by time, hash and key.
+    /// The timers, ordered by time, hash and key.
     let timers: PageTree
-    /// The times at which keys must be examined for expiry, which are at or before their last changes.
+    /// The queue of keys to examine for expiry.
+    ///
+    /// The queued time of a key is at or before its last change.
     let expiry: PageTree
     let trees: [(kind: ChunkHeader.Kind, tree: PageTree)]
 

@@ -1,11 +1,12 @@
 package import Columns
 package import StreamQuery
 
-/// The source of the external tables that a statement reads.
+/// A provider of the external tables that a statement reads.
 package protocol TableResolver {
     /// Opens a table.
     ///
-    /// The binder calls this once for each distinct reference of a statement, and adds a range to an error without one.
+    /// The binder calls this once for each distinct reference of a statement, and adds a source position to any error
+    /// that lacks one.
     func table(_ reference: TableReference) throws(QueryError) -> any Table
 }
 
@@ -58,7 +59,9 @@ package struct TableReference: Hashable, Sendable {
     }
 }
 
-/// The value of an option, whose equality ignores its position.
+/// The value of an option.
+///
+/// Its position in the SQL text is ignored in comparisons.
 package struct TableOption: Hashable, Sendable {
     package enum Value: Hashable, Sendable {
         /// A string, word, number or boolean as text; an option without a value is `true`.

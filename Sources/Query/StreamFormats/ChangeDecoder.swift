@@ -3,7 +3,7 @@ package import ConnectorKit
 package import StreamQuery
 internal import TableFormats
 
-/// The changes of consecutive whole records of a block.
+/// The changes that were decoded from consecutive complete records of a block.
 package struct DecodedChanges {
     /// A record that cannot be decoded.
     package struct Rejected {
@@ -13,13 +13,15 @@ package struct DecodedChanges {
         package let reason: String
     }
 
-    /// The changes, of which there may be none.
+    /// The decoded changes.
+    ///
+    /// The batch may be empty.
     package var changes: ChangeBatch
     /// For each row, the index of its message or the offset of its line in the block.
     package var records: Selection
     /// The number of messages or bytes of the block that have been decoded so far.
     package var consumed: Int
-    /// The number of records, including those without a row.
+    /// The number of records, including those that produced no row.
     package var recordCount: Int
     package var rejected: [Rejected]
 }
@@ -35,18 +37,18 @@ package final class ChangeDecoder {
         case messages(MessageBlock)
     }
 
-    /// The size at which a batch of records is ended early.
+    /// The size in bytes at which a batch of records is closed even if it has fewer than the maximum number of rows.
     private static let batchBytes = 1 << 20
 
     private let decoding: RecordDecoding
     private let table: StreamInputTable
     private var input: Input?
     private var consumed = 0
-    /// The file whose layout has been adopted, and the position of its first record.
+    /// The file that the decoder is currently set up for, and the position of its first record.
     private var file: (resource: String, firstRecord: Int64)?
-    /// The split of the current block, if its layout has not been adopted yet.
+    /// The split of the current block, if the decoder has not been set up for its file yet.
     private var unopened: Split?
-    /// The CSV header that has been adopted, which is empty for messages without one.
+    /// The CSV header in use, which is empty if the messages have no header.
     private var header: [UInt8]?
 
     init(_ decoding: RecordDecoding, of table: StreamInputTable) {
@@ -133,7 +135,7 @@ package final class ChangeDecoder {
         }
     }
 
-    /// Appends a CSV message, or returns false if it has another header than the earlier ones of the batch.
+    /// Appends a CSV message, or returns false if its header differs from that of the earlier messages in the batch.
     private func append(csv value: Bytes, to batch: inout RecordBatch) throws(QueryError) -> Bool {
         let headerEnd = self.table.layout.hasHeader ? value.firstNewline(from: 0) ?? value.count : 0
         let header = value[0..<headerEnd]
@@ -176,7 +178,7 @@ struct RecordBatch {
     var tombstones: [Int] = []
     /// The records that are known to be malformed before they are decoded.
     var malformed: [MalformedRecord] = []
-    /// The block that the records come from, and the index of the first of them.
+    /// The block that contains the records, and the index of the first record in it.
     var messages: (block: MessageBlock, first: Int)?
 
     init(expectedBytes: Int) {

@@ -32,7 +32,7 @@ package final class ChangeEncoder {
     private let keyEncoder: TextRecordEncoder
     private var scratch: [UInt8] = []
 
-    /// The maximum number of records that one change may stand for.
+    /// The maximum number of records that are written for one change, which limits the weight of a row.
     private static let repetitionLimit: Int64 = 1 << 24
 
     init(_ destination: StreamDestination, mode: SinkMode, form: OutputForm) throws(QueryError) {
@@ -177,7 +177,9 @@ private struct MapEntries: ~Copyable {
         self.keyCount = keyCount
     }
 
-    /// Returns the field as it is stored, which is JSON for a decimal that may need to be a string to stay exact.
+    /// Returns the field with its stored type.
+    ///
+    /// A decimal uses JSON if it may have to be written as a string to stay exact.
     static func stored(_ field: Field) -> Field {
         guard case .decimal(let precision, _) = field.type, precision > Self.exactDigitLimit else { return field }
         return Field(field.name, .json)
@@ -197,7 +199,9 @@ private struct MapEntries: ~Copyable {
         }
     }
 
-    /// Appends the entry for a key and a row, which are JSON objects, or the removal of the key if there is no row.
+    /// Appends a map entry for a key and a row, both given as JSON objects.
+    ///
+    /// If there is no row, the key is removed.
     mutating func append(key: Columns.Bytes, value: Columns.Bytes?, to block: OutputBlock) throws(QueryError) {
         self.arena.reset()
         self.buffer.removeAll()

@@ -3,7 +3,7 @@ internal import ConnectorKit
 internal import StreamQuery
 internal import TableFormats
 
-/// The interpretation of records as the changes of a table.
+/// The conversion of a table's records to inserted, updated and deleted rows.
 struct RecordDecoding {
     struct Result {
         var changes: ChangeBatch
@@ -18,12 +18,12 @@ struct RecordDecoding {
         let weight: Int64
     }
 
-    /// The texts of the changes in a batch of records.
+    /// The undecoded text of each change in a batch of records.
     struct Changes {
-        /// The texts of whole rows.
+        /// The text of each complete row.
         var rows: RecordText
         var rowChanges: [Change] = []
-        /// The texts of the keys that are deleted.
+        /// The text of each deleted key.
         var keys = RecordText(expectedBytes: 0)
         var keyChanges: [Change] = []
         var malformed: [MalformedRecord] = []
@@ -63,7 +63,7 @@ struct RecordDecoding {
         }
     }
 
-    /// The number of records whose changes always fit in one batch.
+    /// The maximum number of records per batch, chosen so that their changes always fit in one column batch.
     var recordLimit: Int { self.envelopes == nil ? ColumnBatch.rowLimit : ColumnBatch.rowLimit / 2 }
 
     func decode(_ batch: RecordBatch) throws(QueryError) -> Result {
@@ -103,7 +103,9 @@ struct RecordDecoding {
         return changes
     }
 
-    /// Decodes rows and keys, and merges them in the order of their records, without any change of a malformed record.
+    /// Decodes rows and keys, and merges them in record order.
+    ///
+    /// All changes of a malformed record are omitted.
     private func decode(_ changes: Changes) throws(QueryError) -> Result {
         let rows = try self.values.decode(changes.rows)
         var malformed = changes.malformed

@@ -6,27 +6,29 @@ internal import TableFormats
 
 /// The output of a streaming query: a sink, and the encoding of its records.
 package struct StreamDestination: Sendable {
-    /// The results that a destination can represent.
+    /// The kinds of changes that a destination accepts.
     package enum Acceptance: Hashable, Sendable {
         case appends
-        /// Upserts and deletions by the columns at these positions.
+        /// Upserts and deletions, keyed by the columns at these positions.
         case upserts([Int])
         /// Old and new rows, with the positions of the declared key, if any.
         case changes([Int]?)
-        /// Whatever the query produces.
+        /// Any result, whether it appends or updates.
         case anything
     }
 
     /// The representation of changes.
     enum Encoding: Sendable {
-        /// One record for each row, with a tombstone for a deleted key or else with a column `op`.
+        /// One record for each row.
+        ///
+        /// A deletion is written as a tombstone if there is a key, and is otherwise marked in a column `op`.
         case rows(hasRawKey: Bool)
         case debezium
         case mapEntries
         case nothing
     }
 
-    /// The call of the connector.
+    /// The name and options of the sink's connector.
     package let sinkSettings: ConnectorSettings
     package let accepts: Acceptance
     /// The content type for the sink's writers.
@@ -44,7 +46,7 @@ package struct StreamDestination: Sendable {
 }
 
 extension StreamFormats {
-    /// Returns the destination of rows with the given fields, without touching it.
+    /// Returns the destination for rows with the given fields, without opening or modifying it.
     package func destination(
         _ reference: TableReference,
         fields: [Field],

@@ -20,7 +20,7 @@ package struct StreamFormats: Sendable {
         return options.connector == .kafka || options.follows || options.isDebezium
     }
 
-    /// Returns a reference without the options that only streams know, for a batch query.
+    /// Returns the reference without its stream-only options, for use in a batch query.
     package static func batchReference(_ reference: TableReference) throws(QueryError) -> TableReference {
         let options = try StreamOptions(reference)
         var plain = reference

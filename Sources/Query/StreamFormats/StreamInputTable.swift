@@ -8,10 +8,10 @@ package final class StreamInputTable: StreamTable {
     package let summary: String
     package let fields: [Field]
     package let streaming: StreamProperties
-    /// The call of the connector that provides the records.
+    /// The name and options of the connector that provides the records.
     package let sourceSettings: ConnectorSettings
     package let onError: MalformedPolicy
-    /// The time in milliseconds after which a silent split no longer holds back the watermark, if it is set.
+    /// The time in milliseconds after which an idle split no longer holds back the watermark, if it is set.
     package let idleAfter: Int64?
     /// The same input as a table for batch queries, or nil if only a stream can read it.
     package let stored: (any Table)?
@@ -39,7 +39,7 @@ package final class StreamInputTable: StreamTable {
         self.stored = stored
     }
 
-    /// The framing of a source that delivers blocks.
+    /// The framing that splits the source's blocks of bytes into records.
     package var framing: Framing { .lines(lengthLimit: Self.recordBytesLimit) }
 
     /// Whether one reader must read all files in order, because later records change earlier ones.
@@ -84,7 +84,7 @@ enum MessageMetadata: String, CaseIterable, Sendable {
     }
 }
 
-/// The places in a message from which the fields of a table are read.
+/// A description of which part of a message each field of a table is read from.
 struct RecordLayout: Sendable {
     /// A table with the fields that are stored in the value of a message.
     let values: any Table

@@ -3,7 +3,7 @@ package import ConnectorKit
 internal import SQLBinder
 internal import TableFormats
 
-/// The treatment of a record that cannot be decoded.
+/// The policy for a record that cannot be decoded.
 package enum MalformedPolicy: Hashable, Sendable {
     case fail
     case skip
@@ -11,21 +11,25 @@ package enum MalformedPolicy: Hashable, Sendable {
     case deadLetter(ConnectorSettings)
 }
 
-/// The options of a table, in Weir's or Flink's spelling, divided among its connector, its format and the stream.
+/// The options of a table, grouped into connector, format and stream options.
+///
+/// Both Weir's and Flink's option names are accepted.
 struct StreamOptions {
     enum Connector: Equatable {
         case files
         case kafka
         case map
         case standardOutput
-        /// A sink that encodes nothing.
+        /// A sink that discards rows without encoding them.
         case discard
         case other(String)
     }
 
     let connector: Connector
     private(set) var paths: [String]
-    /// The name of the format, which is `json` for Debezium's, or nil if it must be detected.
+    /// The name of the format, or nil if it must be detected.
+    ///
+    /// The name is `json` for the Debezium format.
     private(set) var format: String?
     private(set) var isDebezium = false
     /// Whether the key of a message is the text of one column, and not a JSON object.
@@ -33,7 +37,7 @@ struct StreamOptions {
     private(set) var follows = false
     private(set) var onError = MalformedPolicy.fail
     private(set) var idleAfter: Int64?
-    /// The options that belong to the format or the connector, by their names in Weir's spelling.
+    /// The remaining format and connector options, keyed by Weir's option names.
     private(set) var rest: [String: TableOption] = [:]
 
     private static let connectors: [String: Connector] = [
@@ -43,7 +47,7 @@ struct StreamOptions {
         "blackhole": .discard,
     ]
 
-    /// Flink's names of options that Weir has under another name.
+    /// The Flink option names that are aliases of Weir options.
     private static let synonyms = [
         "value.format": "format", "key.format": "key_format", "properties.bootstrap.servers": "brokers",
         "properties.group.id": "group", "scan.watermark.idle-timeout": "idle_after", "csv.field-delimiter": "delim",
@@ -178,7 +182,9 @@ struct StreamOptions {
         return self.rest.filter { names.contains($0.key) }
     }
 
-    /// Returns the call of a connector with the remaining options, apart from those for the other direction.
+    /// Returns the settings of a connector, built from the remaining options.
+    ///
+    /// A source omits the sink-only options, and vice versa.
     func call(_ name: String, without excluded: [String], adding added: [String: SettingValue]) -> ConnectorSettings {
         var options = added
         var properties: [String: SettingValue] = [:]

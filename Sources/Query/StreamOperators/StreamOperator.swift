@@ -11,11 +11,13 @@ package import Columns
 ///
 /// Isolation: one thread.
 package protocol StreamOperator: AnyObject {
-    /// Accepts 1 to `ColumnBatch.rowLimit` rows for an input.
+    /// Accepts between 1 and `ColumnBatch.rowLimit` rows for one of the operator's inputs.
     func take(_ batch: ChangeBatch, input: Int) throws(QueryError)
-    /// Accepts the combined watermark of all inputs, in milliseconds, which never decreases and is `.max` at their end.
+    /// Accepts the combined watermark of all inputs, in milliseconds.
+    ///
+    /// The watermark never decreases, and is `.max` when all inputs have ended.
     func advance(to watermark: Int64) throws(QueryError)
-    /// Requests the changes that have been held back so that they could be combined.
+    /// Requests the output of all changes that the operator has buffered in order to combine them.
     ///
     /// It is called before each barrier and at the end of the input, and once a second if there are no checkpoints.
     func flush() throws(QueryError)
@@ -32,9 +34,11 @@ package protocol StreamOperator: AnyObject {
     func freeze(_ checkpoint: Int64) throws(QueryError) -> [RowStatePiece]
     /// Releases the pieces of a checkpoint, which are no longer being read.
     func settle(_ checkpoint: Int64, isStored: Bool)
-    /// Restores the keys of a chunk that this subtask owns, whichever subtask wrote it.
+    /// Restores from a chunk the keys that this subtask owns, regardless of which subtask wrote the chunk.
     func restore(_ chunk: [UInt8], piece: String) throws(QueryError)
-    /// Ends a restore, with the stored pieces that later checkpoints may refer to, which are none after rescaling.
+    /// Completes a restore.
+    ///
+    /// Later checkpoints may refer to the stored `pieces`; the list is empty after rescaling.
     func finishRestoring(keeping pieces: [RowStatePiece]) throws(QueryError)
 
     var metrics: OperatorMetrics { get }

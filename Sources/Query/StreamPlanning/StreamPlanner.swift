@@ -2,21 +2,25 @@ package import Columns
 package import QueryPlan
 package import StreamQuery
 
-/// A query of a streaming job, with what its destination accepts.
+/// One query of a streaming job, together with the kinds of changes that its destination accepts.
 package struct StreamRoot: Sendable {
-    /// The changes that a destination can store, with keys as positions among the query's columns.
+    /// The kinds of changes that a destination accepts.
+    ///
+    /// Keys are given as positions in the query's columns.
     package enum Destination: Hashable, Sendable {
         case appends
         case upserts(keys: [Int])
         /// Rows and retractions, with the declared key if there is one.
         case changes(keys: [Int]?)
-        /// Whatever the query gives, as a terminal does.
+        /// Any result, whether it appends or updates.
+        ///
+        /// A terminal is such a destination.
         case anything
     }
 
     package var plan: LogicalPlan
 
-    /// The name of the destination, after which the state of the query is named.
+    /// The name of the destination, which is also used to name the query's state.
     package var name: String
     package var destination: Destination
 
@@ -41,7 +45,7 @@ package enum StreamPlanner {
 
     /// The version of the rewrites and layouts, which is part of every shape.
     ///
-    /// It must increase when a query can get the same shape as before for state that has another meaning.
+    /// Increase it if a change alters the meaning of stored state without altering its shape.
     package static let generation = 1
 
     /// Returns whether any of the plans reads a table that does not end.
@@ -57,9 +61,11 @@ package enum StreamPlanner {
         return false
     }
 
-    /// Plans queries, of which the one at index `i` writes the destination `i`.
+    /// Plans a list of queries.
     ///
-    /// The same input always gives the same plan, so that workers can plan for themselves.
+    /// The query at index `i` writes to destination `i`.
+    ///
+    /// The same input always gives the same plan, so each worker can plan the queries independently.
     package static func plan(
         _ roots: [StreamRoot],
         identifiers: PlanIdentifiers,

@@ -52,7 +52,7 @@ extension StreamQuery {
         }
     }
 
-    /// Returns microseconds in the largest unit that divides them.
+    /// Formats a number of microseconds in the largest unit that divides it exactly.
     static func duration(_ microseconds: Int64) -> String {
         let units: [(Int64, String)] = [
             (Interval.dayMicroseconds, "d"), (3_600_000_000, "h"), (60_000_000, "min"), (1_000_000, "s"), (1_000, "ms"),

@@ -2,66 +2,69 @@ package import Expressions
 
 /// The operator of a stage of a streaming query.
 ///
-/// Keys are positions of input columns, and the edges into the stage are hashed by exactly these columns, in this order.
-/// Keys are equal as groups are, so NULL equals NULL, except in a join.
+/// Keys are positions of input columns, and the edges into the stage are hashed by exactly these columns, in this
+/// order. Keys are compared as in `GROUP BY`, so NULL equals NULL, except in a join.
 package enum StreamOperation: Sendable {
-    /// The input, unchanged, which several edges can then read.
+    /// Passes its input on unchanged, so that several edges can read it.
     case pass
 
-    /// The keys, the start and the end of the window, and the results of the calls, once for each window with rows.
+    /// Emits one row for each key and non-empty window: the keys, the start and end of the window, and the results of
+    /// the calls.
     case windowAggregate(keys: [Int], time: Int, TimeWindow, calls: [AggregateCall])
-    /// The input's columns followed by the start and the end of the row's session, when that session has closed.
+    /// Emits each input row, followed by the start and end of its session, when that session closes.
     ///
     /// A session ends `gap` microseconds after its last row, and a row at that time starts the next one.
     case session(keys: [Int], time: Int, gap: Int64)
-    /// A join of appended rows whose right time minus left time is in a range of microseconds.
+    /// Joins append-only rows if the right time minus the left time is within a range of microseconds.
     ///
     /// A join of equal windows has the range `0...0`. The output watermark is held back so that both times stay valid.
     case intervalJoin(StreamJoinStep, left: EventTime, right: EventTime, difference: ClosedRange<Int64>)
-    /// The best rows of each key and event time, when the watermark has passed that time, which is the end of a window.
+    /// Emits the top-ranked rows of each key and window when the watermark passes the end of the window.
     case windowRank(RankStep, window: EventTime)
-    /// The row with the earliest event time for each key, when the watermark has passed that time.
+    /// Emits the earliest row of each key when the watermark passes its event time.
     ///
-    /// The other columns break ties. Without a time, all columns are keys, and a row is passed on when it first arrives.
+    /// The other columns break ties. Without a time, all columns are keys, and a row is passed on when it first
+    /// arrives.
     case firstRow(keys: [Int], time: EventTime?)
-    /// The input's columns followed by one column for each call, over the rows of a key in the order of event time.
+    /// Appends one column for each window function call, computed over the rows of each key in event-time order.
     ///
     /// No frame extends past the current row and its peers.
     case over(keys: [Int], time: EventTime, calls: [WindowCall])
 
-    /// The keys followed by the results of the calls, which may be `DISTINCT`, as an updating result.
+    /// Maintains an updating result that consists of the keys and the results of the calls, which may use `DISTINCT`.
     ///
     /// Without keys, the result has one row even if the input has none.
     case aggregate(keys: [Int], calls: [AggregateCall])
-    /// A join without a time bound.
+    /// Joins two inputs without a time bound.
     ///
-    /// Its result only appends if both inputs do and it is an inner or semi join.
+    /// The result is append-only if both inputs are append-only and the join is an inner or semi join.
     case join(StreamJoinStep)
-    /// The best rows of each key, as an updating result.
+    /// Maintains the top-ranked rows of each key as an updating result.
     case rank(RankStep)
-    /// The valid changes of a source that updates.
+    /// Converts the records of an updating source to a consistent sequence of insertions and retractions.
     ///
-    /// With `replaces`, a row replaces the stored row of its key, and a retraction deletes it whatever its other columns
-    /// are. Otherwise all columns are keys. The retraction of an unknown row is counted and dropped.
+    /// With `replaces`, a row replaces the stored row of its key, and a retraction deletes it whatever its other
+    /// columns are. Otherwise all columns are keys. The retraction of an unknown row is counted and dropped.
     case normalise(keys: [Int], replaces: Bool)
 
-    /// The rows for the destination with this index, in the form that it takes.
+    /// Writes rows to the destination with this index, in the given mode.
     case sink(Int, SinkMode)
 }
 
 /// The form in which a destination receives the result of a query.
 package enum SinkMode: Hashable, Sendable {
-    /// Every row as it arrives.
+    /// Every row is written as it arrives.
     case append
-    /// The net change of each key at each barrier: its new row with weight 1, or else its old row with weight -1.
+    /// The net change of each key is written at each barrier: the new row with weight 1, or for a deletion the old row
+    /// with weight -1.
     case upsert(keys: [Int])
-    /// The net changes at each barrier, in which an old row directly precedes the new row of the same key.
+    /// The net changes are written at each barrier, and an old row directly precedes the new row with the same key.
     ///
     /// If `keys` is nil, the result has no unique key, and the edges are hashed by all columns.
     case changes(keys: [Int]?)
 }
 
-/// A timestamp column that the watermark bounds.
+/// A timestamp column that is covered by the watermark.
 ///
 /// A row's event time is the column plus `shift`, in microseconds. The row is late if that time, rounded down to
 /// milliseconds, is at or before the watermark. The end of a window has a shift of -1.
@@ -119,9 +122,9 @@ package struct StreamJoinStep: Sendable {
 
     package var kind: Kind
     package var keys: [Key]
-    /// A further condition of a match, over the left columns followed by the right columns.
+    /// An additional join condition, evaluated over the left columns followed by the right columns.
     package var residual: Expression?
-    /// The output, as positions among the left columns, the right columns and finally the mark.
+    /// The output columns, as positions in the concatenation of the left columns, the right columns and the mark.
     package var output: [Int]
 
     package init(_ kind: Kind, keys: [Key], residual: Expression? = nil, output: [Int]) {
@@ -132,22 +135,26 @@ package struct StreamJoinStep: Sendable {
     }
 }
 
-/// The selection of the rows of each key whose rank is in a range.
+/// A step that selects, for each key, the rows whose rank is within a range.
 package struct RankStep: Sendable {
     package enum Function: Hashable, Sendable {
-        /// `row_number`, for which the other columns break ties, in ascending order from the first.
+        /// `row_number`.
+        ///
+        /// Ties are broken by the remaining columns, from left to right and in ascending order.
         case rowNumber
         case rank
         case denseRank
     }
 
     package var keys: [Int]
-    /// The ordering, whose expressions are columns.
+    /// The sort keys, each of which is a plain column.
     package var order: [SortKey]
     package var function: Function
-    /// The ranks to keep, of which the best is 1.
+    /// The ranks to keep.
+    ///
+    /// The top rank is 1.
     package var ranks: ClosedRange<Int>
-    /// Whether the rank follows the input's columns, as a `BIGINT`.
+    /// Whether the rank is appended to the input columns as a `BIGINT`.
     package var outputsRank: Bool
 
     package init(keys: [Int], order: [SortKey], function: Function, ranks: ClosedRange<Int>, outputsRank: Bool) {

@@ -21,7 +21,7 @@ package struct StreamQuery: Sendable {
         package var table: any StreamTable
         /// The indexes of the fields to decode.
         ///
-        /// They include the fields of the watermark and, unless the table only appends, those of its key.
+        /// They include the fields of the watermark and, unless the table is append-only, those of its key.
         package var fields: [Int]
 
         package init(name: String, table: any StreamTable, fields: [Int]) {
@@ -38,25 +38,27 @@ package struct StreamQuery: Sendable {
 
     /// An operation on each row, which keeps no state and preserves the weight of the row.
     package enum Step: Sendable {
-        /// The columns `output` of the rows that meet all conditions, which are tested in order.
+        /// Keeps the rows that satisfy all conditions, which are tested in order, and selects the columns `output`.
         case filter([Expression], output: [Int])
         case project([Expression])
         case expand([[Expression]])
-        /// The given columns for each element of a JSON array, followed by the element and its position.
+        /// Emits one row for each element of a JSON array, with the given columns, the element and its position.
         case unnest(Expression, keepsEmpty: Bool, output: [Int])
-        /// An external operator, whose input only appends.
-        case transform(any RowTransform, [Expression])
-        /// A join with the result of a lookup query, whose input only appends.
+        /// Applies an external operator.
         ///
-        /// The join's kind is one that needs no record of the matched build rows.
+        /// The input must be append-only.
+        case transform(any RowTransform, [Expression])
+        /// Joins an append-only input with the result of a lookup query.
+        ///
+        /// Only join kinds that do not track which build rows have matched are allowed.
         case lookup(Int, JoinStep)
     }
 
-    /// The choice of the subtask that receives a row.
+    /// The rule that chooses which subtask receives a row.
     package enum Routing: Hashable, Sendable {
         /// The subtask with the same index as the producer.
         case forward
-        /// The owner of the key group of these columns.
+        /// The subtask that owns the key group of these columns.
         ///
         /// Without columns, all rows go to one subtask.
         case hash([Int])
@@ -102,9 +104,9 @@ package struct StreamQuery: Sendable {
         package var label = ""
         /// The reason why the state can grow without bound, or nil if it cannot.
         package var growth: String?
-        /// The wall-clock time in milliseconds after its last change at which the state of a key expires.
+        /// The time in wall-clock milliseconds for which the state of a key is kept after its last change.
         package var timeToLive: Int64?
-        /// The bytes of the SQL text that the operator comes from.
+        /// The byte range of the operator in the SQL text.
         package var range: Range<Int>?
 
         package init(

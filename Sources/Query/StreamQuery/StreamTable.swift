@@ -3,7 +3,7 @@ package import Expressions
 
 /// A table that can be read as a stream.
 ///
-/// As a `Table`, it gives its current rows to a batch query, or an error if it has no end.
+/// As a `Table`, it provides its current rows to a batch query, or throws if it is unbounded.
 package protocol StreamTable: Table {
     var streaming: StreamProperties { get }
 }
@@ -13,9 +13,9 @@ package struct StreamProperties: Hashable, Sendable {
     /// The kinds of changes that a source produces.
     package enum Changes: Hashable, Sendable {
         case appends
-        /// Rows that replace the row of their key, and retractions of which only the key is valid.
+        /// Rows that replace the previous row with the same key, and deletions in which only the key columns are valid.
         case upserts
-        /// Rows and retractions of whole rows.
+        /// Insertions and retractions, both of which carry the complete row.
         case retractions
     }
 
@@ -24,7 +24,9 @@ package struct StreamProperties: Hashable, Sendable {
         package var field: Int
         package var delay: Int64
 
-        /// The event time of a computed column, whose columns are indexes of fields, and of which `field` is the first.
+        /// The expression for the event time, if it is a computed column.
+        ///
+        /// Its column references are field indexes, and `field` is the first of them.
         package var expression: Expression?
 
         package init(field: Int, delay: Int64, expression: Expression? = nil) {
@@ -55,9 +57,10 @@ package struct StreamProperties: Hashable, Sendable {
 /// A batch of changes to a table.
 package struct ChangeBatch: Sendable {
     package var rows: ColumnBatch
-    /// The number of times that each row is added, which is negative for a retraction and never 0, or nil if all are 1.
+    /// The weight of each row, or nil if all weights are 1.
     ///
-    /// It has `int64` storage. A retraction follows the row that it retracts, in the same channel.
+    /// A weight is the number of times that the row is added. It is negative for a retraction and never 0. The column
+    /// has `int64` storage. A retraction follows the row that it retracts, in the same channel.
     package var weights: Column?
 
     package init(_ rows: ColumnBatch, weights: Column? = nil) {

@@ -15,7 +15,9 @@ struct ChunkHeader {
 
     let kind: Kind
     let expiresKeys: Bool
-    /// The key groups of the subtask that wrote the chunk, to which its replacements are limited.
+    /// The key groups of the subtask that wrote the chunk.
+    ///
+    /// The chunk replaces entries only in these groups.
     let groups: Range<Int>
 
     func append(to chunk: inout [UInt8]) {
@@ -27,11 +29,11 @@ struct ChunkHeader {
 /// The first byte of a record in a chunk.
 enum ChunkRecord: UInt8 {
     case end
-    /// The entries of a page are added.
+    /// Adds the entries of a page.
     case add
-    /// They replace the entries between two bounds, so that removals need no tombstones.
+    /// Replaces the entries between two bounds with those of a page, so that removals need no tombstones.
     case replace
-    /// They replace all entries from a bound on.
+    /// Replaces all entries at or after a bound with those of a page.
     case replaceRest
 
     static func append(_ bound: Position, to chunk: inout [UInt8]) {

@@ -2,7 +2,7 @@ internal import Synchronization
 
 /// The pages of one checkpoint, which another thread encodes while the store changes copies of them.
 ///
-/// The slots of each tree are in order. A slot without a reference only ends the range of the previous one.
+/// The slots of each tree are in order. A slot without a reference only marks the end of the previous slot's range.
 // SAFETY: The store's thread is the only writer, and holds the lock to change a slot or to free what a slot refers to.
 // Other threads read slots, pages and tails only under the lock.
 @safe final class FrozenPages: FrozenRowState, @unchecked Sendable {
@@ -44,7 +44,7 @@ internal import Synchronization
         return unsafe slot.reference != 0 && !slot.isSpilled && slot.page.address == page.address
     }
 
-    /// Refers to the flushed copies of pages instead of their memory.
+    /// Replaces the references to pages in memory with references to their flushed copies on disk.
     func useDiskCopies(of pages: [Page], in file: (any ScratchFile)?) {
         self.shared.withLock { shared in
             shared.file = file

@@ -1,4 +1,5 @@
-/// State that is immutable until its checkpoint is settled, so that any thread can encode it in the meantime.
+/// State that is immutable until its checkpoint has completed or been aborted, so that any thread can encode it in the
+/// meantime.
 package protocol FrozenRowState: Sendable {
     /// Encodes the state in chunks, which must be restored in the same order.
     ///

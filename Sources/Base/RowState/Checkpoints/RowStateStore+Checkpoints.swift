@@ -1,4 +1,4 @@
-/// The stored pieces of a store: one with all pages, followed by increments.
+/// The stored pieces of a store: one full snapshot, followed by increments.
 struct PieceChain {
     /// The number of pieces at which all pages are written again.
     static var lengthLimit: Int { 32 }
@@ -10,13 +10,13 @@ struct PieceChain {
 /// The progress of a store's checkpoints and of its restore.
 struct CheckpointProgress {
     var stored = PieceChain()
-    /// The checkpoint that has not been settled, with the chain that replaces `stored` if it completes.
+    /// The checkpoint in progress, and the chain that replaces `stored` if the checkpoint completes.
     var open: (checkpoint: Int64, chain: PieceChain)?
     var wasAborted = false
 
     var restoredHeaders: [[UInt8]] = []
     var restoredBytes = 0
-    /// Whether the restored chunks were written with other key groups or another setting for expiry.
+    /// Whether the restored chunks were written with different key groups or a different expiry setting.
     var isRestoredDifferently = false
     var lacksChangeTimes = false
 }
@@ -89,7 +89,8 @@ extension RowStateStore {
         ]
     }
 
-    /// Marks exactly the pages that differ from the last completed checkpoint, and measures them.
+    /// Marks exactly the pages that differ from the last completed checkpoint, and returns the counts and sizes of all
+    /// pages and of the marked pages.
     private func markUnconfirmed() -> (allCount: Int, allBytes: Int, changedCount: Int, changedBytes: Int) {
         let differing = self.progress.wasAborted ? Slot.changed | Slot.unconfirmed : Slot.changed
         var (allCount, allBytes, changedCount, changedBytes) = (0, 0, 0, 0)
@@ -137,7 +138,8 @@ extension RowStateStore {
         self.progress.open = nil
     }
 
-    /// Makes the next checkpoint independent of all earlier ones, as a savepoint and its successor must be.
+    /// Makes the next checkpoint independent of all earlier ones, which is required for a savepoint and the checkpoint
+    /// after it.
     package func forgetPieces() {
         self.progress.stored = PieceChain()
         self.progress.open?.chain = PieceChain()

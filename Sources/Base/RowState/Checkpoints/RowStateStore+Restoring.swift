@@ -43,7 +43,7 @@ extension RowStateStore {
         KeyGroups.group(of: tree === self.entries ? position.lead : Self.key(ofTimer: position.entry).lead)
     }
 
-    /// Removes the entries between two bounds that belong to some key groups.
+    /// Removes the entries between two bounds that belong to the given key groups.
     private func clear(
         _ tree: PageTree,
         from lower: Position,
@@ -105,7 +105,9 @@ extension RowStateStore {
         }
     }
 
-    /// Ends a restore, with the stored pieces that later checkpoints may refer to.
+    /// Completes a restore.
+    ///
+    /// Later checkpoints may refer to the stored `pieces`.
     ///
     /// The pieces of other stores are ignored.
     package func finishRestoring(keeping pieces: [RowStatePiece]) throws(RowStateError) {
@@ -116,7 +118,7 @@ extension RowStateStore {
         for (_, tree) in self.trees { tree.forEachSlot { $0.reference &= ~Slot.changed } }
     }
 
-    /// Makes the keys of a checkpoint that was written without expiry subject to it.
+    /// Enables expiry for the keys that were restored from a checkpoint written without expiry.
     private func addChangeTimes() throws(RowStateError) {
         var key = HeldBytes()
         var next = Position.first

@@ -2,7 +2,7 @@
 enum Varint {
     static func byteCount(of value: Int) -> Int { value < 0x80 ? 1 : (70 - value.leadingZeroBitCount) / 7 }
 
-    /// Reads a number that this process wrote.
+    /// Reads a number without validation, so the bytes must have been written by this process.
     @inline(__always) static func read(_ cursor: inout UnsafeMutableRawPointer) -> Int {
         var byte = unsafe cursor.load(as: UInt8.self)
         unsafe cursor += 1
@@ -75,7 +75,7 @@ enum Varint {
 
     var content: UnsafeMutableRawPointer { unsafe self.address + Self.headerBytes }
 
-    /// The start of the form that is spilled, which is the count followed by the content.
+    /// The address of the bytes that are spilled, which are the count followed by the content.
     var image: UnsafeMutableRawPointer { unsafe self.address + 16 }
     var imageBytes: Int { (self.count + 4 + 15) & ~15 }
 
@@ -133,15 +133,16 @@ enum Varint {
     }
 }
 
-/// The first position of a page, and where the page is.
+/// An index entry with the lower bound of a page and the page's location.
 @safe struct Slot {
-    /// The lead of the page's lower bound.
+    /// The first sort key (`Position.lead`) of the page's lower bound.
     var lead: UInt64
 
     /// Flags, and either a location in the scratch file or an address with the page's size in cache lines.
     var reference: UInt64
 
-    /// The key and entry key of the lower bound after their 32-bit sizes, or nil for the lowest position with the lead.
+    /// The key and entry key of the lower bound, preceded by their 32-bit sizes, or nil if the bound is the lowest
+    /// position with this `lead`.
     var tail: UnsafeMutableRawPointer?
 
     static var spilled: UInt64 { 1 << 63 }

@@ -13,7 +13,7 @@ internal import CKernels
     }
 
     @safe private struct Segment {
-        /// The lead of the first slot.
+        /// The `lead` of the segment's first slot.
         var lead: UInt64
         var slots: UnsafeMutablePointer<Slot>
         var count: Int32
@@ -28,9 +28,9 @@ internal import CKernels
     private var segmentCount = 1
     private var segmentCapacity = 1
 
-    /// The places that were last found or prefetched, by the low bits of the lead.
+    /// A cache of recently found or prefetched slots, indexed by the low bits of `lead`.
     ///
-    /// They are verified before use.
+    /// Its entries are verified before use.
     private let hints = UnsafeMutablePointer<SIMD2<Int32>>.allocate(capacity: PageIndex.hintCount)
 
     private(set) var memoryBytes = MemoryLayout<Slot>.stride
@@ -109,7 +109,7 @@ internal import CKernels
     private func search(_ position: Position) -> Place {
         var place = self.refine(self.estimate(position.lead), position.lead)
         if !self.starts(place, atOrBefore: position) {
-            // Several pages start with this lead, so their keys and entry keys decide.
+            // Several pages start with this `lead`, so their keys and entry keys break the tie.
             let segment = Self.last(below: place.segment + 1) {
                 self.starts(Place(segment: $0, index: 0), atOrBefore: position)
             }
@@ -133,7 +133,7 @@ internal import CKernels
         return base
     }
 
-    /// Returns the last segment that starts at or before a lead, and the slot that is likely if leads are uniform.
+    /// Returns the last segment that starts at or before `lead`, with a slot that is estimated by linear interpolation.
     @inline(__always) private func estimate(_ lead: UInt64) -> Place {
         let segments = unsafe self.segments
         let found = Self.last(below: self.segmentCount) { unsafe segments[$0].lead <= lead }
@@ -143,7 +143,7 @@ internal import CKernels
         return Place(segment: found, index: min(Int(fraction * Double(segment.count)), Int(segment.count) &- 1))
     }
 
-    /// Returns the last slot of the estimate's segment that starts at or before a lead.
+    /// Returns the last slot in the estimated segment that starts at or before `lead`.
     @inline(__always) private func refine(_ estimate: Place, _ lead: UInt64) -> Place {
         let segment = unsafe self.segments[estimate.segment]
         var (low, high) = (max(estimate.index &- 4, 0), min(estimate.index &+ 4, Int(segment.count)))
@@ -159,7 +159,7 @@ internal import CKernels
         )
     }
 
-    /// Prefetches the slots of all leads and then their pages, so that the cache misses of each step overlap.
+    /// Prefetches the slots for all `leads` and then their pages, so that the cache misses of each step overlap.
     func prefetch(_ leads: UnsafeBufferPointer<UInt64>) {
         unsafe withUnsafeTemporaryAllocation(of: Place.self, capacity: 32) { places in
             for start in stride(from: 0, to: leads.count, by: 32) {

@@ -19,10 +19,10 @@
     @exclusivity(unchecked) private var indexBytes = 0
     @exclusivity(unchecked) private var logBytes = 0
 
-    /// The snapshot that has not been settled yet.
+    /// The snapshot of the checkpoint in progress, if any.
     @exclusivity(unchecked) private var snapshot: FrozenPages?
     @exclusivity(unchecked) private var hasSnapshot = false
-    /// The indexes in the snapshot of the pages in memory that only the snapshot still needs.
+    /// The snapshot indexes of the in-memory pages that only the snapshot still needs.
     private var retired: [Int32] = []
     @exclusivity(unchecked) private var retiredBytes = 0
     private var retiredTails: [Slot] = []
@@ -34,12 +34,13 @@
 
     /// Whether pages must be evicted.
     ///
-    /// They keep an eighth of the budget however large the index is.
+    /// Pages can always use an eighth of the budget, regardless of the size of the index.
     var isFull: Bool { unsafe self.memoryBytes > self.budgetBytes && self.pageBytes > self.budgetBytes >> 3 }
 
-    /// Accounts for a change of the index, and doubles the page size for each 1/32 of the budget above 5/32.
+    /// Records a change in the size of the index, and adjusts the page size.
     ///
-    /// The index therefore grows only with the logarithm of the state.
+    /// The page size doubles for each 1/32 of the budget that the index uses above 5/32. The index therefore grows only
+    /// with the logarithm of the state.
     func addIndexBytes(_ byteCount: Int) {
         unsafe self.indexBytes += byteCount
         unsafe self.memoryBytes += byteCount
@@ -49,7 +50,7 @@
 
     // MARK: Pages
 
-    /// Returns an empty page with room for `count` bytes.
+    /// Returns an empty page with capacity for `count` bytes.
     func allocate(_ count: Int) -> Page {
         let byteCount = (Page.headerBytes + count + count >> 4 + 63) & ~63
         let page = unsafe Page(address: .allocate(byteCount: byteCount, alignment: 8))
@@ -190,7 +191,7 @@
         unsafe self.memoryBytes += snapshot.memoryBytes
     }
 
-    /// Whether enough memory is held only for the snapshot to be worth a write.
+    /// Whether the pages that only the snapshot needs use enough memory to be worth spilling.
     var shouldSpillRetired: Bool { unsafe self.retiredBytes > self.budgetBytes >> 5 }
 
     /// Moves the pages that only the snapshot needs to the scratch file.

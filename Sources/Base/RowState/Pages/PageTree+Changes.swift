@@ -1,9 +1,11 @@
 extension PageTree {
-    /// The number of entries and bytes up to which a key stays in one page, so that one read loads all of it.
+    /// The maximum number of entries and bytes for which a key is kept in one page, so that one read loads all of it.
     private static var undividedEntryLimit: Int { 32 }
     private static var undividedByteLimit: Int { 8192 }
 
-    /// Returns the value at a position for modification, after adding the entry or resizing it with zeros.
+    /// Returns the value at a position for modification.
+    ///
+    /// The entry is added or resized if necessary, and new bytes are zero.
     @inline(__always) func update(
         _ position: Position,
         byteCount: Int
@@ -15,7 +17,7 @@ extension PageTree {
         return unsafe (try self.write(position, byteCount: byteCount, at: spot), !spot.hasEntry)
     }
 
-    /// Adds or resizes the entry whose spot has just been found, and returns its value.
+    /// Adds or resizes the entry at a spot that has just been looked up, and returns its value.
     func write(
         _ position: Position,
         byteCount: Int,
@@ -156,7 +158,7 @@ extension PageTree {
     /// Copies the entries of a page's only run after the boundary nearest to `target`, and returns that boundary.
     private func splitRun(_ page: Page, near target: Int, _ slot: inout Slot) -> Int? {
         let first = page.firstEntry(ofRun: 0)
-        // Each part repeats the key, and so does its bound in the index.
+        // Each part repeats the key, and the index stores it again in the part's lower bound.
         guard unsafe page.count - first > self.pool.splitBytes + 4 * min(first - Page.runHeaderBytes, 1 << 20) else {
             return nil
         }

@@ -150,7 +150,7 @@
         return spot
     }
 
-    /// Returns whether a key with this lead may also have entries in an adjacent page.
+    /// Returns whether a key with this `lead` may also have entries in an adjacent page.
     @inline(__always) func mayContinue(_ lead: UInt64, around place: Place) -> Bool {
         if unsafe self.index[place].lead == lead, unsafe self.index[place].hasTail { return true }
         return unsafe self.index.place(after: place).map { unsafe self.index[$0].lead == lead } ?? false

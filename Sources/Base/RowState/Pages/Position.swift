@@ -1,7 +1,7 @@
-/// Borrowed bytes, or one of two marks that sort before and after all byte strings.
+/// Borrowed bytes, or one of two sentinels that sort before and after all byte strings.
 @safe struct RawBytes {
     let start: UnsafeRawPointer
-    /// The number of bytes, which is negative for a mark.
+    /// The number of bytes, which is negative for a sentinel.
     let count: Int
 
     /// An address that is never dereferenced.
@@ -28,7 +28,7 @@
         if self.count > 0 { unsafe destination.copyMemory(from: self.start, byteCount: self.count) }
     }
 
-    /// Returns a number that is negative, zero or positive if these bytes sort before, with or after the others.
+    /// Returns a number that is negative, zero or positive if these bytes sort before, equal to or after the others.
     @inline(__always) func compare(_ other: RawBytes) -> Int {
         let common = min(self.count, other.count)
         guard common > 0 else {
@@ -94,7 +94,9 @@ extension Position {
 
     var bytes: RawBytes { unsafe RawBytes(self.start, self.count) }
 
-    /// Copies bytes or a mark, which may be part of the current content.
+    /// Copies bytes or a sentinel.
+    ///
+    /// The bytes may overlap the current content.
     @inline(__always) mutating func set(_ bytes: RawBytes) {
         if bytes.count > self.capacity || self.capacity > Self.keptCapacityLimit {
             self.replace(capacity: bytes.count, with: bytes)

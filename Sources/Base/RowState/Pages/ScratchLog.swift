@@ -1,6 +1,7 @@
 /// The pages in a scratch file, which is divided into extents that are filled sequentially and reused when empty.
 ///
-/// A *location* holds the offset of a page above its size, both in units of 16 bytes. It is never zero.
+/// A *location* holds the offset of a page in its high bits and the size in its low bits, both in units of 16 bytes. It
+/// is never zero.
 @safe final class ScratchLog {
     private struct Extent {
         var liveBytes: Int32 = 0
@@ -111,7 +112,7 @@
         }
     }
 
-    /// Reads the image of a page.
+    /// Reads the spilled bytes of a page.
     func read(_ location: UInt64, into image: UnsafeMutableRawPointer) throws(RowStateError) {
         let offset = Self.offset(of: location)
         guard unsafe offset &>> self.extentShift == self.current else {
@@ -123,7 +124,9 @@
         )
     }
 
-    /// Reads the image of a page that has been flushed, on any thread.
+    /// Reads the spilled bytes of a page that has been flushed.
+    ///
+    /// It can be called on any thread.
     static func read(
         _ location: UInt64,
         of file: any ScratchFile,

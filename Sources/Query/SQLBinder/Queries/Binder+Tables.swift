@@ -11,7 +11,7 @@ extension Binder {
         "read_ndjson_auto": "json", "read_parquet": "parquet", "parquet_scan": "parquet",
     ]
 
-    /// Binds one item of `FROM`, which sees the columns of `siblings` only if it is `LATERAL`.
+    /// Binds one item of `FROM`, which can refer to the columns of `siblings` only if it is `LATERAL`.
     func table(_ syntax: FromSyntax, outer: Scope?, siblings: Scope) throws(QueryError) -> Relation {
         var relation: Relation
         switch syntax.source {
@@ -196,7 +196,7 @@ extension Binder {
         return self.reference(to: shared)
     }
 
-    /// Binds the query of a view, which sees no name of the query that refers to it at `range`.
+    /// Binds the query of a view, which cannot refer to names in the query that uses the view at `range`.
     func query(of view: ViewDefinition, at range: Range<Int>) throws(QueryError) -> BoundQuery {
         guard !self.activeViews.contains(view.name.lowercased()) else {
             let help = "give the new view another name"

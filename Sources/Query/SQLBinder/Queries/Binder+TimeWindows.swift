@@ -14,7 +14,7 @@ struct GroupWindow {
 }
 
 extension Binder {
-    /// The number of hopping windows that one row may be in.
+    /// The maximum number of hopping windows that can contain one row.
     private static let overlapLimit: Int64 = 100_000
 
     /// The longest window in microseconds, about 100 years, which keeps sums of times and lengths from overflowing.
@@ -113,7 +113,9 @@ extension Binder {
         )
     }
 
-    /// Returns the microseconds of a constant interval, which is a whole number of milliseconds.
+    /// Returns the length of a constant interval in microseconds.
+    ///
+    /// It must be a whole number of milliseconds.
     func length(_ syntax: ExpressionSyntax, of subject: String) throws(QueryError) -> Int64 {
         let value = try self.constant(syntax, as: .interval, in: "the length of \(subject)")
         guard case .int128(let packed) = value.literalValue, case let interval = Interval(packed: packed),
@@ -167,7 +169,9 @@ extension Binder {
         return try self.windowing(function, time: time, at: range, lengths: Array(call.operands.dropFirst()))
     }
 
-    /// Adds the window of `GROUP BY`, whose sessions are formed separately for the values of the other keys.
+    /// Adds the window of `GROUP BY` to the plan.
+    ///
+    /// Sessions are partitioned by the other grouping keys.
     func applyGroupWindow(to plan: LogicalPlan, _ grouping: Grouping?, _ scope: Scope) -> LogicalPlan {
         guard let window = scope.groupWindow, let grouping else { return plan }
         let keys = grouping.keys.filter { $0.columnIDs.isDisjoint(with: [window.start.id, window.end.id]) }
@@ -195,7 +199,7 @@ extension Binder {
         return parts[1] == "start" ? window.start.expression : parts[1] == "end" ? end : end.shifted(by: -1_000)
     }
 
-    /// Fails unless the time of `FOR SYSTEM_TIME AS OF` is that of the row that is being joined.
+    /// Throws unless `FOR SYSTEM_TIME AS OF` refers to a time of the row that is being joined.
     func checkSystemTime(_ syntax: ExpressionSyntax, siblings: Scope) throws(QueryError) {
         // The time is not evaluated, so it does not make the join lateral.
         let scope = self.makeScope(siblings.list, parent: nil, clause: .from)
@@ -205,7 +209,7 @@ extension Binder {
         throw .unsupportedSyntax("FOR SYSTEM_TIME AS OF a fixed time", help, at: syntax.range)
     }
 
-    /// Fails unless the table of `FOR SYSTEM_TIME AS OF` has the same rows at all times.
+    /// Throws unless the table in `FOR SYSTEM_TIME AS OF` is a lookup table, whose rows never change.
     func checkIsLookup(_ plan: LogicalPlan, at range: Range<Int>) throws(QueryError) {
         var (pending, seen) = ([plan], Set<Int>())
         while let plan = pending.popLast() {

@@ -4,7 +4,7 @@ internal import QueryPlan
 internal import SQLSyntax
 
 extension Binder {
-    /// The number of arguments of `grouping`, whose result has one bit for each.
+    /// The maximum number of arguments of `grouping`, whose result has one bit for each argument.
     private static let groupingArgumentLimit = 62
 
     /// The aggregate functions that return one value of their first argument.

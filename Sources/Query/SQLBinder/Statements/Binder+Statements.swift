@@ -56,7 +56,9 @@ extension Binder {
         }
     }
 
-    /// Binds the outermost query, in whose result a column of untyped NULLs is text, as in PostgreSQL.
+    /// Binds the outermost query.
+    ///
+    /// As in PostgreSQL, a result column of untyped NULLs gets the type `TEXT`.
     private func result(_ syntax: QuerySyntax) throws(QueryError) -> BoundQuery {
         let query = try self.query(syntax, outer: nil)
         let values = query.plan.columns.map { $0.type == .null ? .literal(.null, .text) : $0.expression }
@@ -79,7 +81,9 @@ extension Binder {
         return query
     }
 
-    /// Returns the fields of a query, which are known to have no NULL only if they are read directly from a table.
+    /// Returns the fields of a query.
+    ///
+    /// A field is reported as `NOT NULL` only if it is read directly from a table.
     private func describe(_ syntax: QuerySyntax) throws(QueryError) -> [Field] {
         var query = try self.result(syntax)
         guard case .project(let values) = query.plan.operation,
@@ -237,7 +241,9 @@ extension Binder {
         return .insert(table, BoundQuery(plan: rows.plan, fields: table.fields))
     }
 
-    /// Converts rows to those of a table, in which the columns that they do not fill are NULL.
+    /// Converts rows to the columns of a table.
+    ///
+    /// Columns without a value are set to NULL.
     private func assign(
         _ rows: BoundQuery,
         to positions: [Int],

@@ -55,7 +55,7 @@ extension Binder {
         table.external = reference
     }
 
-    /// Returns an expression in which the values that the binder computes only once are written out.
+    /// Returns the expression with the values that the binder computes only once inlined.
     private func withoutAttachments(
         _ value: Expression,
         _ syntax: ExpressionSyntax,
@@ -71,7 +71,7 @@ extension Binder {
         return result
     }
 
-    /// Returns the milliseconds by which a watermark is behind its column.
+    /// Returns the number of milliseconds by which a watermark lags its column.
     private func delay(_ syntax: ExpressionSyntax, after column: Name) throws(QueryError) -> Int64 {
         func isColumn(_ operand: ExpressionSyntax) -> Bool {
             if case .column(let names) = operand.kind { names.count == 1 && names[0].key == column.key } else { false }

@@ -55,9 +55,11 @@ final class BatchQueue: BatchConsumer {
     }
 }
 
-/// A batch that is passed to an operator in parts, which shrink if each row yields many.
+/// A batch that is passed to an operator in parts.
+///
+/// The parts become smaller if each input row produces many output rows.
 struct PacedInput {
-    /// The number of output rows that one part should yield at most.
+    /// The target for the maximum number of output rows per part.
     private static let outputRowLimit = 8 * ColumnBatch.rowLimit
 
     private let isExpanding: Bool

@@ -13,7 +13,9 @@ package import StreamQuery
 ///
 /// Isolation: one thread.
 package final class EdgeOperator {
-    /// The column types that travel on the channels, which are partial states if the stage aggregates windows.
+    /// The column types that are sent on the channels.
+    ///
+    /// For a window aggregate, they are the types of its partial states.
     package let types: [SQLType]
 
     private let carriesWeights: Bool
@@ -77,13 +79,13 @@ package final class EdgeOperator {
         self.input.begin(ColumnBatch([weights] + batch.rows.columns, count: batch.count))
     }
 
-    /// Requests the rows that must precede a watermark.
+    /// Requests the output of all buffered rows that must be sent before a watermark.
     package func advance(to watermark: Int64) throws(QueryError) {
         self.aggregator?.advance(to: watermark)
         self.isDraining = true
     }
 
-    /// Requests all rows that are held back.
+    /// Requests the output of all buffered rows.
     package func flush() throws(QueryError) {
         self.aggregator?.flush()
         self.isDraining = true
@@ -119,7 +121,7 @@ package final class EdgeOperator {
     }
 }
 
-/// A connection after which the rows are no longer those of the edge's input.
+/// A consumer that marks the point after which row numbers no longer refer to the edge's input.
 private final class RenumberedRows: BatchConsumer {
     private let next: any BatchConsumer
 
@@ -142,7 +144,7 @@ extension StreamQuery.Step {
         }
     }
 
-    /// Returns the step for rows that have their weight as an additional first column.
+    /// Returns the step, adapted to rows that carry their weight as an additional first column.
     fileprivate func carryingWeights() throws(QueryError) -> Self {
         func shifted(_ expression: Expression) -> Expression { expression.replacingColumns { .column($0 + 1, $1) } }
         let weight = [Expression.column(0, .bigint)]
@@ -176,7 +178,7 @@ extension StreamQuery.Step {
 }
 
 extension QueryError {
-    /// The error for retractions in a place for which the planner should have refused them.
+    /// Returns the error for retractions that reach an operator for which the planner should have rejected them.
     static func updatesNotAllowed(_ place: String) -> QueryError {
         QueryError("unsupported", "cannot pass updated rows to \(place)", help: "use an input that only appends rows")
     }

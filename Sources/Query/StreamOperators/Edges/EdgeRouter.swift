@@ -6,10 +6,12 @@ internal import StreamQuery
 ///
 /// The buffers copy their text, so that a waiting batch keeps no input block alive.
 final class EdgeRouter {
-    /// The number of rows from which a batch is sent.
+    /// The number of rows at which a batch is sent.
     private static let fullRowCount = ColumnBatch.rowLimit * 3 / 4
 
-    /// The size from which a batch is sent, if the memory is not divided among too many subtasks.
+    /// The range of the size at which a batch is sent.
+    ///
+    /// The size is lower if the memory is divided among many subtasks.
     private static let fullBytesRange = (16 << 10)...(256 << 10)
 
     private let keys: [Int]
@@ -58,19 +60,19 @@ final class EdgeRouter {
         for (subtask, rows) in owners.rowsByValue(below: parallelism) { self.copy(batch, rows, to: subtask) }
     }
 
-    /// Ends all incomplete batches.
+    /// Marks all partially filled batches as ready to send.
     func drain() { for subtask in self.builders.indices { self.send(subtask) } }
 
     func next() -> (subtask: Int, changes: ChangeBatch)? {
         guard let (subtask, rows) = self.ready.popFirst() else { return nil }
-        // A slice keeps the elements that it has dropped.
+        // An array slice retains the elements that were removed from it, so it is replaced when it is empty.
         if self.ready.isEmpty { self.ready = [] }
         guard self.carriesWeights else { return (subtask, ChangeBatch(rows)) }
         let columns = Array(rows.columns.dropFirst())
         return (subtask, ChangeBatch(ColumnBatch(columns, count: rows.count), weights: rows.columns[0]))
     }
 
-    /// Returns whether a batch keeps much more text alive than it contains.
+    /// Returns whether a batch retains much more string memory than its rows use.
     private static func wastesMemory(_ batch: ColumnBatch) -> Bool {
         let kept = batch.columns.map { $0.owners.reduce(0) { $0 + $1.byteCount } }.max() ?? 0
         return kept > 256 * batch.count && kept > 4 * batch.columns.reduce(0) { $0 + $1.outOfLineByteCount }

@@ -3,24 +3,25 @@ internal import QueryEngine
 
 /// The first phase of a window aggregate, which merges the rows of each slice and key before they are routed.
 ///
-/// Its output has the columns of a ``WindowLayout``. Rows for which a table is not worthwhile are output singly.
+/// Its output has the columns of a ``WindowLayout``. If pre-aggregation would not pay off, rows are output
+/// individually.
 final class SliceAggregator {
-    /// The number of slices around the middle of a batch whose rows may enter tables.
+    /// The number of slices, around the middle of a batch, whose rows are eligible for pre-aggregation.
     private static let nearSliceCount = 64
 
-    /// The number of rows that a batch must have in a slice, on average, for tables to be used.
+    /// The minimum average number of rows per slice in a batch for pre-aggregation to be used.
     private static let sliceRowMinimum = 16
 
-    /// The size beyond which the tables are too slow to be worth filling before the final phase.
+    /// The maximum size of the hash tables, beyond which pre-aggregation is too slow to pay off.
     private static let tableBytesLimit = 16 << 20
 
-    /// The number of tables at which all are sent.
+    /// The number of hash tables at which all of them are flushed.
     private static let tableCountLimit = 1_024
 
-    /// The number of rows after which the tables are judged by how much they have reduced them.
+    /// The number of rows after which the operator checks whether pre-aggregation reduces the row count enough.
     private static let trialRowCount = 64 << 10
 
-    /// The number of rows that skip the tables after they have failed a trial, for each row of that trial.
+    /// The number of rows that bypass pre-aggregation after an unsuccessful trial, as a multiple of the trial's rows.
     private static let bypassFactor = 16
 
     private let layout: WindowLayout
@@ -31,10 +32,10 @@ final class SliceAggregator {
     private let limitBytes: Int
     private var tables: [Int64: StateMerger] = [:]
 
-    /// The least slice that has a table.
+    /// The earliest slice that has a hash table.
     private var firstSlice = Int64.max
 
-    /// The greatest slice that belongs to a closed window, and may therefore no longer be held back.
+    /// The latest slice that belongs to a closed window, and whose states must therefore be sent.
     private var lastDueSlice = SliceGrid.unknownSlice
     private var singles: [ColumnBatch] = []
     private var sending: [(slice: Int64, table: StateMerger)] = []
@@ -73,7 +74,7 @@ final class SliceAggregator {
 
     func flush() { self.send(through: .max) }
 
-    /// Returns the next batch of states that is no longer held back.
+    /// Returns the next batch of states that is ready to be sent.
     func next() -> ColumnBatch? {
         while let (slice, table) = self.sending.last {
             if let batch = table.next(slice: slice) { return batch }

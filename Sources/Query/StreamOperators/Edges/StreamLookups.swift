@@ -19,7 +19,7 @@ package struct StreamLookups: Sendable {
     /// The approximate memory of the rows and their indexes.
     package private(set) var byteCount = 0
 
-    /// Creates the value for a query without lookups.
+    /// Creates an empty set of lookups.
     package init() {}
 
     /// Indexes the batches of each of the query's lookups, or fails if they need more memory than the limit.

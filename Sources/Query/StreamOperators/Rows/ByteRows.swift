@@ -53,7 +53,7 @@ internal import Columns
 }
 
 extension Bytes {
-    /// A view of no bytes.
+    /// An empty byte string.
     static var empty: Bytes { unsafe Bytes(UnsafeRawPointer(("" as StaticString).utf8Start), count: 0) }
 
     @inline(__always) func dropFirst(_ count: Int) -> Bytes { self[count..<self.count] }

@@ -2,7 +2,7 @@ internal import Columns
 internal import RowState
 internal import StreamQuery
 
-/// The one ``RowStateStore`` of an operator, with the operator's watermark, counters and expiry.
+/// An operator's ``RowStateStore``, together with the operator's watermark, counters and expiry.
 ///
 /// Its methods take `Bytes` and throw `QueryError`. The rules of the store apply to the bytes that they return, which
 /// are not followed by padding.
@@ -21,7 +21,7 @@ final class OperatorState {
 
     /// The input watermark, which is stored in checkpoints.
     ///
-    /// After a restore, it is the greatest one that a subtask stored.
+    /// After a restore, it is the greatest watermark that any subtask stored.
     var watermark = Int64.min
 
     /// The counters, to which ``metrics`` adds the size of the state.
@@ -50,7 +50,7 @@ final class OperatorState {
         return metrics
     }
 
-    /// Prefetches the keys from a position on, if that position is a multiple of ``prefetchCount``.
+    /// Prefetches the keys that start at a position, if that position is a multiple of ``prefetchCount``.
     @inline(__always) func prefetch(_ hashes: Cells<UInt64>, at position: Int, count: Int) {
         guard position % Self.prefetchCount == 0 else { return }
         let length = min(Self.prefetchCount, count &- position)
@@ -65,7 +65,9 @@ final class OperatorState {
         do { try unsafe self.store.put(key, entry.raw, value.raw) } catch { throw .init(error) }
     }
 
-    /// Returns a value of `count` integers for modification in place, which are zero if the entry is new.
+    /// Returns a value of `count` integers for modification in place.
+    ///
+    /// A new entry is filled with zeros.
     @inline(__always) func update(_ key: RowKey, _ entry: Bytes, count: Int) throws(QueryError) -> StoredIntegers {
         do {
             return try unsafe StoredIntegers(self.store.update(key, entry.raw, byteCount: 8 &* count).value)
@@ -81,7 +83,7 @@ final class OperatorState {
         do { try unsafe self.store.removeAll(key, from: lower?.raw, to: upper?.raw) } catch { throw .init(error) }
     }
 
-    /// Sets the wall-clock time at which later changes happen.
+    /// Sets the wall-clock time that is recorded for subsequent changes.
     func setClock(_ now: Int64) {
         guard self.timeToLive != nil, now > self.store.clock else { return }
         self.store.clock = now
@@ -115,7 +117,7 @@ final class OperatorState {
     }
 }
 
-/// An operator whose whole state is one ``OperatorState``, which provides its checkpoints and metrics.
+/// An operator that keeps all its state in one ``OperatorState``, which provides its checkpoints and metrics.
 protocol StoredOperator: StreamOperator {
     var state: OperatorState { get }
 }
@@ -201,7 +203,7 @@ extension QueryError {
 }
 
 extension ChangeBatch {
-    /// The output of a step that has performed work but produced no rows.
+    /// Returns an empty batch, which is the output of a step that performed work but produced no rows.
     static func empty(_ types: [SQLType]) -> ChangeBatch {
         ChangeBatch(ColumnBatch(types.map { Column($0.storage, count: 0) }, count: 0))
     }

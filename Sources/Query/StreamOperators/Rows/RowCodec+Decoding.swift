@@ -3,7 +3,7 @@ internal import Columns
 extension RowCodec {
     /// Returns encoded rows as a batch, whose text may share the memory of the list.
     ///
-    /// The first `skipped` bytes of each row are ignored. A row that this codec cannot have written is an error.
+    /// The first `skipped` bytes of each row are ignored. The function throws if a row is not a valid encoding.
     func decode(_ rows: ByteRows, skipping skipped: Int = 0) throws(QueryError) -> ColumnBatch {
         let count = rows.count
         var columns = self.types.map { type in
@@ -111,7 +111,7 @@ extension RowCodec {
             return text
         }
 
-        /// Returns a copy of the text at the start of some bytes, and the length of its encoding.
+        /// Returns a copy of the string that is encoded at the start of `bytes`, and the length of its encoding.
         static func unescaped(_ bytes: Bytes, _ mask: UInt8, _ arena: inout TextArena) -> (TextView, Int)? {
             guard let end = (0..<bytes.count).first(where: { bytes[$0] == mask }) else { return nil }
             let text = arena.reserve(end)

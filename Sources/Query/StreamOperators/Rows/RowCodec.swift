@@ -1,14 +1,15 @@
 internal import Columns
 internal import QueryEngine
 
-/// A compact, reversible encoding of rows whose bytes compare as the rows do.
+/// A compact, reversible and order-preserving encoding of rows.
 ///
 /// Each value starts with a tag, which is 0 or 255 for NULL. An integer has its length in the tag and then its
 /// significant bytes. Text ends with a zero byte, and its bytes 0 and 1 are written as `01 01` and `01 02`. All bytes
 /// of a descending value are inverted. No encoding is a prefix of another.
 ///
-/// Equal values have equal encodings. What distinguishes them, which is the sign of a zero and the months and days of
-/// an interval, is called their form, and follows the last value in ``formBytes`` bytes. This is a stored format.
+/// Equal values have equal encodings. Values that compare equal can still differ in their *form*: the sign of a zero,
+/// or the months and days of an interval. The forms are stored in ``formBytes`` bytes after the last value. This is a
+/// stored format.
 struct RowCodec {
     enum Kind: UInt8 {
         case byte
@@ -23,14 +24,14 @@ struct RowCodec {
     struct Field {
         let kind: Kind
         let nullTag: UInt8
-        /// All ones for a descending column, and zero otherwise.
+        /// A mask with all bits set for a descending column, and zero otherwise.
         let mask: UInt64
 
         var byteMask: UInt8 { UInt8(truncatingIfNeeded: self.mask) }
         var formBytes: Int { self.kind == .double ? 1 : self.kind == .interval ? 8 : 0 }
     }
 
-    /// A field with the memory of a column, for loops that must not count references.
+    /// A field with pointers to a column's memory, for loops that must avoid reference counting.
     @safe struct Cursor {
         let field: Field
         let values: UnsafeMutableRawPointer
@@ -49,7 +50,7 @@ struct RowCodec {
 
     static let valueTag: UInt8 = 0x80
 
-    /// The greatest length of an encoded value with its form, apart from the bytes of a text.
+    /// The maximum length of an encoded value and its form, excluding the bytes of a string.
     private static let valueBytesLimit = 18
 
     let types: [SQLType]
@@ -58,9 +59,11 @@ struct RowCodec {
     /// The length of the forms at the end of each row.
     let formBytes: Int
 
-    /// Creates a codec in which the columns without an entry in `orders` ascend, with NULL last.
+    /// Creates a codec.
     ///
-    /// Without `keepsForms`, a value is decoded as some value that equals it.
+    /// Columns without an entry in `orders` sort in ascending order, with NULL last.
+    ///
+    /// Without `keepsForms`, a decoded value compares equal to the original but may have a different form.
     init(_ types: [SQLType], orders: [KeyOrder] = [], keepsForms: Bool = true) {
         self.types = types
         self.fields = types.enumerated().map { index, type in
@@ -134,12 +137,14 @@ struct RowCodec {
         Int(tag >= Self.valueTag ? tag &- Self.valueTag : Self.valueTag &- 1 &- tag)
     }
 
-    /// Returns the high bit of each byte of a word that is 0 or 1, which is exact for the lowest such byte.
+    /// Returns a mask with the high bit set in each byte of `word` that is 0 or 1.
+    ///
+    /// Only the lowest set bit is guaranteed to be correct.
     @inline(__always) static func specialBytes(in word: UInt64) -> UInt64 {
         (word &- 0x0202_0202_0202_0202) & ~word & 0x8080_8080_8080_8080
     }
 
-    /// A position in reserved space, beyond which whole words may be written.
+    /// A write position in reserved space, which has enough padding for writes of whole words.
     @safe private struct Writer {
         let base: UnsafeMutableRawPointer
         var count = 0

@@ -1,7 +1,7 @@
 package import QueryEngine
 package import RowState
 
-/// The place and the resources of one operator in one subtask.
+/// The subtask in which an operator runs, and the resources that it may use.
 package struct StreamContext {
     package var subtask: Int
     package var parallelism: Int
@@ -29,6 +29,6 @@ package struct StreamContext {
         self.makeScratchFile = makeScratchFile
     }
 
-    /// Returns whether this subtask owns the key with a hash.
+    /// Returns whether this subtask owns the keys with the given hash.
     func owns(_ hash: UInt64) -> Bool { KeyGroups.owner(of: hash, parallelism: self.parallelism) == self.subtask }
 }

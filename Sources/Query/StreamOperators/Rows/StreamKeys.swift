@@ -3,7 +3,7 @@ internal import QueryEngine
 
 /// The keys of the rows of a batch, as the bytes and hashes by which state is stored and rows are routed.
 ///
-/// Equal keys have equal bytes, and NULL equals NULL. One value is reused for batch after batch.
+/// Equal keys have equal bytes, and NULL equals NULL. One instance is reused for all batches.
 struct StreamKeys {
     /// The positions of the key's columns in a batch.
     let positions: [Int]
@@ -13,7 +13,7 @@ struct StreamKeys {
     private var rows = ByteRows()
     private(set) var hashes = RowHashes(of: [], count: 0)
 
-    /// Prepares for keys at some positions in batches with the given column types.
+    /// Creates an instance for the key columns at `positions` in batches with the given column types.
     init(_ positions: [Int], of types: [SQLType]) {
         self.positions = positions
         self.codec = RowCodec(positions.map { types[$0] })

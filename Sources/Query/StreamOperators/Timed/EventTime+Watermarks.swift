@@ -2,7 +2,7 @@ internal import Columns
 internal import StreamQuery
 
 extension Int64 {
-    /// Returns the sum, or the nearest limit if it overflows.
+    /// Returns the sum, clamped to the range of `Int64`.
     @inline(__always) func clampedSum(_ other: Int64) -> Int64 {
         let (sum, overflows) = self.addingReportingOverflow(other)
         return overflows ? (other < 0 ? .min : .max) : sum
@@ -24,7 +24,9 @@ extension EventTime {
         Int64(clamping: Int128(watermark) * 1_000 + 999 - Int128(self.shift))
     }
 
-    /// Returns the rows that are not late, and counts the others, which include those without a time.
+    /// Returns the rows that are not late, and counts the late rows.
+    ///
+    /// A row whose time is NULL is late.
     func timelyRows(of batch: ChangeBatch, at watermark: Int64, lateCount: inout Int) throws(QueryError) -> ColumnBatch
     {
         let (rows, passed) = (try batch.appendedRows, self.passedValue(at: watermark))
@@ -36,7 +38,7 @@ extension EventTime {
 }
 
 extension ChangeBatch {
-    /// The rows of a batch that must have no retractions or repetitions.
+    /// The rows of a batch, which must not contain retractions or weights above 1.
     var appendedRows: ColumnBatch {
         get throws(QueryError) {
             guard self.weights == nil || self.weights?.bounds == 1...1 else {

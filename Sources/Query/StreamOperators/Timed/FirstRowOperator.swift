@@ -5,10 +5,12 @@ internal import StreamQuery
 
 /// The operator that outputs the earliest row of each key.
 ///
-/// A key stores the earliest time of its waiting rows, or a mark once a row has been output. Only a row that is not
-/// later than that time waits for the watermark, so most duplicates cost one lookup.
+/// For each key, it stores the earliest time of the waiting rows, or a marker once a row has been output. Later rows
+/// are dropped immediately instead of waiting for the watermark, so most duplicates cost one lookup.
 final class FirstRowOperator: TimedOperator {
-    /// The stored time of a key whose row has been output, which no row that is not late can have.
+    /// The marker that is stored for a key whose row has been output.
+    ///
+    /// Only a late row could have this time.
     private static let done = Int64.min
 
     let state: TimedState
@@ -58,7 +60,7 @@ final class FirstRowOperator: TimedOperator {
         return .empty(self.types)
     }
 
-    /// Returns the rows whose key is not done and has no earlier time, and stores their times.
+    /// Returns the rows that are the earliest so far for a key without output, and stores their times.
     @inline(__always) private func claim(_ rows: ColumnBatch, _ time: (Int) -> Int64) throws(QueryError) -> ColumnBatch
     {
         self.keys.load(rows)

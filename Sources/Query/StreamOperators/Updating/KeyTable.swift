@@ -2,11 +2,11 @@ internal import Columns
 
 /// A hash table that numbers byte strings in the order in which they first appear.
 ///
-/// Two strings are the same if their hashes and their bytes are, apart from a suffix of fixed length.
+/// Two strings are equal if their hashes and their bytes are equal. A suffix of fixed length is ignored.
 struct KeyTable {
     private static let slotMinimum = 64
 
-    /// The strings, each with the suffix that it first had.
+    /// The strings, each with the suffix of its first occurrence.
     private(set) var rows = ByteRows()
     private(set) var hashes: [UInt64] = []
     private let suffixBytes: Int
@@ -53,7 +53,7 @@ struct KeyTable {
         self.prefetched = sum
     }
 
-    /// Removes all strings, and keeps as much memory as they needed.
+    /// Removes all strings, and keeps only as much capacity as they used.
     mutating func removeAll() {
         guard 16 * self.count >= self.slots.count else { return self = KeyTable(suffixBytes: self.suffixBytes) }
         for position in self.slots.indices { self.slots[position] = 0 }
@@ -80,12 +80,16 @@ struct KeyTable {
 }
 
 extension Bytes {
-    /// Returns the bytes from an offset to the end, of which there are fewer than 8, for bytes with padding.
+    /// Returns the bytes from an offset to the end as one word.
+    ///
+    /// Fewer than 8 bytes may remain, and padding must follow them.
     @inline(__always) private func tail(at offset: Int) -> UInt64 {
         self.word(at: offset) & ((1 &<< UInt64(truncatingIfNeeded: 8 &* (self.count &- offset))) &- 1)
     }
 
-    /// Returns whether these bytes equal others, if both are followed by padding.
+    /// Returns whether two byte strings are equal.
+    ///
+    /// Both must be followed by padding.
     @inline(__always) func isSame(as other: Bytes) -> Bool {
         guard self.count == other.count else { return false }
         var offset = 0
@@ -96,7 +100,9 @@ extension Bytes {
         return self.tail(at: offset) == other.tail(at: offset)
     }
 
-    /// A hash of bytes that are followed by padding, which is never stored.
+    /// A hash for in-memory use only, which must never be stored.
+    ///
+    /// The bytes must be followed by padding.
     @inline(__always) var transientHash: UInt64 {
         var (hash, offset) = (UInt64(truncatingIfNeeded: self.count) &* 0x243F_6A88_85A3_08D3, 0)
         while offset &+ 8 <= self.count {

@@ -2,12 +2,12 @@ internal import Columns
 internal import QueryEngine
 internal import StreamQuery
 
-/// The operator before a destination that updates, which sums the changes between two flushes.
+/// The operator in front of an updating destination, which computes the net changes between two flushes.
 ///
 /// Rows are encoded with the key first. If the sums outgrow their memory, they move to an external sort, in whose
 /// output equal rows and the rows of a key are adjacent.
 final class NetChangeSink: StatelessOperator {
-    /// The sum of the weights of a row, and the number of its last insertion among all changes.
+    /// The total weight of a row, and the sequence number of its last insertion.
     private struct Sum {
         var weight: Int64
         var sequence: Int64
@@ -29,7 +29,7 @@ final class NetChangeSink: StatelessOperator {
     /// During a flush from memory, the remaining rows in reverse order.
     private var order: [UInt32] = []
 
-    /// During a flush from the sort, its output, the current batch, and the row whose sum is incomplete.
+    /// During a flush of spilled rows, the output of the sort, the current batch, and the row whose sum is incomplete.
     private var sorted: BatchSequence?
     private var unread: (batch: ColumnBatch, position: Int)?
     private var last: (row: ByteString, sum: Sum) = (ByteString(), Sum(weight: 0, sequence: 0))
@@ -114,7 +114,7 @@ final class NetChangeSink: StatelessOperator {
         self.sort = nil
     }
 
-    /// Returns rows of the table in an order in which those of a key are adjacent.
+    /// Returns the given rows of the table, ordered so that rows with the same key are adjacent.
     private func groupedByKey(_ live: [Int]) -> [UInt32] {
         guard let keyCount = self.keyCount else { return live.map { UInt32($0) } }
         let table = self.table
@@ -217,7 +217,7 @@ private struct NetChanges {
         self.toleratesDuplicates = stage.timeToLive != nil
     }
 
-    /// Whether the batch might not have space for the rows of two more keys.
+    /// Whether the batch may be too full to hold the rows of two more keys.
     var isFull: Bool {
         self.weights.count > ColumnBatch.rowLimit - 4 || self.rows.contentBytes > PendingChanges.stepBytesLimit
     }

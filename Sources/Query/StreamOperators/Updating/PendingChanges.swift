@@ -3,19 +3,21 @@ internal import QueryEngine
 internal import RowState
 internal import StreamQuery
 
-/// Any number of changes, which are handed out in batches of the permitted size.
+/// A list of changes of any length, which is returned in batches that respect the size limits.
 struct PendingChanges {
-    /// The size of the encoded rows from which an operator ends a step.
+    /// The size of the encoded rows at which an operator ends a step.
     static var stepBytesLimit: Int { 1 << 20 }
 
     private var changes: ChangeBatch?
     private var position = 0
 
-    /// The number of copies of the row at `position` that have been handed out.
+    /// The number of copies of the row at `position` that have been returned.
     private var copyCount: Int64 = 0
     private var repeatsRows = false
 
-    /// Replaces the changes, and with `repeatsRows` hands out a row as often as its positive weight says.
+    /// Replaces the changes.
+    ///
+    /// If `repeatsRows` is set, a row with a positive weight is returned that many times.
     mutating func assign(_ changes: ChangeBatch, repeatsRows: Bool = false) {
         self = PendingChanges()
         self.changes = changes
@@ -42,16 +44,19 @@ struct PendingChanges {
     }
 }
 
-/// The columns of rows that are stored under their key, which omit the columns that the key determines.
+/// The columns of a row that are stored under its key.
+///
+/// Columns that can be derived from the key are omitted.
 struct StoredColumns {
     /// The positions of the stored columns in a row.
     let positions: [Int]
     let codec: RowCodec
 
-    /// Chooses those of the `needed` columns that do not follow from the key, after the columns of an ordering.
+    /// Selects the columns of an ordering, followed by the `needed` columns that cannot be derived from the key.
     init(_ types: [SQLType], keys: [Int], needed: [Int], ordering: [(column: Int, order: KeyOrder)] = []) {
         let leading = ordering.map(\.column)
-        // Equal doubles and intervals can differ in their form.
+        // Doubles and intervals cannot be derived from the key, because equal values can have different
+        // representations.
         self.positions =
             leading
             + needed.filter { !leading.contains($0) && (!keys.contains($0) || RowCodec([types[$0]]).formBytes > 0) }
@@ -86,7 +91,9 @@ extension OperatorState {
         return .empty(types)
     }
 
-    /// Returns a value of `byteCount` bytes for modification in place, which are zero if the entry is new.
+    /// Returns a value of `byteCount` bytes for modification in place.
+    ///
+    /// A new entry is filled with zeros.
     @inline(__always) func update(
         _ key: RowKey,
         _ entry: Bytes,
@@ -97,7 +104,8 @@ extension OperatorState {
 
     /// Adds a weight to the multiplicity that is the first of an entry's `count` integers.
     ///
-    /// An entry is removed when it reaches zero. A retraction of more rows than are stored is counted and limited.
+    /// An entry is removed when it reaches zero. A retraction of more rows than are stored is counted, and removes only
+    /// the stored rows.
     @inline(__always) func add(
         _ weight: Int64,
         to key: RowKey,
@@ -111,7 +119,9 @@ extension OperatorState {
         return (old, new)
     }
 
-    /// Returns a multiplicity, or counts the unknown retractions and returns zero if it is negative.
+    /// Returns the multiplicity if it is not negative.
+    ///
+    /// Otherwise, counts the excess retractions and returns zero.
     @inline(__always) func limited(_ multiplicity: Int64) -> Int64 {
         guard multiplicity < 0 else { return multiplicity }
         self.counters.unknownRetractionCount &-= Int(multiplicity)
@@ -120,7 +130,7 @@ extension OperatorState {
 }
 
 extension Bytes {
-    /// Returns the positive multiplicity with which a stored value starts.
+    /// Returns the positive multiplicity at the start of a stored value.
     @inline(__always) func multiplicity() throws(QueryError) -> Int64 {
         guard self.count >= 8, Int64(bitPattern: self.word(at: 0)) > 0 else { throw .damagedState }
         return Int64(bitPattern: self.word(at: 0))
@@ -128,14 +138,14 @@ extension Bytes {
 }
 
 extension Int64 {
-    /// Returns the sum of two numbers of rows.
+    /// Returns the sum of two row counts, or throws on overflow.
     @inline(__always) func plus(_ other: Int64) throws(QueryError) -> Int64 {
         let result = self.addingReportingOverflow(other)
         guard !result.overflow else { throw .tooManyRows }
         return result.partialValue
     }
 
-    /// Returns the product of two numbers of rows.
+    /// Returns the product of two row counts, or throws on overflow.
     @inline(__always) func times(_ other: Int64) throws(QueryError) -> Int64 {
         let result = self.multipliedReportingOverflow(by: other)
         guard !result.overflow, result.partialValue != .min else { throw .tooManyRows }

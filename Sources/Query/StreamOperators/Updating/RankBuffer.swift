@@ -3,7 +3,7 @@ internal import StreamQuery
 
 /// The rows that a rank operator has received for each key since it last updated its state.
 ///
-/// If the input only appends, the buffer drops the rows that its own rows already exclude from the result.
+/// If the input is append-only, the buffer drops a row as soon as enough buffered rows outrank it.
 struct RankBuffer {
     /// The rows of one key, as a list that is linked from the latest to the earliest.
     private struct List {
@@ -13,7 +13,9 @@ struct RankBuffer {
         /// The number of rows that the last pruning kept.
         var keptCount: Int32 = 0
 
-        /// The row after whose first `cutoffBytes` bytes no row can be in the result, or -1.
+        /// The index of the cutoff row, or -1.
+        ///
+        /// A row that sorts after its first `cutoffBytes` bytes cannot be in the result.
         var cutoff: Int32 = -1
         var cutoffBytes: Int32 = 0
     }
@@ -45,7 +47,7 @@ struct RankBuffer {
         self.keys.contentBytes + self.rows.contentBytes + 20 * (self.rows.count + self.lists.count)
     }
 
-    /// Returns the bytes that a row has in common with its peers.
+    /// Returns the prefix of an encoded row that is equal for all rows with the same rank.
     @inline(__always) func peerBytes(of row: Bytes) -> Bytes {
         self.step.function == .rowNumber ? row : row[0..<self.codec.length(ofFirst: self.step.order.count, in: row)]
     }
@@ -75,7 +77,7 @@ struct RankBuffer {
         }
     }
 
-    /// Returns the row of a key that was added last, which is its best if the buffer keeps one row.
+    /// Returns the row of a key that was added last, which is the top-ranked row if the buffer keeps one row.
     @inline(__always) func lastRow(of key: Int) -> Bytes { self.rows[Int(self.lists[key].head)] }
 
     /// Replaces a list with the numbers of a key's rows, in sort order and then in the order of their arrival.

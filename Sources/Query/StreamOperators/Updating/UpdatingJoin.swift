@@ -37,7 +37,7 @@ final class UpdatingJoin: ExpiringOperator {
         var batch = batch
         if !self.sides[input].mayRetract { try batch.requireAppends() }
         if input == 1, !self.step.kind.hasPairs, self.state.timeToLive == nil, let weights = batch.weights?.int64s {
-            // Otherwise each update of a key's only right row would flip all its left rows twice.
+            // Otherwise each update of a key's only right row would change the match status of all its left rows twice.
             let rows = 0..<batch.count
             batch = batch.gathered(Selection(rows.filter { weights[$0] > 0 } + rows.filter { weights[$0] < 0 }))
         }
@@ -86,7 +86,7 @@ final class UpdatingJoin: ExpiringOperator {
 }
 
 extension StreamJoinStep.Kind {
-    /// Whether the result has a row for each pair that matches.
+    /// Whether the result has a row for each matching pair.
     fileprivate var hasPairs: Bool { self != .semi && self != .anti && self != .mark }
 }
 
@@ -102,11 +102,11 @@ private struct JoinSide {
     let stored: StoredColumns
     let mayRetract: Bool
 
-    /// Whether a row appears in the result by itself if it has a match, and if it has none.
+    /// Whether a row is output without a partner when it has a match, and when it has no match.
     let showsMatched: Bool
     let showsUnmatched: Bool
 
-    /// The first byte of the side's entry keys, followed by that byte plus 1.
+    /// The first byte of the side's entry keys and the next higher byte, which bound those keys.
     private let bounds: Buffer
 
     init(_ input: Int, of stage: StreamQuery.Stage, _ step: StreamJoinStep) {
@@ -131,7 +131,9 @@ private struct JoinSide {
     var upperBound: Bytes { self.bounds.bytes[1..<2] }
 }
 
-/// The changes of one step of a join, as a row of the batch and a pair, of which one may be absent.
+/// The changes that one step of a join produces.
+///
+/// Each refers to a row of the batch, to a stored row, or to both.
 private struct JoinOutput {
     var rows: [UInt32] = []
     var pairs: [UInt32] = []
@@ -146,15 +148,19 @@ private struct JoinOutput {
     }
 }
 
-/// The progress of a join through one batch, which stores each row and pairs it with the other side's rows of its key.
+/// The state of a join while it processes one batch.
+///
+/// Each row is stored, and is paired with the other side's rows that have its key.
 private struct JoinScan {
-    /// The effect of a row of the batch.
+    /// The effect that one row of the batch has on the join.
     private struct Probe {
-        /// The weight, without the retractions of unknown rows.
+        /// The row's weight, excluding retractions of rows that were not stored.
         var weight: Int64
         var matchCount: Int64 = 0
 
-        /// Whether the row is the first of its key and side, or removes the last, if there is no residual condition.
+        /// Whether the row is the first of its key on this side, or removes the last such row.
+        ///
+        /// It is set only if there is no residual condition.
         var flipsOthers = false
     }
 
@@ -208,7 +214,7 @@ private struct JoinScan {
         self.effects.removeAll(keepingCapacity: true)
     }
 
-    /// Collects a batch of pairs, and returns the rows whose last pair is among them or that have none.
+    /// Collects the next batch of pairs, and returns the range of rows that have no further pairs.
     mutating func collectPairs() throws(QueryError) -> Range<Int> {
         self.probes.removeAll(keepingCapacity: true)
         self.multiplicities.removeAll(keepingCapacity: true)
@@ -302,7 +308,7 @@ private struct JoinScan {
         return old == 0 || value[1] == 0
     }
 
-    /// Adds the change of a row by itself, once its number of matches is known.
+    /// Adds the change for a row without a partner, once the row's number of matches is known.
     private mutating func finish(_ row: Int, _ output: inout JoinOutput) throws(QueryError) {
         let probe = self.effects[row]
         let isMatched = probe.matchCount > 0

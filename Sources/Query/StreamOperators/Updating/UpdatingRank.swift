@@ -7,7 +7,7 @@ internal import StreamQuery
 /// An operator that keeps the rows of each key whose rank is in a range.
 ///
 /// An entry key is a row with its sort keys first, and its value is the row's multiplicity. If only the first row of an
-/// appending input is needed, that row is the value of the empty entry key instead.
+/// append-only input is needed, that row is the value of the empty entry key instead.
 final class UpdatingRank: ExpiringOperator {
     let state: OperatorState
     private let step: RankStep
@@ -94,7 +94,7 @@ final class UpdatingRank: ExpiringOperator {
     }
 }
 
-/// The changes of one row at each of some consecutive ranks.
+/// A change of one row that applies at each rank in a range.
 private struct RankRun {
     let row: UInt32
     var first: Int64
@@ -104,12 +104,12 @@ private struct RankRun {
 
 /// A pausable merge of buffered changes with the stored rows, which computes the old and the new rank of each row.
 private struct RankMerge {
-    /// The position of a pass over the rows of a key.
+    /// The position of a scan over the rows of a key.
     private struct Position: Equatable {
-        /// The number of ranks that the earlier groups of peers take.
+        /// The number of ranks that the preceding groups of tied rows occupy.
         var before: Int64 = 0
 
-        /// The number of ranks that the current group of peers takes so far.
+        /// The number of ranks that the current group of tied rows occupies so far.
         var current: Int64 = 0
     }
 
@@ -123,7 +123,9 @@ private struct RankMerge {
     private let (first, last): (Int64, Int64)
     private let isAppending: Bool
 
-    /// The number of the key in the buffer, and its sorted changes, of which there are none between two keys.
+    /// The index of the current key in the buffer, and its sorted changes.
+    ///
+    /// The list of changes is empty between two keys.
     private var key = 0
     private var changes: [Int32] = []
     private var changeIndex = 0
@@ -231,7 +233,7 @@ private struct RankMerge {
         return true
     }
 
-    /// Ends the current group of peers unless a row belongs to it.
+    /// Starts a new group of tied rows unless the row belongs to the current group.
     private mutating func enterGroup(of row: Bytes, _ buffer: RankBuffer) {
         if self.function != .rowNumber {
             let peers = buffer.peerBytes(of: row)
@@ -277,7 +279,7 @@ private struct RankMerge {
         if other.last < ranks.last { self.emit(max(ranks.first, other.last + 1), ranks.last, weight: weight) }
     }
 
-    /// Adds a run for the row that is kept next, unless the run is empty.
+    /// Adds a run for the next row that is passed to `keep`, unless the run is empty.
     @inline(__always) private mutating func emit(_ first: Int64, _ last: Int64, weight: Int64) {
         guard first <= last, weight != 0 else { return }
         self.runs.append(RankRun(row: UInt32(self.rows.count), first: first, last: last, weight: weight))
@@ -290,7 +292,7 @@ private struct RankMerge {
 }
 
 extension OperatorState {
-    /// Prefetches the keys from a position on, if that position is a multiple of ``prefetchCount``.
+    /// Prefetches the keys that start at a position, if that position is a multiple of ``prefetchCount``.
     @inline(__always) func prefetch(_ hashes: [UInt64], at position: Int) {
         guard position % Self.prefetchCount == 0 else { return }
         unsafe hashes[position..<min(position + Self.prefetchCount, hashes.count)].withUnsafeBufferPointer {

@@ -3,16 +3,16 @@ internal import Expressions
 internal import QueryPlan
 internal import StreamQuery
 
-/// The way in which a stream computes a join.
+/// The algorithm that a streaming query uses for a join.
 struct JoinMethod {
-    /// The event times of both sides, and the range of the right one minus the left one.
+    /// The event times of both sides, and the permitted range of the right time minus the left time.
     struct Bound {
         let left: (value: Expression, time: TimeColumn)
         let right: (value: Expression, time: TimeColumn)
         var lowest: Int64?
         var highest: Int64?
 
-        /// The conditions that the range expresses.
+        /// The join conditions that the range replaces.
         var conditions: [Expression] = []
     }
 
@@ -89,7 +89,8 @@ extension Analyser {
         return Node(plan, [left, right], place, .join(method), facts)
     }
 
-    /// Returns whether a lookup is an aggregate by no other columns than the keys of its join.
+    /// Returns whether a lookup has at most one row per join key, because it is an aggregate that groups only by join
+    /// keys.
     private static func hasOneMatch(_ lookup: LogicalPlan, _ method: JoinMethod) -> Bool {
         switch lookup.operation {
         case .filter, .extend: return self.hasOneMatch(lookup.input, method)
@@ -128,7 +129,7 @@ extension Analyser {
             facts.assume(condition.conjuncts)
             preserved = [left, right]
         case .full, .right:
-            // Two rows without a match are equal if the keys of both are NULL.
+            // Two unmatched rows can be duplicates of each other if the keys of both are NULL.
             let known = left.plan.nonNullColumnIDs.union(right.plan.nonNullColumnIDs).union(Self.primaryKey(left))
                 .union(Self.primaryKey(right))
             facts.keys = pairs.filter { !$0.isDisjoint(with: known) }
@@ -149,7 +150,7 @@ extension Analyser {
         }
     }
 
-    /// Returns the narrowest range that the condition gives to the difference of two event times.
+    /// Returns the narrowest range to which the join condition restricts the difference of two event times.
     private func interval(
         in condition: Expression,
         _ left: Node,
@@ -190,7 +191,7 @@ extension Analyser {
         let closed = bounds.compactMap { bound -> (JoinMethod.Bound, ClosedRange<Int64>)? in
             guard let lowest = bound.lowest, let highest = bound.highest else { return nil }
             var bound = bound
-            // An empty range matches nothing, which the remaining conditions then decide.
+            // An empty range matches nothing, so its conditions stay in the residual filter, which rejects every pair.
             if highest < lowest { bound.conditions = [] }
             return (bound, lowest...max(lowest, highest))
         }

@@ -3,7 +3,7 @@ internal import Expressions
 internal import QueryPlan
 internal import StreamQuery
 
-/// The way in which a stream selects the best rows of each key.
+/// The algorithm that a streaming query uses to select the top-ranked rows of each key.
 struct RankMethod {
     enum Kind {
         case updating
@@ -15,7 +15,7 @@ struct RankMethod {
     var kind = Kind.updating
     let partition: [Expression]
 
-    /// The written ordering, and the columns that break its ties.
+    /// The ordering as written in the query, followed by the columns that break ties.
     let order: [SortKey]
     let ties: [Expression]
     var function = RankStep.Function.rowNumber
@@ -30,7 +30,7 @@ struct RankMethod {
 }
 
 extension Analyser {
-    /// Returns the relation of a time to the watermark, and fails if there is none.
+    /// Returns how a timestamp expression relates to the watermark, or throws if it is not an event time.
     private func eventTime(
         _ value: Expression,
         _ facts: Facts,
@@ -102,7 +102,9 @@ extension Analyser {
         if size > slide { facts.keys = facts.keys.map { $0.union([start]) } }
     }
 
-    /// Returns the position of the value that is the time of a window, preferring the newest window.
+    /// Returns the position of the value that is a window's time column.
+    ///
+    /// If there are several, the most recent window is chosen.
     private func window(among values: [Expression], _ facts: Facts) -> (key: Int, time: TimeColumn)? {
         guard !facts.updates else { return nil }
         let windows = values.indices.compactMap { key in facts.time(of: values[key]).map { (key: key, time: $0) } }
@@ -161,10 +163,12 @@ extension Analyser {
         "row_number": .rowNumber, "rank": .rank, "dense_rank": .denseRank,
     ]
 
-    /// The largest rank, above which a limit has no effect.
+    /// The largest supported rank.
+    ///
+    /// A limit above this value has no effect.
     private static let rankLimit = 1 << 40
 
-    /// Returns the node of a filter that limits the rank that its input computes, or nil for any other filter.
+    /// Returns a top-N node if the filter limits a rank that its input computes, and nil otherwise.
     func topN(_ plan: LogicalPlan, _ condition: Expression, _ outer: Place) throws(QueryError) -> Node? {
         let window = plan.input
         guard case .window(let specification) = window.operation, specification.calls.count == 1,
@@ -321,11 +325,11 @@ extension Analyser {
 }
 
 extension TimeColumn {
-    /// The whole milliseconds, in microseconds, that make the column an event time when they are added to it.
+    /// The shift in microseconds, rounded up to a whole number of milliseconds.
     var delay: Int64 { self.shift + (-self.shift).modulo(1_000) }
 }
 
 extension Int64 {
-    /// Returns the remainder that is not negative.
+    /// Returns the non-negative remainder of a division.
     func modulo(_ divisor: Int64) -> Int64 { (self % divisor + divisor) % divisor }
 }

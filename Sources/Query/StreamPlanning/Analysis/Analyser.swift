@@ -3,7 +3,7 @@ internal import Expressions
 internal import QueryPlan
 internal import StreamQuery
 
-/// The view or sink that an operator belongs to, and its text.
+/// The view or sink that an operator belongs to, and the operator's position in the SQL text.
 struct Place {
     var scope: String
     var range: Range<Int>?
@@ -13,16 +13,16 @@ struct Place {
     }
 }
 
-/// A logical operator with the way in which a stream computes it.
+/// A logical operator together with the streaming algorithm that was chosen for it.
 final class Node {
     enum Method {
-        /// The one way that the logical operator has.
+        /// The default algorithm for the logical operator.
         case plain
         case source(any StreamTable, fields: [Int])
         /// Rows that a batch query computes before the stream starts.
         case constant
         case shared(Int)
-        /// The first row with each value of the keys, as soon as it arrives.
+        /// Deduplication that emits the first row of each key as soon as it arrives.
         case distinct
         /// An aggregate whose key at this position is the time of a window.
         case windowAggregate(key: Int)
@@ -61,7 +61,9 @@ final class Analyser {
         self.identifiers = identifiers
     }
 
-    /// Returns a number for a time group or a hidden column, which is not the identifier of any column.
+    /// Returns a new number for a time group or a hidden column.
+    ///
+    /// The number differs from all column identifiers.
     func makeNumber() -> Int {
         self.lastNumber -= 1
         return self.lastNumber
@@ -227,7 +229,8 @@ final class Analyser {
         return Node(plan, inputs, place, .plain, facts)
     }
 
-    /// Returns the key of a union whose inputs each have a key and a column with a constant of their own.
+    /// Returns a unique key of a union, if each input has a unique key and a constant column that distinguishes it from
+    /// the others.
     private func keys(ofUnion plan: LogicalPlan, _ inputs: [Node]) -> [Set<Int>] {
         func constant(_ id: Int, in plan: LogicalPlan) -> Scalar? {
             switch plan.operation {
@@ -254,6 +257,6 @@ final class Analyser {
         return [Set((positions + [tag]).map { plan.columns[$0].id })]
     }
 
-    /// The number of columns in all inputs of a union up to which a key is searched for.
+    /// The maximum total number of input columns for which the planner looks for a unique key of a union.
     private static let unionKeyLimit = 256
 }

@@ -2,7 +2,7 @@ internal import Columns
 internal import Expressions
 internal import QueryPlan
 
-/// The relation of a timestamp to the watermark: its value plus `shift` is an event time.
+/// The relation of a timestamp column to the watermark: the column's value plus `shift` is an event time.
 struct TimeColumn: Hashable {
     /// The times at which windows can end: `phase` plus each multiple of `period`, in microseconds.
     struct Grid: Hashable {
@@ -12,20 +12,20 @@ struct TimeColumn: Hashable {
         static let milliseconds = Grid(period: 1_000, phase: 0)
     }
 
-    /// A number that is equal for the columns that have the same event time in each row.
+    /// An identifier that is shared by all columns that have the same event time in every row.
     var group: Int
     var shift: Int64
 
-    /// The possible ends of the window whose last millisecond is the event time, or nil if it is not that of a window.
+    /// The possible window ends if the event time is the last millisecond of a window, and nil otherwise.
     var grid: Grid?
 
     /// Whether an outer join can make the column NULL.
     var isNullable = false
 }
 
-/// What the planner knows about the rows of an operator, in terms of column identifiers.
+/// The properties that the planner has derived for the output of an operator, expressed with column identifiers.
 struct Facts {
-    /// The operator that makes a result update.
+    /// The operator that causes a result to contain updates.
     struct Cause {
         let subject: String
         let help: String
@@ -46,13 +46,15 @@ struct Facts {
     /// The event time of a table, if it is computed from the columns.
     var computedTime: (value: Expression, time: TimeColumn)?
 
-    /// The operator after which an event time was last lost, for a message.
+    /// A description of the operator that last removed a column's watermark, for error messages.
     var timeLoss: String?
 
     /// The columns that are computed from the wall clock.
     var clocks: Set<Int> = []
 
-    /// The sets of columns in which no two rows are equal, with NULL equal to NULL.
+    /// The unique keys: sets of columns in which no two rows are equal.
+    ///
+    /// NULL is considered equal to NULL.
     var keys: [Set<Int>] = []
 
     /// The functional dependencies, which may involve columns that are no longer visible.
@@ -66,7 +68,7 @@ struct Facts {
 
     var updates: Bool { self.cause != nil }
 
-    /// Returns what holds for any rows that are computed from the given inputs.
+    /// Returns the facts that any operator inherits from the given inputs.
     static func derived(from inputs: [Facts], by subject: String) -> Facts {
         var facts = Facts()
         for input in inputs {
@@ -83,7 +85,8 @@ struct Facts {
 
     // MARK: Time
 
-    /// Returns the relation to the watermark of an event-time column plus or minus constant intervals.
+    /// Returns how an expression relates to the watermark, if it is an event-time column plus or minus constant
+    /// intervals.
     func time(of value: Expression) -> TimeColumn? {
         if let computed = self.computedTime, computed.value == value { return computed.time }
         switch value.kind {
@@ -109,7 +112,7 @@ struct Facts {
         }
     }
 
-    /// Keeps only the event times of the given groups, which an operator has held the watermark back for.
+    /// Keeps only the event times of the given groups, for which an operator holds back the watermark.
     mutating func keepTimes(of groups: Set<Int>, after subject: String) {
         let kept = self.times.filter { groups.contains($0.value.group) }
         if kept.count < self.times.count { self.timeLoss = subject }
@@ -136,7 +139,7 @@ struct Facts {
         if let source = value.injectedColumn { self.addDependency(from: [column.id], to: [source]) }
     }
 
-    /// Records the equalities among conditions that all rows meet.
+    /// Records the column equalities that follow from conditions that all rows satisfy.
     mutating func assume(_ conditions: [Expression]) {
         for condition in conditions where condition.kind == .compare(.equal) || condition.kind == .isSame {
             for side in 0...1 where !condition.isVolatile {
@@ -157,7 +160,7 @@ struct Facts {
         return false
     }
 
-    /// Returns the same facts with other identifiers for columns and time groups.
+    /// Returns the same facts with the columns and time groups renumbered.
     func renamed(_ rename: (Int) -> Int) -> Facts {
         var copy = self
         (copy.times, copy.computedTime) = ([:], nil)
@@ -173,7 +176,7 @@ struct Facts {
 }
 
 extension Expression {
-    /// The length of a constant interval without months, unless it is extremely long.
+    /// The length of a constant interval in microseconds, or nil if it has months or is extremely long.
     var microseconds: Int64? {
         guard self.type == .interval, case .int128(let packed) = self.literalValue else { return nil }
         let interval = Interval(packed: packed)
@@ -181,7 +184,7 @@ extension Expression {
             ? interval.totalMicroseconds : nil
     }
 
-    /// The only column of an expression that gives different results for different values of that column.
+    /// The column that this expression reads, if the expression is an injective function of that single column.
     var injectedColumn: Int? {
         switch self.kind {
         case .column(let id): return id

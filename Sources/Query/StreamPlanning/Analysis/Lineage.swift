@@ -3,7 +3,7 @@ internal import Expressions
 internal import QueryPlan
 internal import StreamQuery
 
-/// The description of each column in terms of the tables that it is computed from, for the names and shapes of state.
+/// A description of how each column is computed from table fields, which is used to name and identify stored state.
 ///
 /// A description contains no alias and no identifier, so it is the same after a column has been renamed or moved.
 final class Lineage {
@@ -26,7 +26,8 @@ final class Lineage {
         func mask(_ part: Expression) -> Expression {
             guard part.literalValue == nil else { return .column(-1, part.type) }
             let arguments = part.kind == .inList ? Array(part.arguments.prefix(2)) : part.arguments
-            // The name of a JSON member, a unit or a format selects a value, instead of scaling or limiting it.
+            // A non-numeric constant argument, such as a JSON member name, a unit or a format, determines which value
+            // is computed, so it is not masked.
             let isSelection = if case .call = part.kind { true } else { false }
             let masked = arguments.map { isSelection && $0.literalValue != nil && !$0.type.isNumeric ? $0 : mask($0) }
             return Expression(part.kind, masked, type: part.type)
@@ -77,20 +78,22 @@ final class Lineage {
         }
     }
 
-    /// Returns the masked texts, except for those that only their constants tell apart.
+    /// Returns the masked descriptions, but uses the exact description for any that would otherwise be ambiguous.
     static func distinguished(masked: [String], exact: [String]) -> [String] {
         let counts = Dictionary(masked.map { ($0, 1) }, uniquingKeysWith: +)
         return zip(masked, exact).map { counts[$0] == 1 ? $0 : $1 }
     }
 
-    /// Returns a text on one line, with a digest in place of its end if it is long.
+    /// Returns the string on one line.
+    ///
+    /// If it is too long, its end is replaced by a digest.
     static func shortened(_ text: String, to limit: Int = lengthLimit) -> String {
         guard text.utf8.count > limit || text.utf8.contains(where: { $0 < 0x20 }) else { return text }
         let start = text.unicodeScalars.prefix(limit - 20).prefix { $0.value >= 0x20 }
         return "\(String(String.UnicodeScalarView(start)))...\(Self.digest(text))"
     }
 
-    /// Returns the FNV-1a hash of a text, which is the same in every process.
+    /// Returns the FNV-1a hash of a string, which is the same in every process.
     static func digest(_ text: String) -> String {
         String(text.utf8.reduce(0xCBF2_9CE4_8422_2325 as UInt64) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 }, radix: 16)
     }
@@ -123,7 +126,9 @@ final class Lineage {
         self.copy(definition(shared).columns, to: plan.columns)
     }
 
-    /// Describes the columns that an operator defines, after those of its inputs.
+    /// Describes the columns that an operator defines.
+    ///
+    /// The columns of its inputs must already have been described.
     func record(_ plan: LogicalPlan) {
         switch plan.operation {
         case .scan(let table, let fields):

@@ -3,15 +3,17 @@ internal import Expressions
 internal import QueryPlan
 internal import StreamQuery
 
-/// The edges that lead to a stage that does not exist yet, and the columns that they produce.
+/// The edges that will lead to the next stage to be created, and the columns that they produce.
 struct Flow {
     struct Branch {
         var edge: StreamQuery.Edge
 
-        /// The source and its fields that the first step reads, whose positions are known only when planning ends.
+        /// The source and the source fields that the first step reads.
+        ///
+        /// The positions of the fields are known only when planning ends.
         var selection: (source: Int, fields: [Int])?
 
-        /// A description of the steps that decide which rows there are, for the shape of a stage.
+        /// A description of the steps that filter or multiply rows, which becomes part of a stage's shape.
         var history: [String] = []
 
     }
@@ -67,7 +69,7 @@ extension StreamQuery.Edge {
         self.labels.append(label)
     }
 
-    /// A value that is equal for edges that produce the same rows, or nil if that cannot be known.
+    /// A value that is equal for edges that produce the same rows, or nil if equality cannot be determined.
     var signature: [AnyHashable]? {
         var parts: [AnyHashable] = [self.producer, self.routing, self.input]
         for step in self.steps {
@@ -93,7 +95,7 @@ extension StreamQuery.Step {
         }
     }
 
-    /// Whether two readers of the step's input may each apply it.
+    /// Whether the step can safely be duplicated for each reader of its input.
     var isRepeatable: Bool {
         if case .transform = self { false } else { !self.expressions.contains(where: \.isVolatile) }
     }

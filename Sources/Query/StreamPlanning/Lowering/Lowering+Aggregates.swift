@@ -7,10 +7,11 @@ extension Lowering {
     private typealias Output = (column: PlanColumn, value: Expression)
     private typealias Call = (column: PlanColumn, call: AggregateCall)
 
-    /// The number of copies of a row that a hopping window may need when no aggregate directly follows it.
+    /// The maximum number of copies that a hopping window may make of a row if no aggregate directly follows the
+    /// window.
     private static let copyLimit: Int64 = 1_024
 
-    /// The size up to which an expression may grow when computed columns are written out in it.
+    /// The maximum number of nodes in an expression after its computed columns have been inlined.
     private static let inlinedNodeLimit = 256
 
     /// Returns the keys and the needed calls of an aggregate, in an order that does not depend on the select list.
@@ -115,7 +116,8 @@ extension Lowering {
         )
     }
 
-    /// Returns an aggregate that assigns the windows itself, or nil if an operator between them needs the copied rows.
+    /// Returns an aggregate that assigns rows to windows itself, or nil if an operator between the window and the
+    /// aggregate needs a copy of each row per window.
     private func fusedWindowAggregate(_ node: Node, _ outputs: [Output], _ calls: [Call], needed: Set<Int>) -> Flow? {
         var (outputs, calls, conditions, below) = (outputs, calls, [Expression](), node.input)
         while case .plain = below.method {

@@ -4,7 +4,7 @@ internal import QueryPlan
 internal import StreamQuery
 
 extension Lowering {
-    /// The number of edges and steps up to which each reader of a view repeats its stateless operators.
+    /// The maximum number of edges and steps of a view that are duplicated for each of its readers.
     private static let repeatedStepLimit = 16
 
     // MARK: Sources
@@ -43,7 +43,8 @@ extension Lowering {
 
     /// Returns the rows of `VALUES` or of a table that cannot be read as a stream.
     ///
-    /// An aggregate over no rows produces one row, exactly once in the life of the job. A lookup joins the rows to it.
+    /// An aggregate over no rows produces one row, exactly once during the job's lifetime. A lookup joins the rows to
+    /// it.
     func constant(_ node: Node, needed: Set<Int>) -> Flow {
         var nothing = Flow(branches: [Flow.Branch(edge: StreamQuery.Edge(from: .source(0)))], layout: [])
         nothing.append(.filter([.never], output: []), "filter false", layout: [])
@@ -106,7 +107,7 @@ extension Lowering {
         if let error { throw error }
     }
 
-    /// Returns the form of a result, and the columns that its rows are routed by.
+    /// Returns the sink mode of a result, and the columns by which its rows are routed.
     private func mode(of root: StreamRoot, _ node: Node) throws(QueryError) -> (SinkMode, [Int]?) {
         let columns = node.plan.columns
         func isUnique(_ positions: [Int]) -> Bool { node.facts.isUnique(Set(positions.map { columns[$0].id })) }
@@ -147,7 +148,7 @@ extension Lowering {
 
     // MARK: Completion
 
-    /// Returns the query, in which the edges from each source select their fields among all that it decodes.
+    /// Completes the query, and makes each edge from a source select its own fields from those that the source decodes.
     func finish() throws(QueryError) -> StreamQuery {
         guard !self.sources.isEmpty else {
             let help = "read a table that is declared WITH (connector = '…'), or run the query as a batch job"

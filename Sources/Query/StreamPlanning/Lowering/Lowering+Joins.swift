@@ -48,7 +48,7 @@ extension Lowering {
         } else {
             outline.growth = "it keeps all rows of both sides"
         }
-        // The stored rows of an inner join of appends do not depend on which of them have matched.
+        // For an inner join of append-only inputs, the stored rows do not depend on the residual condition.
         if !method.residual.isEmpty, method.kind != .inner || node.facts.updates {
             shape.append("condition " + self.lineage.exact(.all(method.residual)))
         }

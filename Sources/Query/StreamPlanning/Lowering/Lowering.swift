@@ -30,7 +30,7 @@ final class Lowering {
     private var signatures: [[AnyHashable]: Int] = [:]
     private(set) var error: QueryError?
 
-    /// The number of stages, and of edges into one stage.
+    /// The maximum number of stages, and the maximum number of edges into one stage.
     static let stageLimit = 2_048
 
     /// The length of a name in bytes beyond which its end is replaced by a digest.
@@ -55,7 +55,7 @@ final class Lowering {
         return self.names[name] == 1 ? name : self.uniqueName("\(name)#\(self.names[name, default: 0])")
     }
 
-    /// The parts of a stage that its operator decides.
+    /// The properties of a stage that depend on its operator.
     struct Outline {
         let kind: String
         let operation: StreamOperation
@@ -63,10 +63,10 @@ final class Lowering {
         var shape = ""
         var growth: String?
 
-        /// The expressions of the keys, for the name.
+        /// The key expressions, which become part of the stage's name.
         var keys: [Expression] = []
 
-        /// The parameters of the operator, if another stage that has them and the same input can replace this one.
+        /// The operator's parameters, if stages with equal parameters and equal input can be merged.
         var signature: [AnyHashable]?
 
         init(_ kind: String, _ operation: StreamOperation, label: String) {
@@ -76,7 +76,7 @@ final class Lowering {
         }
     }
 
-    /// Adds a stage whose inputs are hashed by the given keys, or forwarded if those are nil.
+    /// Adds a stage whose inputs are hash-partitioned by the given keys, or forwarded if the keys are nil.
     func addStage(
         _ outline: Outline,
         _ inputs: [(flow: Flow, keys: [Int]?)],
@@ -129,7 +129,9 @@ final class Lowering {
         return parts.joined(separator: "; ")
     }
 
-    /// Returns a description of the stored columns, in which only keys and retractable rows show their constants.
+    /// Returns a description of the stored columns.
+    ///
+    /// Constants are masked, except in keys and in rows that can be retracted.
     func describe(_ flow: Flow, keys: [Int]) -> String {
         let exact = flow.layout.map { self.lineage.exact($0.expression) }
         var texts = Lineage.distinguished(masked: flow.layout.map { self.lineage.masked($0.expression) }, exact: exact)
@@ -154,7 +156,7 @@ final class Lowering {
         }
     }
 
-    /// Fails if an expression that is evaluated for the rows of a node could give another value for their retractions.
+    /// Throws if an expression could return a different value for the retraction of a row than for the row itself.
     func checkRepeatable(_ values: [Expression], over node: Node) {
         guard let cause = node.facts.cause, var value = values.first(where: \.isVolatile) else { return }
         while let inner = value.arguments.first(where: \.isVolatile) { value = inner }
@@ -172,7 +174,7 @@ final class Lowering {
         flow.append(.project(values.map(self.binding(to: flow.layout))), label, layout: layout)
     }
 
-    /// Makes the values the first columns of a flow, keeps the needed ones after them, and returns the values' positions.
+    /// Projects a flow to the given values followed by the needed columns, and returns the positions of the values.
     func project(_ flow: inout Flow, values: [Expression], keeping needed: Set<Int>) -> [Int] {
         var (outputs, known) = ([(column: PlanColumn, value: Expression)](), [Expression: Int]())
         let columns = Dictionary(flow.layout.map { ($0.id, $0) }) { first, _ in first }

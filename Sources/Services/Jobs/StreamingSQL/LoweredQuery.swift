@@ -14,7 +14,7 @@ struct LoweredQuery: Sendable {
     let tables: [StreamInputTable]
     /// The sink of the records that cannot be processed, if a table has one.
     let deadLetters: ConnectorSettings?
-    /// The source that each inserted pass stage distributes, by the position of the stage.
+    /// For each inserted pass stage, the source whose rows it distributes, keyed by the position of the stage.
     private var sharedSources: [Int] = []
 
     init(_ query: StreamQuery) throws(QueryError) {
@@ -113,8 +113,8 @@ struct LoweredQuery: Sendable {
 
     /// Returns whether a row is skipped if an expression of one of the producer's edges fails on it.
     ///
-    /// This is so only for the rows of a source, because a skipped result of an operator would leave its state behind.
-    /// After a pass stage the original record is unknown, so it cannot become a dead letter.
+    /// Only the rows of a source can be skipped, because skipping an operator's result would not undo the change to its
+    /// state. After a pass stage the original record is unknown, so it cannot become a dead letter.
     func skipsErrors(after producer: StreamQuery.Producer) -> Bool {
         switch producer {
         case .source(let source): self.tables[source].onError != .fail

@@ -26,7 +26,7 @@ struct QueryExtension: StreamExtension {
 
     /// The interval at which edges and, without checkpoints, operators are flushed.
     private static let flushMilliseconds: Int64 = 1_000
-    /// The same interval for a result that a person is watching.
+    /// The flush interval for a result that is displayed interactively.
     private static let watchedMilliseconds: Int64 = 200
 
     var tickMilliseconds: Int64? {
@@ -122,21 +122,23 @@ struct QueryExtension: StreamExtension {
 
 /// The division of a stream's memory limit among the parts of one subtask.
 ///
-/// The edges share an eighth, and lookup tables may use a quarter. The stages share three quarters less the lookup
-/// tables, which leaves an eighth for channels, input blocks and the state that a checkpoint is writing.
+/// The edges share an eighth, and lookup tables may use a quarter. The stages share three quarters minus the size of
+/// the lookup tables, which leaves an eighth for channels, input blocks and the state that a checkpoint is writing.
 struct MemoryShares: Sendable {
     let edgeBytes: Int
     /// The memory of each stage.
     let stageBytes: [Int]
 
-    /// The relative sizes of a state that grows without bound, of another state, and of the buffer of a sink.
+    /// The relative memory shares of unbounded state, bounded state, and the buffer of a sink.
     private static let weights = (unbounded: 16, bounded: 4, buffer: 2)
     /// The memory below which an operator would spill after every batch.
     private static let minimumBytes = 256 << 10
 
     static func lookupBytes(_ resources: StreamResources) -> Int { resources.processBytes / 4 }
 
-    /// Divides the memory, of which the lookup tables of this process use `lookupBytes`.
+    /// Divides the memory.
+    ///
+    /// `lookupBytes` is the amount that the lookup tables of this process use.
     init(_ query: StreamQuery, _ resources: StreamResources, lookupBytes: Int) {
         let total = resources.processBytes / resources.threadCount
         let weights = query.stages.map { stage in

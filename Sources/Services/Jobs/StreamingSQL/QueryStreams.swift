@@ -171,7 +171,7 @@ struct PlannedStreamQuery: PlannedStream {
 }
 
 extension ConnectorSettings {
-    /// The same sink, which replaces its directory if it has one.
+    /// A copy of the sink's settings that overwrites the output directory, if there is one.
     fileprivate var overwriting: ConnectorSettings {
         guard self.name == "distributed-path" else { return self }
         let options = self.options.merging(["overwrite": .boolean(true)]) { $1 }

@@ -5,7 +5,8 @@ internal import StreamQuery
 
 /// The sink that passes the result of a query to its session, from subtasks in any process.
 ///
-/// A batch is one record, followed by an empty record for each further row so that the stream counts rows.
+/// A batch is one record, followed by an empty record for each additional row, so that the stream's record count equals
+/// the row count.
 struct ResultSink: StreamSink {
     /// The receiver of the rows, or nil for a sink to which nothing is written.
     let result: StreamResult?

@@ -12,7 +12,7 @@ extension Column {
     /// Returns a column in which every row is NULL.
     static func missing(_ storage: Storage, count: Int) -> Column { Column(storage, repeating: .null, count: count) }
 
-    /// The least and the greatest value of an `int64` column that has rows.
+    /// The minimum and maximum of a non-empty `int64` column.
     var bounds: ClosedRange<Int64> {
         let values = self.int64s
         var (least, greatest) = (values[0], values[0])
@@ -20,7 +20,9 @@ extension Column {
         return least...greatest
     }
 
-    /// Returns each value that occurs in a column of small natural numbers, with its rows, both in ascending order.
+    /// Groups the rows of a column of small non-negative integers by value.
+    ///
+    /// Both the values and their rows are in ascending order.
     func rowsByValue(below limit: Int) -> [(value: Int, rows: Selection)] {
         let (counts, order) = (Buffer(byteCount: 8 * limit, isZeroed: true), Buffer(byteCount: 4 * self.count))
         defer { extendLifetime((counts, order)) }
@@ -47,7 +49,7 @@ extension Column {
 }
 
 extension Selection {
-    /// Creates a selection of those of the first `count` rows that meet a condition.
+    /// Creates a selection of the rows in `0..<count` that satisfy a condition.
     @inline(__always) init(_ count: Int, where condition: (Int) -> Bool) {
         self.init(capacity: count)
         let rows = self.rows
@@ -67,7 +69,9 @@ extension Selection {
 }
 
 extension ColumnBatch {
-    /// Returns the rows of an ascending selection without repetitions, with no copy if it has all rows.
+    /// Returns the selected rows, without copying if all rows are selected.
+    ///
+    /// The selection must be strictly ascending.
     func keeping(_ rows: Selection) -> ColumnBatch { rows.count == self.count ? self : self.gathered(rows) }
 
     /// Returns the columns in a range of positions.
@@ -75,7 +79,7 @@ extension ColumnBatch {
         ColumnBatch(Array(self.columns[positions]), count: self.count)
     }
 
-    /// Returns the rows with further columns.
+    /// Returns the batch with additional columns.
     func adding(_ columns: [Column]) -> ColumnBatch { ColumnBatch(self.columns + columns, count: self.count) }
 
     /// The rows as batches of at most ``rowLimit`` rows.

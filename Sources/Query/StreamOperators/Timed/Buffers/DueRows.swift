@@ -5,7 +5,9 @@ internal import QueryEngine
 struct RowOrdering {
     private let types: [SQLType]
 
-    /// The interval columns, which are compared in another form that is appended to the rows.
+    /// The interval columns.
+    ///
+    /// They are compared through a normalised copy that is appended to each row.
     private let intervals: [Int]
     let schema: SortSchema
     private let positions: [Int]
@@ -28,13 +30,13 @@ struct RowOrdering {
         rows.adding(self.intervals.map { rows.columns[$0].asKey(of: .interval) })
     }
 
-    /// Returns the order of any number of rows in memory.
+    /// Returns the row indexes in sorted order, for an in-memory batch of any size.
     func order(of rows: ColumnBatch) -> Selection {
         RadixSort.order(self.extended(rows).selecting(columns: self.positions).columns, self.orders, count: rows.count)
     }
 }
 
-/// A reader that removes from ``TimedRows`` those that a watermark has passed, one bucket at a time, and sorts them.
+/// A reader that takes the rows that the watermark has passed from ``TimedRows``, one bucket at a time, and sorts them.
 ///
 /// All rows of one time are in the same sorted run, and the runs ascend in time.
 final class DueRows {

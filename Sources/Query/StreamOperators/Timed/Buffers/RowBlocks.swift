@@ -1,7 +1,9 @@
 internal import Columns
 internal import QueryEngine
 
-/// A growing list of rows that owns its text, and of which the older part may be on disk.
+/// A growing list of rows that owns the memory of its strings.
+///
+/// Older rows may be spilled to disk.
 struct RowBlocks {
     private let storages: [Storage]
     private var spilled: [HeldRows] = []
@@ -20,13 +22,13 @@ struct RowBlocks {
     /// The number of rows that are in memory.
     var memoryCount: Int { self.batches.reduce(self.tail?.count ?? 0) { $0 + $1.count } }
 
-    /// The current rows, which later changes do not affect.
+    /// A snapshot of the current rows, which later changes do not affect.
     var rows: HeldRows {
         let memory = HeldRows(self.storages, batches: self.batches + (self.tail.map { [$0.batch] } ?? []))
         return self.spilled.isEmpty ? memory : HeldRows(self.storages, joining: self.spilled + [memory])
     }
 
-    /// The memory of the descriptions and headers of one batch's buffers.
+    /// The fixed memory overhead of one batch, for its column descriptors and buffer headers.
     private var overheadBytes: Int { 160 * self.storages.count }
 
     /// Appends a copy of the selected rows of a batch, or of all its rows.

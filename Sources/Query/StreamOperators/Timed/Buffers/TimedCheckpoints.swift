@@ -5,13 +5,13 @@ internal import RowState
 /// The incremental checkpoints of ``TimedRows``, with the watermark of their operator.
 ///
 /// A piece has the rows that were added since the previous checkpoint, and is dropped when all of them have been
-/// removed. A header precedes the pieces and says up to which time a restore skips their rows. Each chunk is a version
-/// byte followed by a batch in the form of `BatchCodec`.
+/// removed. A header precedes the pieces and records the time up to which rows have been removed, so that a restore can
+/// skip them. Each chunk is a version byte followed by a batch in the form of `BatchCodec`.
 final class TimedCheckpoints {
-    /// The number of pieces from which all rows are written again.
+    /// The number of pieces at which a full checkpoint is written instead of an increment.
     private static let pieceLimit = 32
 
-    /// The multiple of the current rows that the pieces may contain before all rows are written again.
+    /// The maximum ratio of the rows in all pieces to the current rows, beyond which a full checkpoint is written.
     private static let growthLimit = 4
 
     private let rows: TimedRows
@@ -26,10 +26,10 @@ final class TimedCheckpoints {
 
     /// For each key group, the watermark of the subtask that stored it.
     ///
-    /// They differ if the subtasks had different views of which inputs were idle.
+    /// The watermarks can differ if the subtasks disagreed about which inputs were idle.
     private(set) var restoredWatermarks = [Int64?](repeating: nil, count: KeyGroups.count)
 
-    /// Prepares for rows that are routed by the given columns.
+    /// Creates the checkpoints for rows that are partitioned by the given columns.
     init(of rows: TimedRows, name: String, keys: [Int]) {
         self.rows = rows
         self.name = name
@@ -43,7 +43,9 @@ final class TimedCheckpoints {
 
     func owns(piece: String) -> Bool { piece == self.name || piece == self.headerName }
 
-    /// Returns the pieces of a checkpoint, of which the new ones use two indexes.
+    /// Returns the pieces of a checkpoint.
+    ///
+    /// The new pieces use two indexes, starting at `firstIndex`.
     func freeze(_ checkpoint: Int64, watermark: Int64, firstIndex: Int) -> [RowStatePiece] {
         var kept = self.pieces?.filter { $0.lastTime > self.rows.removedThrough } ?? []
         let storedCount = kept.reduce(0) { $0 + $1.piece.keyCount }
@@ -132,7 +134,7 @@ struct FrozenBatches: FrozenRowState {
         return batch
     }
 
-    /// Decodes the chunk of a piece that consists of some numbers.
+    /// Decodes the chunk of a piece that consists of a list of integers.
     static func numbers(in chunk: [UInt8], count: Int) throws(QueryError) -> [Int64] {
         let batch = try self.decode(chunk, as: [.int64])
         defer { extendLifetime(batch) }
@@ -142,7 +144,7 @@ struct FrozenBatches: FrozenRowState {
 }
 
 extension RowStatePiece {
-    /// Creates a piece that consists of some numbers.
+    /// Creates a piece that consists of a list of integers.
     init(_ name: String, _ checkpoint: Int64, index: Int, numbers: [Int64]) {
         let batch = ColumnBatch([.generated(count: numbers.count) { numbers[$0] }], count: numbers.count)
         let content = FrozenBatches(rows: HeldRows([.int64], batches: [batch]))

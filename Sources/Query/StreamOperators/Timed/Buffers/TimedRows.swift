@@ -6,15 +6,15 @@ internal import QueryEngine
 /// The time is any `int64` column. A bucket either has few rows or covers a single time, so a read of a range examines
 /// few other rows, and nothing is kept sorted. The largest buckets spill if the rows exceed their memory.
 final class TimedRows {
-    /// A function that replaces batches of one time with fewer rows that have the same effect.
+    /// A function that replaces batches of rows with the same timestamp by fewer, equivalent rows.
     typealias Combiner = (_ time: Int64, [ColumnBatch]) throws(QueryError) -> [ColumnBatch]
 
-    /// The rows from one start to the next.
+    /// The rows whose time is between this bucket's start and the next bucket's start.
     final class Bucket {
         /// The rows that have been written to a checkpoint, and those that have not.
         var lists: [RowBlocks]
 
-        /// The least and the greatest time of the rows, or nil if there are none.
+        /// The earliest and latest time of the rows, or nil if there are no rows.
         var bounds: ClosedRange<Int64>?
 
         /// The number of rows in memory after they were last combined.
@@ -36,7 +36,7 @@ final class TimedRows {
     /// The number of rows beyond which a bucket that covers several times is split.
     private static let mixedRowLimit = 2 * ColumnBatch.rowLimit
 
-    /// The number of rows from which a split ends a bucket, or gives one time a bucket of its own.
+    /// The number of rows at which a split starts a new bucket, or moves a single timestamp to its own bucket.
     private static let splitRowCount = ColumnBatch.rowLimit / 2
 
     /// The factor by which a bucket grows before it is combined again, which limits the repeated work to a third.
@@ -67,10 +67,10 @@ final class TimedRows {
         self.buckets = [Bucket(self.storages)]
     }
 
-    /// The least and the greatest time in the first bucket that has rows.
+    /// The earliest and latest time in the first non-empty bucket.
     var firstTimes: ClosedRange<Int64>? { self.buckets.first { $0.bounds != nil }?.bounds }
 
-    /// Adds at most `ColumnBatch.rowLimit` rows, whose times must not have been removed.
+    /// Adds at most `ColumnBatch.rowLimit` rows, whose times must be later than ``removedThrough``.
     func insert(_ batch: ColumnBatch) throws(QueryError) {
         guard batch.count > 0 else { return }
         for index in self.scatter(batch, list: Self.unwritten).reversed() {
@@ -135,7 +135,8 @@ final class TimedRows {
         }
     }
 
-    /// Combines the large buckets in a range that have doubled, which is worthwhile if they will be read repeatedly.
+    /// Combines the large buckets in a range if they have doubled in size, which pays off if they will be read
+    /// repeatedly.
     func combine(in range: ClosedRange<Int64>) throws(QueryError) {
         for bucket in self.buckets(in: range) where bucket.count > Self.mixedRowLimit {
             if bucket.memoryCount > 2 * bucket.combinedCount { try self.combine(bucket) }
@@ -172,7 +173,7 @@ final class TimedRows {
         self.buckets[self.index(of: range.lowerBound)...self.index(of: range.upperBound)]
     }
 
-    /// Passes each batch that has rows in a range of time to `body`, with those rows.
+    /// Calls `body` with each batch that has rows in a time range, and with the selection of those rows.
     private func select(
         _ range: ClosedRange<Int64>,
         from parts: [HeldRows],
@@ -189,7 +190,7 @@ final class TimedRows {
         }
     }
 
-    /// Appends rows to their buckets, and returns the indexes of those in ascending order.
+    /// Appends rows to their buckets, and returns the indexes of the affected buckets in ascending order.
     private func scatter(_ batch: ColumnBatch, list: Int) -> [Int] {
         let (times, bounds) = (batch.columns[self.time].int64s, batch.columns[self.time].bounds)
         let (first, last) = (self.index(of: bounds.lowerBound), self.index(of: bounds.upperBound))
@@ -226,7 +227,7 @@ final class TimedRows {
         }
         let end = index + 1 < self.starts.count ? self.starts[index + 1] - 1 : .max
         let cuts = Self.cuts(times.column).filter { $0 > self.starts[index] && $0 <= end }
-        // The greatest time cannot have a bucket after it.
+        // No bucket can start after the maximum time.
         guard !cuts.isEmpty else { return }
         self.account(old, sign: -1)
         self.starts.insert(contentsOf: cuts, at: index + 1)

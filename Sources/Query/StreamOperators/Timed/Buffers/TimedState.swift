@@ -1,21 +1,23 @@
 internal import Columns
 internal import RowState
 
-/// The state of an event-time operator: its watermark, any number of ``TimedRows``, and optionally a store of keys.
+/// The state of an event-time operator: its watermark, any number of ``TimedRows``, and optionally a keyed store.
 final class TimedState {
     private static let pieceName = "operator"
 
-    /// The number of piece indexes that the store of keys uses.
+    /// The number of piece indexes that the keyed store uses.
     private static let keyedIndexCount = 2
 
     let keyed: OperatorState?
     private var buffers: [(rows: TimedRows, checkpoints: TimedCheckpoints)] = []
     private let context: StreamContext
 
-    /// The input watermark, which after a restore is at least the greatest one that a subtask stored.
+    /// The input watermark.
+    ///
+    /// After a restore, it is at least the greatest watermark that any subtask stored.
     var watermark = Int64.min
 
-    /// The next of the numbers that distinguish stored rows of the same key and time.
+    /// The next sequence number, which distinguishes stored rows with the same key and time.
     var sequence: Int64 = 0
     var lateCount = 0
     var firingCount = 0
@@ -25,7 +27,8 @@ final class TimedState {
         self.keyed = keyed
     }
 
-    /// Includes rows in the checkpoints and metrics, and returns their checkpoints.
+    /// Registers rows so that they are included in checkpoints and metrics, and returns the object that checkpoints
+    /// them.
     @discardableResult
     func add(_ rows: TimedRows, name: String, keys: [Int]) -> TimedCheckpoints {
         let checkpoints = TimedCheckpoints(of: rows, name: name, keys: keys)
@@ -84,7 +87,7 @@ final class TimedState {
     }
 }
 
-/// An operator whose whole state is one ``TimedState``, and which holds back no output that is due.
+/// An operator that keeps all its state in one ``TimedState``, and emits each result as soon as it is due.
 protocol TimedOperator: StreamOperator {
     var state: TimedState { get }
 }
@@ -116,7 +119,7 @@ extension OperatorState {
     }
 }
 
-/// A reusable buffer for an entry key, which consists of a tag and up to two numbers and sorts as they do.
+/// A reusable buffer for an entry key that consists of a tag and up to two numbers, in an order-preserving encoding.
 struct EntryKey {
     private let buffer = Buffer(byteCount: 17)
 
@@ -136,7 +139,7 @@ struct EntryKey {
         return self.buffer.bytes
     }
 
-    /// Returns a bound that follows all entries with this tag and first number.
+    /// Returns an upper bound for all entries with this tag and first number.
     @inline(__always) func after(_ tag: UInt8, _ first: Int64) -> Bytes {
         first == .max ? self(tag &+ 1) : self(tag, first &+ 1)
     }

@@ -8,8 +8,8 @@ internal import StreamQuery
 ///
 /// A key has an entry for each row that a later row could match, ordered by side, time and sequence number. Its value
 /// is a byte that says whether the row has had a match, followed by the row. A row expires when the watermark has
-/// passed the end of its interval. Every partner would then be late and is dropped, so a row that is output as
-/// unmatched stays so.
+/// passed the end of its interval. Any matching row would then be late and be dropped, so a row that was output as
+/// unmatched never gets a match.
 final class IntervalJoinOperator: TimedOperator {
     /// The properties of one input.
     private struct Side {
@@ -20,7 +20,7 @@ final class IntervalJoinOperator: TimedOperator {
         /// The key columns in which NULL matches nothing.
         let strictKeys: [Int]
 
-        /// The range of a partner's time minus the row's own.
+        /// The permitted range of a matching row's time minus the time of this side's row.
         let reach: ClosedRange<Int64>
 
         /// Whether a row without a match produces output.
@@ -36,7 +36,7 @@ final class IntervalJoinOperator: TimedOperator {
         let rows: ColumnBatch
         let times: Column
 
-        /// The flags of the rows that have a NULL key, and of those that have had a match.
+        /// Per-row flags for the rows that have a NULL key, and for the rows that have had a match.
         let unmatchable: Buffer?
         let matched: Buffer
         var row = 0
@@ -46,7 +46,7 @@ final class IntervalJoinOperator: TimedOperator {
     /// The number of entries and keys that one step visits.
     private static let stepLimit = 4 * ColumnBatch.rowLimit
 
-    /// The number of candidates of one row after which they are tested, if its first match ends the search.
+    /// The number of candidates that are read for a row before they are tested, if only its first match is needed.
     private static let trialCount = 32
 
     let state: TimedState
@@ -60,7 +60,7 @@ final class IntervalJoinOperator: TimedOperator {
     private var probe: Probe?
     private var output: [ColumnBatch] = []
 
-    /// The stored rows that a step has read, and for candidates their entry keys.
+    /// The stored rows that the current step has read, and the entry keys of those that are match candidates.
     private var found = [ByteRows(), ByteRows()]
     private var entries = ByteRows()
     private var values = ByteRows()
@@ -174,7 +174,9 @@ final class IntervalJoinOperator: TimedOperator {
         swap(&candidates, &self.found[0])
     }
 
-    /// Applies the residual condition to candidates, of which `owners` has the rows in the probe batch.
+    /// Applies the residual condition to candidates.
+    ///
+    /// `owners` gives the row of the probe batch for each candidate.
     private func test(_ candidates: ColumnBatch, _ owners: Selection, _ probe: Probe) throws(QueryError) {
         let (own, other) = (probe.rows.gathered(owners), self.sides[1 - probe.side])
         let pairs = probe.side == 0 ? own.adding(candidates.columns) : candidates.adding(own.columns)
@@ -197,7 +199,7 @@ final class IntervalJoinOperator: TimedOperator {
         }
     }
 
-    /// Flags or removes a stored row that has a match, and returns whether that is its first one.
+    /// Flags or removes a stored row that has a match, and returns whether this is its first match.
     private func recordMatch(_ key: RowKey, _ entry: Bytes, removes: Bool) throws(QueryError) -> Bool {
         do {
             if removes { return self.residual == nil ? true : try unsafe self.store.store.remove(key, entry.raw) }
@@ -225,7 +227,7 @@ final class IntervalJoinOperator: TimedOperator {
                 continue
             }
             let (key, encoded) = (side.keys.key(row), self.values[row])
-            // A side has a timer for its earliest row, which then sets the next one.
+            // Each side has a timer only for its earliest row. When that timer fires, the next one is set.
             self.cursor.start(key, from: self.lower(tag), to: self.upper.after(tag, times[row]))
             if try !self.cursor.step() { try self.store.setTimer(key, at: self.timer(times[row], side)) }
             do {

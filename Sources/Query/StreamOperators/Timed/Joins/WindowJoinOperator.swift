@@ -4,12 +4,12 @@ internal import QueryEngine
 internal import QueryPlan
 internal import StreamQuery
 
-/// A join of rows with equal event times, such as the ends of windows, when the watermark has passed that time.
+/// An operator that joins rows with equal event times, such as window ends, when the watermark passes that time.
 ///
-/// Both sides wait as column batches, and are then joined by the hash join of batch queries, with the smaller side as
-/// its table.
+/// Both sides are buffered as column batches, and are then joined by the hash join of batch queries, with the smaller
+/// side as the build side.
 final class WindowJoinOperator: TimedOperator {
-    /// The hash join for one choice of the side that builds the table.
+    /// The hash join for one choice of the build side.
     private struct Direction {
         let step: JoinStep
         let probe: JoinProbe
@@ -24,7 +24,7 @@ final class WindowJoinOperator: TimedOperator {
     /// The rows of each side, followed by a column with their event time.
     private var sides: [TimedRows] = []
 
-    /// The joins in which the right side builds, and in which the left side does.
+    /// The two hash joins: one with the right side as the build side, and one with the left side.
     private var directions: [Direction] = []
     private let output: BatchQueue
     private var input = PacedInput(isExpanding: true)
@@ -120,7 +120,7 @@ final class WindowJoinOperator: TimedOperator {
         return try self.output.next().map { ChangeBatch($0) } ?? .empty(self.types)
     }
 
-    /// Starts to join the earliest rows that are due, or returns false if there are none.
+    /// Starts joining the earliest rows that the watermark has passed, or returns false if there are none.
     private func startJoin() throws(QueryError) -> Bool {
         let firsts = self.sides.compactMap(\.firstTimes)
         let last = firsts.reduce(self.state.watermark.passedMicrosecond) { min($0, $1.upperBound) }

@@ -14,10 +14,10 @@ internal import RowState
 ///
 /// The states that a batch needs are laid out as one sequence, the *tape*, which the batch engine scans for all keys.
 final class OverFrame {
-    /// The number of frames that the tags of entries can distinguish.
+    /// The maximum number of frames, which is limited by the size of an entry's tag.
     static let countLimit = 250
 
-    /// The positions in the summary of a key.
+    /// The row positions that are stored in the summary of a key.
     private struct Marks {
         /// The first stored row.
         var front: Int64 = 0
@@ -29,14 +29,15 @@ final class OverFrame {
     /// The part of the tape that belongs to one key.
     private struct Layout {
         var marks: Marks
-        /// The index in the tape of the first stored row, and the position after the last one read before the pivot.
+        /// The tape index of the first stored row, and the position after the last row that was read before the pivot.
         var frontIndex = 0
         var frontEnd: Int64 = 0
-        /// The index of the first row after the running state, with its position and that after the last row.
+        /// The tape index and the position of the first row after the running state, and the position after the last
+        /// row.
         var backIndex = 0
         var back: Int64 = 0
         var backEnd: Int64 = 0
-        /// Whether a frame starts after the pivot, so that the tape has all rows from the pivot on.
+        /// Whether a frame starts after the pivot, in which case the tape contains the pivot and all later rows.
         var movesPivot = false
 
         func index(_ position: Int64) -> Int {
@@ -67,23 +68,26 @@ final class OverFrame {
     private let (lowerKey, upperKey) = (EntryKey(), EntryKey())
     private let isUnbounded: Bool
 
-    /// For each row of the batch, its coordinate and the least and the greatest coordinate in its frame.
+    /// For each row of the batch, its coordinate and the lower and upper coordinates of its frame.
     private var (coordinates, lowers, uppers) = (
         Column(.int64, count: 0), Column(.int64, count: 0), Column(.int64, count: 0)
     )
     private var loaded = ByteRows()
 
-    /// For each state on the tape, its coordinate and its row among the new and the loaded states, or -1 for no rows.
+    /// For each state on the tape, its coordinate and its index among the new and loaded states.
+    ///
+    /// The index is -1 for an empty state.
     private var tape: [(coordinate: Int64, source: Int)] = []
     private var segmentStarts: [Int] = []
 
-    /// For each row, the states of its frame before and after the pivot, or else the range of the frame, on the tape.
+    /// For each row, the tape indexes of its frame's states before and after the pivot, or else the frame's range on
+    /// the tape.
     private var firsts: [Int] = []
     private var lasts: [Int] = []
     private var writes: [Write] = []
     private var marks: [Marks] = []
 
-    /// This frame's part of the summary of each run of the last batch.
+    /// This frame's part of the key summaries, with one row for each key run of the last batch.
     private(set) var summaries = ByteRows()
 
     init(
@@ -185,7 +189,7 @@ final class OverFrame {
         return (marks, part[32..<32 + Int(length)])
     }
 
-    /// Appends the states that the frames of a run need to the tape.
+    /// Appends to the tape the states that are needed for the frames of one key run.
     private func load(_ index: Int, _ batch: inout OverBatch) throws(QueryError) -> Layout {
         let (marks, running) = try self.readSummary(index, &batch)
         let (run, key, rowCount) = (batch.runs[index], batch.keys.key(index), batch.rows.count)
@@ -339,7 +343,7 @@ final class OverFrame {
 }
 
 extension ColumnBatch {
-    /// Returns the given rows, with NULL for each negative number.
+    /// Returns the rows at the given indexes, with a row of NULLs for each negative index.
     fileprivate func gatheredOrNull(_ rows: [Int]) -> ColumnBatch {
         let selection = Selection(rows: rows)
         return ColumnBatch(self.columns.map { $0.gatheredOrNull(selection) }, count: rows.count)

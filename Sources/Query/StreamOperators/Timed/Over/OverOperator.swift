@@ -8,14 +8,14 @@ internal import StreamQuery
 struct KeyRun {
     let rows: Range<Int>
 
-    /// The number of earlier rows of the key, which is the position of the first of these.
+    /// The position of the run's first row, which equals the number of earlier rows of the key.
     let position: Int64
 
     /// The offset in the key's stored summary at which the part of the next frame starts.
     var summaryOffset: Int
 }
 
-/// A sorted batch with the keys' stored summaries and the rows' places, as an ``OverFrame`` needs them.
+/// A sorted batch, together with the stored key summaries and row positions that an ``OverFrame`` needs.
 struct OverBatch {
     let rows: ColumnBatch
     var runs: [KeyRun] = []
@@ -49,7 +49,9 @@ final class OverOperator: TimedOperator {
     private let due: DueRows
     private var frames: [OverFrame] = []
 
-    /// The rows of one key and time at the end of the previous batches, whose remaining peers may follow.
+    /// The trailing rows of the previous batches that share one key and time.
+    ///
+    /// More rows with that key and time may follow.
     private var peers: BatchBuilder?
     private var peerChanges = KeyChanges()
     private var output: [ColumnBatch] = []
@@ -190,7 +192,8 @@ final class OverOperator: TimedOperator {
                 byteCount += frame.summaries[index].count
                 if expires { length = max(length, frame.length(at: last)) }
             }
-            // An eighth more covers a later frame of months or days that is longer than this one.
+            // The extra eighth allows for intervals in months or days, which can make a later frame longer than this
+            // one.
             let expiry = times[last].clampedSum(length).clampedSum(length / 8)
             let space = unsafe summary.reserve(byteCount)
             let words = unsafe StoredIntegers(UnsafeMutableRawBufferPointer(start: space, count: byteCount))
@@ -208,7 +211,7 @@ final class OverOperator: TimedOperator {
         extendLifetime(summary)
     }
 
-    /// Removes some keys whose rows are in no future frame, or returns false if no timer is due.
+    /// Removes a limited number of keys whose rows cannot be in any future frame, or returns false if no timer is due.
     private func removeIdleKeys(_ passed: Int64) throws(QueryError) -> Bool {
         for count in 0..<ColumnBatch.rowLimit {
             guard let key = try self.store.popTimer(through: passed) else { return count > 0 }

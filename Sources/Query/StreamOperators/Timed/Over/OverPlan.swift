@@ -5,7 +5,7 @@ internal import StreamQuery
 
 /// The calls of an `OVER` operator, rewritten as counters and as aggregates over a few frames.
 ///
-/// For example, `lag(x, 2)` is the first `x` in a frame that consists of the row two places back.
+/// For example, `lag(x, 2)` is the first `x` in a frame that consists of the second row before the current one.
 struct OverPlan {
     /// A frame with the aggregates over it.
     struct Frame {
@@ -23,7 +23,9 @@ struct OverPlan {
         case rank
         case denseRank
         case aggregate(frame: Int, call: Int)
-        /// An aggregate that is replaced by a default if the following call, which counts rows, is zero.
+        /// An aggregate that is replaced by a default value if the frame is empty.
+        ///
+        /// The next call counts the frame's rows.
         case defaulted(frame: Int, call: Int, Evaluator)
     }
 
@@ -40,7 +42,7 @@ struct OverPlan {
     /// Whether a result depends on the later rows of the same key and time.
     var needsPeers: Bool { self.frames.contains { $0.unit != .rows } }
 
-    /// Whether the state of a key stops mattering when enough event time has passed.
+    /// Whether the state of a key can be discarded after enough event time has passed.
     var expires: Bool {
         self.frames.allSatisfy { $0.unit == .range && $0.start != .unbounded }
             && self.results.allSatisfy { if case .aggregate = $0 { true } else { false } }

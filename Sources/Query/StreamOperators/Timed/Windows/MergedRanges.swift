@@ -1,7 +1,8 @@
 internal import Columns
 internal import QueryEngine
 
-/// A cache of the merged states of aligned ranges of slices, with which a long window reads few parts.
+/// A cache of the merged states of aligned ranges of slices, which lets a long window read a few ranges instead of
+/// every slice.
 ///
 /// A range of level `n` has 8 to the power of `n` slices, so a window consists of at most 14 ranges of each level. The
 /// states come from the memory pool of the batch operators and spill like their rows. They are not checkpointed.
@@ -18,7 +19,7 @@ final class MergedRanges {
 
     private static let levelBits = 3
 
-    /// The number of slices in a window from which the ranges save work.
+    /// The minimum number of slices per window for which the cache saves work.
     private static let sliceMinimum: Int64 = 24
 
     private let slices: TimedRows
@@ -27,10 +28,10 @@ final class MergedRanges {
     private let levelCount: Int
     private var cache: [Place: HeldRows] = [:]
 
-    /// The greatest slice that a cached range has ever contained.
+    /// The latest slice that any cached range has contained.
     private var lastSlice = Int64.min
 
-    /// The number of cached ranges at which those before the current window are next removed.
+    /// The number of cached ranges that triggers the next removal of ranges before the current window.
     private var cleanupCount = 0
 
     /// Creates a cache, or returns nil if it would not help.
@@ -51,7 +52,9 @@ final class MergedRanges {
         }
     }
 
-    /// Returns the states of a window, which must not precede that of an earlier call.
+    /// Returns the states of a window.
+    ///
+    /// Windows must be requested in ascending order.
     func rows(ofWindow window: Int64) throws(QueryError) -> HeldRows {
         let span = self.grid.slices(ofWindow: window)
         if self.cache.count >= self.cleanupCount {

@@ -2,18 +2,19 @@ internal import Columns
 internal import RowState
 internal import StreamQuery
 
-/// The operator that keeps the rows of each key until their session closes, and outputs them with its bounds.
+/// The operator that keeps the rows of each key until their session closes, and then outputs them with the session's
+/// start and end.
 ///
-/// A row is accepted if it lies in an open session, or if its own session would still be open and would not overlap one
-/// that has been output. A key therefore remembers the end of its last session for one more gap.
+/// A row is accepted if it falls within an open session, or if its own session would still be open and would not
+/// overlap one that has been output. The end of a key's last session is therefore kept for one more gap.
 final class SessionOperator: TimedOperator {
     /// The kinds of a key's entries.
     private enum Tag {
         /// The end of the last session that was output.
         static let closed: UInt8 = 0
-        /// The end of each open session, by its start.
+        /// The end of each open session, keyed by the session's start.
         static let session: UInt8 = 1
-        /// Each row, by its time and sequence number.
+        /// Each row, keyed by its time and sequence number.
         static let row: UInt8 = 2
     }
 
@@ -74,7 +75,7 @@ final class SessionOperator: TimedOperator {
         return try self.cursor.step() ? self.cursor.valueBytes.storedInteger(0) > time : false
     }
 
-    /// Merges the session of one row with the at most two sessions that it overlaps.
+    /// Merges the session of a single row with the sessions that it overlaps, of which there are at most two.
     private func extendSessions(_ key: RowKey, to time: Int64) throws(QueryError) {
         var (start, end) = (time, time + self.gap)
         var isNew = true
@@ -119,7 +120,9 @@ final class SessionOperator: TimedOperator {
             ? .empty(self.types) : ChangeBatch(try self.codec.decode(self.encoded).adding([starts, ends]))
     }
 
-    /// Returns whether a key is firing, after taking the next timer that is due if none was.
+    /// Returns whether a key's timer is being processed.
+    ///
+    /// If none is, the function first takes the next timer that is due.
     private func isFiring(_ passed: Int64) throws(QueryError) -> Bool {
         if self.firing == nil { self.firing = try self.store.popTimer(through: passed).map { ($0, nil) } }
         return self.firing != nil
@@ -153,6 +156,6 @@ final class SessionOperator: TimedOperator {
 }
 
 extension ByteRows {
-    /// Whether the rows are as many, or as large, as one batch of output should be.
+    /// Whether the rows have reached the row limit or the size limit of an output batch.
     var isFullBatch: Bool { self.count >= ColumnBatch.rowLimit || self.contentBytes >= 1 << 20 }
 }

@@ -3,9 +3,12 @@ internal import StreamQuery
 
 /// The numbering of windows and of slices, which are the intervals between consecutive window boundaries.
 ///
-/// Window `k` starts at the offset plus `k` slides. A slide is one slice, or two if windows end within it.
+/// Window `k` starts at the offset plus `k` slides. Each slide consists of one slice, or of two if the size is not a
+/// multiple of the slide.
 struct SliceGrid {
-    /// The slice of a row without a time, which precedes all others, so that the row is late.
+    /// The slice for rows whose time is NULL.
+    ///
+    /// It precedes all other slices, so those rows are late.
     static let unknownSlice = Int64.min
 
     /// The limits in microseconds within which no computation of a boundary overflows.
@@ -16,7 +19,7 @@ struct SliceGrid {
     private let slide: Int64
     private let offset: Int64
 
-    /// The part of the size that is not a whole number of slides.
+    /// The remainder of the window size divided by the slide.
     private let rest: Int64
     let slicesPerSlide: Int64
     let slicesPerWindow: Int64
@@ -35,7 +38,7 @@ struct SliceGrid {
         self.slicesPerWindow = window.size / window.slide * self.slicesPerSlide + (self.rest == 0 ? 0 : 1)
     }
 
-    /// The greatest number of windows that contain one slice.
+    /// The maximum number of windows that contain one slice.
     var overlap: Int64 { (self.size + self.slide - 1) / self.slide }
 
     /// Returns the slice of each time.

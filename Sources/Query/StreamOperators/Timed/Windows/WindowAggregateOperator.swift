@@ -6,12 +6,14 @@ internal import StreamQuery
 
 /// The second phase of a window aggregate, which keeps partial states by slice and merges them when a window closes.
 ///
-/// Its input has the columns of a ``WindowLayout``. Small windows fire together, with the window as a further key.
+/// Its input has the columns of a ``WindowLayout``. Small windows fire together, with the window as an additional key.
 final class WindowAggregateOperator: TimedOperator {
-    /// The number of states up to which windows fire together, with each state counted once for each of its windows.
+    /// The maximum number of states in windows that fire together.
+    ///
+    /// Each state is counted once for each of its windows.
     private static let jointRowLimit = 8 * ColumnBatch.rowLimit
 
-    /// The number of states from which a window uses the merged ranges, and therefore fires alone.
+    /// The number of states at which a window starts to use the cache of merged ranges, and therefore fires on its own.
     private static let cachedRowMinimum = 256
 
     let state: TimedState
@@ -27,10 +29,12 @@ final class WindowAggregateOperator: TimedOperator {
     /// The first window that has not fired.
     private var nextWindow: Int64
 
-    /// The window that is firing alone.
+    /// The window that is currently firing on its own, if any.
     private var firing: Int64?
 
-    /// For each key group, the first window that had not fired before a restore, while not all groups have caught up.
+    /// For each key group, the first window that had not fired before the restore.
+    ///
+    /// The array is empty once all groups have caught up.
     private var restoredWindows: [Int64] = []
 
     init(_ layout: WindowLayout, _ grid: SliceGrid, types: [SQLType], _ context: StreamContext) throws(QueryError) {
@@ -156,7 +160,7 @@ final class WindowAggregateOperator: TimedOperator {
         return HeldRows(self.layout.storages, batches: result.limitedParts)
     }
 
-    /// Returns the results that no subtask had emitted before the restore.
+    /// Removes the results that a subtask had already emitted before the restore, and returns the rest.
     private func withoutRepetitions(_ batch: ColumnBatch) -> ColumnBatch {
         let hashes = StreamKeys.hashes(
             of: batch.selecting(self.layout.keys.indices),

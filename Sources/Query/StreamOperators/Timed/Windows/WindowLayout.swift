@@ -18,14 +18,14 @@ struct WindowLayout {
     let keys: [Expression]
     let sets: [DistinctSet]
 
-    /// The calls without `DISTINCT`, followed by a form of each interval key and by the number of rows.
+    /// The calls without `DISTINCT`, followed by the form of each interval key and by the number of rows.
     let plain: AggregateLayout
 
     /// The calls with `DISTINCT`, as ordinary calls over the distinct columns.
     let distinct: AggregateLayout
     let types: [SQLType]
 
-    /// The number of columns before the states, by which rows are merged.
+    /// The number of grouping columns, which precede the states.
     let groupWidth: Int
 
     /// For each key and call, its position among the keys, the results of ``plain`` and those of ``distinct``.
@@ -78,13 +78,13 @@ struct WindowLayout {
     /// Whether rows of states can be merged before their window fires.
     var isMergeable: Bool { !self.plain.states.contains(where: \.isHolistic) }
 
-    /// Returns evaluated rows with the storages of ``types``.
+    /// Converts evaluated rows to the storage of ``types``.
     func widened(_ rows: ColumnBatch) -> ColumnBatch {
         ColumnBatch(zip(rows.columns, self.types).map { $0.extended(to: $1.storage) }, count: rows.count)
     }
 }
 
-/// An evaluator of the rows of a ``WindowLayout`` that single input rows contribute.
+/// An evaluator that converts each input row to rows in a ``WindowLayout``.
 final class WindowEvaluator {
     private let layout: WindowLayout
     private let keys: Evaluator
@@ -163,7 +163,9 @@ final class StateMerger {
         self.rowCount += rows.count
     }
 
-    /// Returns the next merged rows, after the last `add`, or nil at their end.
+    /// Returns the next batch of merged rows, or nil if none is left.
+    ///
+    /// Call it only after the last `add`.
     func next(slice: Int64) -> ColumnBatch? {
         let groups = self.outputCount..<min(self.outputCount + ColumnBatch.rowLimit, self.table.count)
         guard !groups.isEmpty else { return nil }

@@ -3,7 +3,7 @@ internal import Expressions
 internal import QueryEngine
 internal import StreamQuery
 
-/// The operator that outputs the best rows of each key and window when the window has closed.
+/// The operator that outputs the top-ranked rows of each key and window when the window has closed.
 ///
 /// The rows of a large window are pruned as they arrive, because a rank can only get worse.
 final class WindowRankOperator: TimedOperator {
@@ -69,7 +69,7 @@ private struct WindowRanking {
         self.ordering = RowOrdering(keys, breaksTies: step.function == .rowNumber, of: types)
     }
 
-    /// Returns those of the next rows whose rank is in a range, with their ranks.
+    /// Ranks the next batch, and returns the rows whose rank is in a range together with their ranks.
     mutating func select(_ range: ClosedRange<Int>, from batch: ColumnBatch) -> (rows: ColumnBatch, ranks: Column) {
         let partitions = self.partitions.next(batch.keys(self.partitionColumns, of: self.types))
         let peers = self.function == .rowNumber ? nil : self.peers.next(batch.keys(self.orderColumns, of: self.types))

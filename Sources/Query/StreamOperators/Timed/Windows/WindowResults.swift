@@ -14,7 +14,7 @@ final class WindowResults {
         let table: any GroupTable
         let states: GroupStates
 
-        /// The distinct columns of the rows that have them, after their groups.
+        /// The arguments of the `DISTINCT` calls, each preceded by its group.
         var values: ExternalSort?
         var readCount = 0
 
@@ -32,14 +32,17 @@ final class WindowResults {
         case emitting(keys: ColumnBatch, plain: BatchSequence, distinct: BatchSequence?)
     }
 
-    /// The number of splits after which a part is grouped in memory, whatever its size.
+    /// The maximum depth of splitting.
+    ///
+    /// At this depth, a partition is grouped in memory regardless of its size.
     private static let depthLimit = 12
     private static let fanOutLimit = 32
 
     /// The number of groups up to which a table is never split, because that would free little memory.
     private static let splitGroupMinimum = 64
 
-    /// The number of groups at which a table is split whatever the allowance, so that their numbers fit in a slot.
+    /// The number of groups at which a table is split regardless of the memory limit, so that group numbers fit in a
+    /// hash slot.
     private static let groupLimit = 1 << 28
 
     private let layout: WindowLayout
@@ -54,7 +57,9 @@ final class WindowResults {
     /// The first group that has not been emitted.
     private var position = 0
 
-    /// The results of each kind of call that have been computed but not emitted, because their batches may differ.
+    /// The plain and the `DISTINCT` results that are waiting to be emitted.
+    ///
+    /// They are buffered because their batch sizes may differ.
     private var pending: (plain: ColumnBatch?, distinct: ColumnBatch?)
 
     init(_ layout: WindowLayout, _ context: StreamContext) throws(QueryError) {
@@ -66,7 +71,7 @@ final class WindowResults {
 
     var isActive: Bool { self.phase != nil || !self.parts.isEmpty }
 
-    /// Starts to group rows of the layout, whose last column is a further key if `hasWindows` is set.
+    /// Starts to group rows of the layout, whose last column is an additional key if `hasWindows` is set.
     func start(_ rows: HeldRows, hasWindows: Bool) {
         self.keyColumns = self.layout.keys.indices + (hasWindows ? [self.layout.sliceColumn] : [])
         self.parts = [(rows, 0)]
@@ -143,7 +148,7 @@ final class WindowResults {
 
     private func finish(_ grouping: Grouping) throws(QueryError) {
         guard !self.layout.sets.isEmpty else { return try self.startEmitting(grouping, distinct: nil) }
-        // Merging a state of no rows creates all groups, including those whose rows all failed a filter.
+        // Merging an empty state creates every group, including those whose rows were all rejected by a filter.
         let states = GroupStates(self.layout.distinct, context: self.context)
         let blank = self.layout.distinct.types.map { Column.missing($0.storage, count: 1) }
         try states.merge(blank, into: Selection(range: 0..<1), groupCount: grouping.table.count)

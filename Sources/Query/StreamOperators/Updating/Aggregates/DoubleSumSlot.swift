@@ -2,10 +2,12 @@ internal import Columns
 internal import Expressions
 internal import QueryEngine
 
-/// A sum of doubles under retraction, which is exact and is rounded only for the result.
+/// A sum of doubles that supports retractions.
 ///
-/// The stored columns are the numbers of all values, of NaNs and of both infinities, the exact sum of the finite
-/// values, and the result.
+/// It is kept exactly, and only the result is rounded.
+///
+/// The stored columns are the counts of all values, of NaNs and of positive and negative infinities, the exact sum of
+/// the finite values, and the result.
 final class DoubleSumSlot: GroupSlot {
     private static var counterCount: Int { 4 }
 
@@ -74,9 +76,10 @@ final class DoubleSumSlot: GroupSlot {
     }
 }
 
-/// An exact sum of finite doubles, as a two's complement multiple of the least positive double.
+/// An exact sum of finite doubles, as a two's complement multiple of the smallest positive double.
 struct FixedPointSum {
-    /// The 2,098 bits of the range of doubles, 63 for a weight and more than 63 for the number of additions.
+    /// The number of words: 2,098 bits for the range of doubles, 63 for a weight, and more than 63 for carries from
+    /// additions.
     private static var wordCount: Int { 35 }
 
     private var words = InlineArray<35, UInt64>(repeating: 0)
@@ -127,7 +130,7 @@ struct FixedPointSum {
         }
     }
 
-    /// Returns the sign and the index of the lowest word that is not zero, followed by the significant words.
+    /// Encodes the sum as its sign, the index of its lowest non-zero word, and its significant words.
     func encoded(in arena: inout TextArena) -> TextView {
         guard let first = (0..<Self.wordCount).first(where: { self.words[$0] != 0 }) else { return TextView() }
         var end = Self.wordCount
@@ -156,7 +159,8 @@ struct FixedPointSum {
         var leading = magnitude.words[top] << shift
         if top > 0 {
             leading |= magnitude.words[top - 1] >> (64 - shift)
-            // The lowest bit stands for all lower ones, so that the conversion does not mistake the sum for a tie.
+            // The lowest bit is a sticky bit for all discarded bits, so that the conversion does not mistake the sum
+            // for a tie.
             let hasRest = magnitude.words[top - 1] << shift != 0 || (0..<top - 1).contains { magnitude.words[$0] != 0 }
             leading |= hasRest ? 1 : 0
         }

@@ -22,10 +22,10 @@ protocol GroupSlot: AnyObject {
     /// Returns the new stored columns of some of the buffered groups.
     func apply(_ chunk: GroupChunk, to old: [Column]) throws(QueryError) -> [Column]
 
-    /// Returns the states of batch SQL that the stored columns represent.
+    /// Converts the stored columns to the aggregate states of the batch engine.
     func states(from stored: [Column]) -> [Column]
 
-    /// Forgets the collected changes.
+    /// Discards the collected changes.
     func reset()
 }
 
@@ -52,7 +52,7 @@ struct GroupChunk {
     @inline(__always) func key(_ group: Int) -> RowKey { RowKey(self.keys[group], hash: self.keys.hashes[group]) }
 }
 
-/// A mergeable state of batch SQL, for an input that only appends.
+/// A slot that stores a mergeable aggregate state of the batch engine, for an append-only input.
 final class MergedSlot: GroupSlot {
     let types: [SQLType]
     private let state: AggregateState
@@ -85,12 +85,12 @@ final class MergedSlot: GroupSlot {
     func reset() { self.changes = self.state.makeAccumulator() }
 }
 
-/// A count under retraction.
+/// A count that supports retractions.
 final class CountSlot: GroupSlot {
     private let column: Int
     private var changes: [Int64] = []
 
-    /// Creates a sum of the state column at a position, whose values are 0 or 1.
+    /// Creates a slot that sums the given state column, whose values are 0 or 1.
     init(column: Int) { self.column = column }
 
     var types: [SQLType] { [.bigint] }
@@ -113,9 +113,11 @@ final class CountSlot: GroupSlot {
     func reset() { self.changes.removeAll(keepingCapacity: true) }
 }
 
-/// A sum of integers, decimals or a field of intervals under retraction, stored with the number of its values.
+/// A sum of integers, decimals or one field of intervals that supports retractions.
+///
+/// It is stored with the count of its values.
 final class ExactSumSlot: GroupSlot {
-    /// A number of values, and their sum, which is `low` plus `wraps` times 2 to the power of 128.
+    /// A count of values and their sum, which equals `low` + `wraps` × 2^128.
     private struct Total {
         var low: Int128 = 0
         var wraps: Int64 = 0
@@ -183,7 +185,7 @@ final class ExactSumSlot: GroupSlot {
 }
 
 extension Array {
-    /// Grows the array to `count` elements and modifies it, with one check of exclusive access for a whole loop.
+    /// Grows the array to `count` elements and modifies it, so that a whole loop needs only one exclusivity check.
     @inline(__always) mutating func update(count: Int, filling element: Element, _ body: (inout Self) -> Void) {
         if count > self.count { self.append(contentsOf: repeatElement(element, count: count - self.count)) }
         body(&self)

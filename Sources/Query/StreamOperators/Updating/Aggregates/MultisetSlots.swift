@@ -3,12 +3,12 @@ internal import Expressions
 internal import QueryEngine
 internal import RowState
 
-/// The least or the greatest value under retraction, or both, which are the ends of a multiset.
+/// A minimum, a maximum or both, which are read from a sorted multiset in order to support retractions.
 final class ExtremeSlot: GroupSlot {
     private let column: Int
     private let type: SQLType
 
-    /// For each stored column, whether it is the greatest value.
+    /// For each stored column, whether it is the maximum rather than the minimum.
     private let ends: [Bool]
     private var values: ValueMultiset
 
@@ -60,7 +60,7 @@ final class DistinctSlot: GroupSlot {
     private let sum: (any GroupSlot)?
     private var values: ValueMultiset
 
-    /// Creates a slot whose states are the sum, which reads its first input column, and the count.
+    /// Creates a slot with two states: the sum of its first input column, and the count.
     init(_ type: SQLType, column: Int, sum: (any GroupSlot)?, number: Int) {
         self.column = column
         self.sum = sum
@@ -106,12 +106,12 @@ final class DistinctSlot: GroupSlot {
     func reset() { self.values.reset() }
 }
 
-/// The result of any call, which the batch code computes again from the stored states of a changed group's rows.
+/// A slot for an arbitrary aggregate, which the batch engine recomputes from the stored rows whenever a group changes.
 final class RecomputedSlot: GroupSlot {
     private let layout: AggregateLayout
     private let context: OperatorContext
 
-    /// The input columns of the values that must be distinct, or nil, and those of the call's states.
+    /// The input columns whose values must be distinct, if any, and the input columns of the call's states.
     private let distinctColumns: [Int]?
     private let stateColumns: [Int]
 
@@ -229,7 +229,7 @@ extension Column {
         return builder.column
     }
 
-    /// Returns the column with other values in some rows, which ascend.
+    /// Returns the column with new values in the given rows, which must be in ascending order.
     fileprivate func replacing(_ rows: [Int], with values: Column) -> Column {
         guard rows.count < self.count else { return values }
         let selection = Selection(range: 0..<self.count)

@@ -2,7 +2,7 @@ internal import Columns
 internal import Expressions
 internal import QueryEngine
 
-/// The slots that a list of aggregate calls needs, and the way from their stored columns to the results.
+/// The slots that a list of aggregate calls needs, and the computation of the results from their stored columns.
 ///
 /// The order of the slots and the numbers of their multisets are part of the stored format.
 struct SlotLayout {
@@ -24,7 +24,8 @@ struct SlotLayout {
     let inputs: AggregateLayout
     private(set) var slots: [any GroupSlot] = []
 
-    /// For each call, the positions of its states among those of all slots, and whether they are already its result.
+    /// For each call, the positions of its states among the states of all slots, and whether they already are the final
+    /// result.
     private var outputs: [(call: AggregateCall, states: [Int], isResult: Bool)] = []
 
     /// The position of the first state of each shared slot, by the index of the input state that it reads.
@@ -88,7 +89,7 @@ struct SlotLayout {
         }
     }
 
-    /// Returns the calls whose states for single rows are the input of a call's slot.
+    /// Returns the helper calls whose single-row states form the input of a call's slot.
     private static func probes(of call: AggregateCall, _ method: Method) -> [AggregateCall] {
         func value(_ expression: Expression) -> AggregateCall {
             var probe = AggregateCall("any_value", [expression], type: expression.type)

@@ -6,8 +6,8 @@ internal import StreamQuery
 
 /// An aggregate without a window, which retracts the old result of a group when it emits the new one.
 ///
-/// The value of a group's empty entry key is the forms of its key, followed by a row of its number of input rows and
-/// the columns of all slots. The old result is computed from that row alone, so it is the row that was emitted.
+/// The entry with the empty entry key stores the forms of the group's key, followed by its input row count and the
+/// columns of all slots. The old result is computed from that entry alone, so it equals the row that was emitted.
 final class UpdatingAggregate: ExpiringOperator {
     /// The number of groups in one step, each of which can emit two rows.
     private static let chunkLimit = ColumnBatch.rowLimit / 2
@@ -20,10 +20,10 @@ final class UpdatingAggregate: ExpiringOperator {
     private let isAppending: Bool
     private let bufferBytes: Int
 
-    /// The stored row of a group that does not exist.
+    /// The row that is used in place of a stored row for a group that does not exist yet.
     private let absent: ByteRows
 
-    /// Whether this subtask must still make sure that the one row of an aggregate without keys exists.
+    /// Whether this subtask still has to create the single result row of an aggregate without keys.
     private var owesGlobalRow: Bool
 
     private var keys: StreamKeys
@@ -39,7 +39,7 @@ final class UpdatingAggregate: ExpiringOperator {
     private var position: Int?
 
     init(_ stage: StreamQuery.Stage, keys: [Int], calls: [AggregateCall], _ context: StreamContext) throws(QueryError) {
-        // The one row of an aggregate without keys would be emitted twice if it could expire.
+        // The single row of an aggregate without keys would be emitted twice if it could expire.
         let timeToLive = keys.isEmpty ? nil : stage.timeToLive
         self.state = OperatorState(context, timeToLive: timeToLive, reservedBytes: context.reservedBytes)
         self.types = stage.types
@@ -188,7 +188,7 @@ final class UpdatingAggregate: ExpiringOperator {
 }
 
 extension KeyTable {
-    /// Returns the number of each row's key.
+    /// Returns the index of each row's key in the buffer.
     fileprivate mutating func numbers(of keys: StreamKeys) -> Selection {
         var result = Selection(capacity: keys.count)
         let (numbers, hashes) = (result.rows, keys.hashes.values)
@@ -202,7 +202,7 @@ extension KeyTable {
 }
 
 extension Column {
-    /// Sets the flag of each row whose value is not identical to that in another column.
+    /// Sets the flag of each row whose value differs from the value in another column.
     fileprivate func markDifferences(from other: Column, in flags: inout [Bool]) {
         for row in 0..<self.count where !flags[row] {
             let isSame =

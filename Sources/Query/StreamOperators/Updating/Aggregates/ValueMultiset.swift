@@ -6,7 +6,7 @@ internal import RowState
 /// An entry key is the two bytes of the multiset's number followed by the value, so values are stored in order. The
 /// entry's value is the multiplicity.
 struct ValueMultiset {
-    /// The net weight of a value in a group, and the group's previous change, or -1.
+    /// The net weight of a value in a group, with the index of the group's previous change, or -1 if there is none.
     private struct Change {
         var weight: Int64
         let link: Int32
@@ -17,7 +17,7 @@ struct ValueMultiset {
 
     let codec: RowCodec
 
-    /// The multiset's number, followed by the next number.
+    /// The multiset's number and the next higher number, which bound its entry keys.
     private let bounds: Buffer
     private var values = KeyTable()
     private var changes: [Change] = []
@@ -69,7 +69,7 @@ struct ValueMultiset {
 
     /// Stores the changes of a group under entry keys with a prefix, and returns whether there were any.
     ///
-    /// `toggled` receives each value that has appeared, with 1, or disappeared, with -1.
+    /// `toggled` is called with 1 for each value that has appeared, and with -1 for each value that has disappeared.
     mutating func store(
         _ group: Int,
         of chunk: GroupChunk,

@@ -2,7 +2,7 @@ internal import Columns
 internal import Engine
 internal import StreamQuery
 
-/// The changes that travel on a channel between two stages.
+/// The changes that are sent on a channel between two stages.
 ///
 /// Between processes they are encoded by `BatchCodec`, with the weights as an additional last column if there are any.
 final class ChannelBatch: ExternalBatch {
@@ -28,7 +28,7 @@ final class ChannelBatch: ExternalBatch {
         return unsafe body(UnsafeRawBufferPointer(start: buffer.base, count: buffer.byteCount))
     }
 
-    /// Returns the changes in a batch from this process or another.
+    /// Returns the changes in a batch, which may come from this process or from another one.
     static func changes(in batch: any ExternalBatch, _ storages: [Storage]) throws(QueryError) -> ChangeBatch {
         if let own = batch as? ChannelBatch { return own.changes }
         let encoded = batch.encoded()

@@ -2,7 +2,9 @@ internal import Environment
 internal import Platform
 internal import RowState
 
-/// A file without a name to which an operator spills its state, so that it disappears even if the process is killed.
+/// An unnamed file to which an operator spills its state.
+///
+/// It is deleted even if the process is killed.
 final class DiskScratchFile: ScratchFile {
     private struct Truncated: Error, CustomStringConvertible {
         var description: String { "the file of spilled state is shorter than the data that was written to it" }

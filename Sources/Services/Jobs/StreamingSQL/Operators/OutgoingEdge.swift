@@ -15,7 +15,9 @@ final class OutgoingEdge {
 
     private let edge: EdgeOperator
     private let channel: ExternalChannel
-    /// A function that creates the steps alone, if the rows on which they fail are skipped.
+    /// A function that creates the edge's steps without routing.
+    ///
+    /// It is set only if rows that cause errors are skipped.
     private let makeSteps: (() throws(QueryError) -> EdgeOperator)?
     private var steps: EdgeOperator?
     /// The output of ``steps`` that has not been routed, with the next batch last.
@@ -52,7 +54,8 @@ final class OutgoingEdge {
             return []
         }
         var failures: [Failure] = []
-        // Halving finds the failed rows even if the steps renumber them. The part with the first row is last.
+        // Bisection finds the failed rows even if the steps renumber them. The last element is the part with the first
+        // row.
         var parts = [0..<batch.count]
         while let part = parts.popLast() {
             do {
@@ -73,7 +76,9 @@ final class OutgoingEdge {
         return failures
     }
 
-    /// Returns the whole output of the steps, which are discarded if they fail because they may then hold rows.
+    /// Returns the complete output of the steps.
+    ///
+    /// After a failure, the steps are discarded because they may still hold rows.
     private func apply(_ batch: ChangeBatch) throws(QueryError) -> [ChangeBatch] {
         var steps = self.steps.take()
         if steps == nil { steps = try self.makeSteps?() }

@@ -13,7 +13,7 @@ final class QuerySource: ExternalSource {
     }
 
     private let decoder: ChangeDecoder
-    /// The decoder for the first records of files, which must not disturb the current block.
+    /// A separate decoder for the first record of each file, so that decoding of the current block is not affected.
     private let probe: ChangeDecoder
     private let edge: OutgoingEdge
     /// The evaluator of the event time, or nil if the table has no watermark.
@@ -23,11 +23,13 @@ final class QuerySource: ExternalSource {
     private let errors: QueryErrors
     private var input: Input?
     private var consumed = 0
-    /// The offset in the block before which an earlier run has read the lines.
+    /// The offset of the first unread line in the block.
+    ///
+    /// An earlier run has read the lines before it.
     private var firstRecord = 0
     /// Whether the edge has rows to process.
     private var isBusy = false
-    /// The buffers that the last result points to.
+    /// The buffers that the last result points to, which are retained until the next result.
     private var shown: (times: Column?, records: Selection)?
 
     init(_ table: StreamInputTable, fields: [Int], edge: OutgoingEdge, errors: QueryErrors) throws(QueryError) {
@@ -36,7 +38,7 @@ final class QuerySource: ExternalSource {
         self.edge = edge
         self.errors = errors
         self.skipsErrors = table.onError != .fail
-        // A deletion has only its key, and no operator uses the time of rows that update.
+        // A deletion has only its key, and no operator uses the time of rows from an updating table.
         self.requiresTime = table.streaming.changes == .appends
         self.time = try table.streaming.watermark.map { watermark throws(QueryError) in
             let time = watermark.expression ?? .column(watermark.field, table.fields[watermark.field].type)

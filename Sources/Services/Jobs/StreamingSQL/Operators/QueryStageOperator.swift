@@ -33,7 +33,9 @@ final class QueryStageOperator: ExternalOperator {
     private let write: ((ChangeBatch) throws(QueryError) -> Void)?
     private let flushesOnTicks: Bool
     private let errors: QueryErrors
-    /// The requests that have not been started, of which there are at most those of one arrival.
+    /// The requests that have not been started yet.
+    ///
+    /// They all result from a single incoming event.
     private var requests: [Request] = [.expire]
     /// Whether the operator may have output.
     private var isBusy = false

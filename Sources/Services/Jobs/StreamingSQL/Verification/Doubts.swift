@@ -10,9 +10,9 @@ internal import StreamQuery
 
 /// The reasons why a correct sink of a stream may differ from a recomputation of its query.
 struct Doubts {
-    /// The reasons why the recomputation proves nothing, even if it equals the sink.
+    /// The reasons why the comparison is inconclusive even if the recomputed rows equal those of the sink.
     private(set) var aboutAnyResult: [String] = []
-    /// The reasons why a difference need not be a fault.
+    /// The reasons why a difference does not necessarily indicate an error.
     private(set) var aboutDifferences: [String] = []
     /// Whether the query has aggregates, whose floating-point results depend on the order of the rows.
     private(set) var hasSums = false
@@ -64,7 +64,7 @@ struct Doubts {
                     self.note("the result of \(call.function) may depend on the order in which rows arrive")
                 }
             case .window: self.hasSums = true
-            // The statements that fill tables in memory from queries do not run during a verification.
+            // The statements that fill in-memory tables from queries do not run during a verification.
             case .scan(let table, _) where !(table is StreamInputTable) && table.statistics.rowCount == 0:
                 self.aboutAnyResult = ["the table '\(table.summary)' is empty here, but the job may have filled it"]
             default: break

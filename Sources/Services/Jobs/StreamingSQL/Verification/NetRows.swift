@@ -3,14 +3,16 @@ internal import CoreTypes
 internal import StreamQuery
 internal import Synchronization
 
-/// The memory limit of the rows that a verification keeps.
+/// The memory budget for the rows that a verification keeps.
 final class RowBudget: Sendable {
     private let limitBytes: Int
     private let used = Atomic(0)
 
     init(limitBytes: Int) { self.limitBytes = limitBytes }
 
-    /// Accounts for more memory, or for less if `byteCount` is negative.
+    /// Adds `byteCount` to the memory in use.
+    ///
+    /// A negative value releases memory.
     func charge(_ byteCount: Int) throws(QueryError) {
         guard self.used.add(byteCount, ordering: .relaxed).newValue > self.limitBytes else { return }
         let limit = Quantity.memory(Int64(self.limitBytes))
@@ -26,7 +28,7 @@ struct NetRows: Sendable {
     private(set) var counts: [Row: Int64] = [:]
     private var rowsByKey: [Row: Row] = [:]
     private let budget: RowBudget
-    /// The columns by which a row replaces another, if there are any.
+    /// The key columns, if a row replaces the earlier row with the same key.
     private let keys: [Int]
     /// Whether the retraction of an unknown row is ignored, as it is in a source.
     private let ignoresUnknown: Bool
@@ -92,7 +94,7 @@ struct NetRows: Sendable {
         }
     }
 
-    /// Returns how many more times each row occurs here than in `other`, for the rows for which that is not zero.
+    /// Returns the rows whose counts differ from those in `other`, each with its count here minus its count there.
     ///
     /// Two rows cancel out if they differ only within the tolerance, and only in the `inexact` columns.
     func subtracting(_ other: NetRows, inexact: [Int]) -> [Row: Int64] {
@@ -127,6 +129,6 @@ struct NetRows: Sendable {
 }
 
 extension QueryError {
-    /// Returns the reason why a verification has no result.
+    /// Returns the error that reports why a verification is inconclusive.
     static func undecided(_ reason: String) -> QueryError { QueryError("undecided", reason) }
 }

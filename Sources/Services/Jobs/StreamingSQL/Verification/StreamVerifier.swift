@@ -23,7 +23,7 @@ package struct SinkVerdict: Sendable {
     package var reasons: [String] = []
 }
 
-/// A backend that compares the sinks of each stream that it plans with a recomputation, and runs no stream.
+/// A backend that verifies streams instead of running them, by comparing their sinks with a recomputation.
 package final class StreamVerifier: StreamBackend {
     /// The verdicts on the sinks of one stream.
     package struct Report: Sendable {

@@ -17,7 +17,7 @@ struct TableReplay {
 
     private let table: StreamInputTable
     private let decoder: ChangeDecoder
-    /// The positions at which to stop, by the names of the splits within the source, or nil to read everything.
+    /// The positions at which to stop, keyed by split name, or nil to read all records.
     private let ends: [(name: String, position: Int64)]?
     /// The evaluator of the event time, if the stream rejects the rows that have none.
     private let time: Evaluator?

@@ -50,7 +50,9 @@ struct Verification {
         self.budget = RowBudget(limitBytes: Int(options.memoryBytes ?? 0))
     }
 
-    /// Whether the checkpoint is a copy outside the state directory, in which a stopped job also leaves a savepoint.
+    /// Whether the checkpoint is a copy outside the state directory.
+    ///
+    /// A savepoint that a stopped job leaves in the state directory is not a copy.
     var isCopy: Bool {
         self.manifest.isSavepoint && (try? LocalDisk().list(self.store.directory))?.contains("status") != true
     }
