@@ -132,7 +132,7 @@ struct ShapeTests {
                 guard round % 5 == 0, case let again = try StreamScript.plan(text) else { continue }
                 if again.text != query.text || again.shapes != query.shapes { Issue.record("\(text) has two plans") }
             } catch {
-                let isLocated = error.range != nil || error.message.hasPrefix("a stream needs")
+                let isLocated = error.range != nil || error.message.hasPrefix("a streaming query must read")
                 if !["missing-watermark", "unsupported"].contains(error.code) || !isLocated {
                     Issue.record("\(text): \(error)")
                 }

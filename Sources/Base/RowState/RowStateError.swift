@@ -12,11 +12,11 @@ package enum RowStateError: Error, Hashable, Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .scratchFile(let reason):
-            "cannot spill state to disk: \(reason); free some disk space or raise --memory"
+            "cannot spill state to disk: \(reason); free disk space or raise --memory"
         case .tooLarge(let byteCount):
             "cannot store a key or row of \(byteCount) bytes in state: the limit is 16 MiB; keep fewer or smaller fields"
         case .damaged(let reason):
-            "cannot restore the state of rows: \(reason); resume from another checkpoint or savepoint"
+            "cannot restore the state of a query operator: \(reason); resume from another checkpoint or savepoint"
         case .misrouted:
             "cannot store a key in a subtask that does not own it; this is a bug in Weir, so please report it"
         }

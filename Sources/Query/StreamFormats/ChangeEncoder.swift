@@ -108,7 +108,7 @@ package final class ChangeEncoder {
         while row < batch.count {
             let (weight, key) = (weights?[row] ?? 1, raw?.texts.bytes(at: row) ?? keys?[row])
             guard weight.magnitude <= Self.repetitionLimit else {
-                let message = "cannot write a row that occurs \(weight.magnitude) times at once"
+                let message = "cannot write a row that is repeated \(weight.magnitude) times in a single change"
                 throw QueryError("too-many-rows", message, help: "group the result, and write the count of each row")
             }
             switch self.destination.encoding {

@@ -49,7 +49,8 @@ struct RecordDecoding {
             if let decoder { return decoder }
             throw QueryError(
                 "unsupported",
-                "cannot read '\(table.summary)' as a stream: only JSON and CSV without columns from paths are supported",
+                "cannot read '\(table.summary)' as a stream: only JSON and CSV are supported, without columns that are "
+                    + "derived from folder names",
                 help: "convert the files with COPY, or use the table as the lookup side of a join"
             )
         }
@@ -216,7 +217,7 @@ struct DebeziumEnvelopes {
         let code = operation.count == 1 ? Unicode.Scalar(operation[0]) : " "
         // A logical decoding message changes no row.
         guard code != "m" else { return nil }
-        guard code != "t" else { return "the table was truncated, which a stream cannot apply" }
+        guard code != "t" else { return "the source table was truncated, and a stream cannot apply a truncation" }
         let (adds, retracts) = (code == "c" || code == "r" || code == "u", code == "u" || code == "d")
         guard adds || retracts else { return "the field 'op' of a Debezium message must be c, r, u or d" }
         guard !adds || !after.isNull(row) else { return "the Debezium message has no field 'after'" }

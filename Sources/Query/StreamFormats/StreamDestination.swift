@@ -99,12 +99,16 @@ extension StreamFormats {
     ) throws(QueryError) {
         try options.checkRawKey(columnCount: primaryKey.count)
         guard reference.metadata.isEmpty else {
-            let help = "declare another table without them"
+            let help = "declare a second table without the metadata columns, and write to that table"
             throw QueryError("unsupported", "cannot write a table that has metadata columns", help: help)
         }
         if options.connector == .map, primaryKey.isEmpty || options.paths.count != 1 {
-            let help = "declare a PRIMARY KEY, and set the option name"
-            throw QueryError("missing-option", "a map needs a key and a name", help: help)
+            let help = "declare a PRIMARY KEY, and set the option 'name'"
+            throw QueryError(
+                "missing-option",
+                "a table with connector = 'map' needs a primary key and the name of the map",
+                help: help
+            )
         }
         let path = options.paths.first?.lowercased() ?? ""
         guard options.connector == .files,
@@ -112,6 +116,6 @@ extension StreamFormats {
         else { return }
         let message =
             "a stream cannot write the single file '\(options.paths[0])', because it adds a file at each checkpoint"
-        throw QueryError("unsupported", message, help: "name a directory, and set the option format")
+        throw QueryError("unsupported", message, help: "set the path to a directory, and set the option 'format'")
     }
 }

@@ -41,7 +41,10 @@ package struct StreamFormats: Sendable {
     ) throws(QueryError) -> StreamInputTable {
         var options = try StreamOptions(reference)
         guard ![.standardOutput, .discard].contains(options.connector) else {
-            throw QueryError("unsupported", "cannot read '\(reference.tableName ?? "")': its connector is only a sink")
+            throw QueryError(
+                "unsupported",
+                "cannot read '\(reference.tableName ?? "")': its connector supports only writing"
+            )
         }
         guard try Self.isStreamOnly(reference) else {
             try Self.checkMetadata(of: reference, isKafka: false)

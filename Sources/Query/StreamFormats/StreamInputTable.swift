@@ -62,7 +62,7 @@ package final class StreamInputTable: StreamTable {
 
     private func batchTable() throws(QueryError) -> any Table {
         if let stored = self.stored { return stored }
-        let reason = self.streaming.isBounded ? "it consists of changes" : "it does not end"
+        let reason = self.streaming.isBounded ? "it contains updates and deletions" : "it is unbounded"
         let message = "a batch query cannot read '\(self.streaming.name)': \(reason)"
         throw QueryError("unsupported", message, help: "run the query with --mode stream")
     }

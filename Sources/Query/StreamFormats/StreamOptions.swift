@@ -123,7 +123,7 @@ struct StreamOptions {
         }
         self.paths += try self.takeText("topic")?.split(separator: ";").map(String.init) ?? []
         guard !self.paths.isEmpty else {
-            throw QueryError("missing-option", "the table has no topic", help: "set the option topic")
+            throw QueryError("missing-option", "the table has no topic", help: "set the option 'topic'")
         }
         let reset = try self.take("properties.auto.offset.reset", among: ["earliest": "earliest", "latest": "latest"])
         let modes = [

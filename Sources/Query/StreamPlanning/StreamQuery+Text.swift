@@ -43,9 +43,9 @@ extension StreamQuery {
             guard let growth = stage.growth, stage.timeToLive == nil else { return nil }
             let help =
                 switch stage.operation {
-                case .session: "choose a gap after which each key is eventually silent"
-                case .join: "bound the join by event time, or set state_ttl if old rows need no longer match"
-                default: "use a window, or set state_ttl if old keys may be forgotten"
+                case .session: "choose a gap short enough that every session eventually ends"
+                case .join: "bound the join by event time, or set state_ttl if old rows no longer need to match"
+                default: "use a window, or set state_ttl if the state of old keys can be discarded"
                 }
             let message = "the state of \(stage.name) can grow without bound: \(growth)"
             return QueryError("unbounded-state", message, help: help, at: stage.range)

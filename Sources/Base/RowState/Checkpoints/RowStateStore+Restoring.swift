@@ -27,7 +27,7 @@ extension RowStateStore {
         let groups = header.groups.clamped(to: self.groups)
         while case let tag = try reader.byte(), tag != ChunkRecord.end.rawValue {
             guard let record = ChunkRecord(rawValue: tag), header.kind != .header else {
-                throw .damaged("a chunk has an unknown record")
+                throw .damaged("a chunk has a record of an unknown type")
             }
             let lower = record == .add ? nil : try reader.bound()
             let upper = record == .replace ? try reader.bound() : nil
@@ -36,7 +36,7 @@ extension RowStateStore {
             if let lower { try self.clear(tree, from: lower, to: upper, groups: groups) }
             try self.add(page, to: tree, header)
         }
-        guard reader.isAtEnd else { throw .damaged("a chunk has bytes after its end") }
+        guard reader.isAtEnd else { throw .damaged("a chunk has unexpected trailing bytes") }
     }
 
     private func group(of position: Position, in tree: PageTree) -> Int {

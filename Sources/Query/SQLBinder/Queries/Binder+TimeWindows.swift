@@ -37,8 +37,8 @@ extension Binder {
             lengths: syntax.lengths
         )
         if let key = syntax.partition.first, syntax.function.key != "session" {
-            let help = "remove it, and add the keys to GROUP BY"
-            throw QueryError("syntax", "only session takes PARTITION BY", help: help, at: key.range)
+            let help = "remove PARTITION BY, and add its keys to GROUP BY"
+            throw QueryError("syntax", "PARTITION BY is allowed only in a session window", help: help, at: key.range)
         }
         for key in syntax.partition { windowing.partition.append(try self.clauseExpression(key, scope)) }
         let window = self.makeWindow(syntax.function, windowing)
@@ -82,7 +82,7 @@ extension Binder {
             let message = "the arguments of \(function.key) are not valid"
             throw QueryError("argument-count", message, help: help, at: function.range)
         }
-        let time = try self.timestamp(time, "the time of a window", at: range)
+        let time = try self.timestamp(time, "the time column of a window", at: range)
         var values: [Int64] = []
         for (index, syntax) in lengths.enumerated() {
             values.append(try self.length(syntax, of: "a window"))
@@ -148,7 +148,12 @@ extension Binder {
             for key in keys {
                 guard let function = self.windowFunction(of: key) else { continue }
                 guard scope.groupWindow == nil else {
-                    throw QueryError("syntax", "GROUP BY has two windows", help: "remove one of them", at: key.range)
+                    throw QueryError(
+                        "syntax",
+                        "GROUP BY can contain only one window",
+                        help: "remove one of the windows",
+                        at: key.range
+                    )
                 }
                 scope.groupWindow = self.makeWindow(function, try self.windowing(function, key, scope))
             }
@@ -205,7 +210,7 @@ extension Binder {
         let scope = self.makeScope(siblings.list, parent: nil, clause: .from)
         let time = try self.timestamp(self.clauseExpression(syntax, scope), "the time of AS OF", at: syntax.range)
         guard !time.readsColumns, !time.isVolatile else { return }
-        let help = "a table has no earlier versions; name a time column of the stream, as in AS OF orders.ts"
+        let help = "earlier versions of a table are not stored; use a time column of the stream, as in AS OF orders.ts"
         throw .unsupportedSyntax("FOR SYSTEM_TIME AS OF a fixed time", help, at: syntax.range)
     }
 
@@ -221,8 +226,8 @@ extension Binder {
                 !table.streaming.isBounded || table.streaming.watermark != nil
             else { continue }
             let help =
-                "remove FOR SYSTEM_TIME AS OF to join the current rows with a result that updates, "
-                + "or read a table that ends and has no watermark"
+                "remove FOR SYSTEM_TIME AS OF to join with the current rows and get an updating result, or use a "
+                + "bounded table without a watermark"
             throw .unsupportedSyntax(
                 "a temporal join with the versioned table '\(table.streaming.name)'",
                 help,

@@ -50,7 +50,12 @@ extension Binder {
             let bound = try self.statement(explained)
             guard bound.query != nil else {
                 let help = "EXPLAIN applies to queries, INSERT, COPY and CREATE TABLE … AS"
-                throw QueryError("syntax", "this statement has no plan", help: help, at: explained.range)
+                throw QueryError(
+                    "syntax",
+                    "this statement has no query plan to explain",
+                    help: help,
+                    at: explained.range
+                )
             }
             return .explain(bound, isAnalysed: isAnalysed)
         }
@@ -153,7 +158,7 @@ extension Binder {
         }
         var reference = try self.reference(paths: [], format: nil, options)
         guard !reference.paths.isEmpty || reference.connector != nil else {
-            let help = "add path = '…', or remove WITH for a table in memory"
+            let help = "add path = '…', or remove WITH for an in-memory table"
             throw QueryError(
                 "invalid-argument",
                 "an external table needs a path or a connector",

@@ -12,7 +12,7 @@ extension Binder {
             ?? syntax.columns.first { $0.metadata != nil }?.name
         guard var reference = table.external else {
             guard let special else { return }
-            let feature = "a computed column, a metadata column or a watermark in a table in memory"
+            let feature = "a computed column, a metadata column or a watermark in an in-memory table"
             throw .unsupportedSyntax(feature, "add WITH (connector = '…'), or use a view", at: special.range)
         }
         (reference.tableName, reference.primaryKey) = (table.name, table.primaryKey)

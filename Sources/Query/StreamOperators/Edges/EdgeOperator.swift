@@ -72,7 +72,7 @@ package final class EdgeOperator {
     /// Accepts at most `ColumnBatch.rowLimit` rows.
     package func take(_ batch: ChangeBatch) throws(QueryError) {
         guard self.carriesWeights else {
-            guard batch.weights == nil else { throw .updatesNotAllowed("an edge that only appends") }
+            guard batch.weights == nil else { throw .updatesNotAllowed("an append-only edge") }
             return self.input.begin(batch.rows)
         }
         let weights = batch.weights ?? .generated(count: batch.count) { _ in 1 }
@@ -180,7 +180,7 @@ extension StreamQuery.Step {
 extension QueryError {
     /// Returns the error for retractions that reach an operator for which the planner should have rejected them.
     static func updatesNotAllowed(_ place: String) -> QueryError {
-        QueryError("unsupported", "cannot pass updated rows to \(place)", help: "use an input that only appends rows")
+        QueryError("unsupported", "cannot pass updated rows to \(place)", help: "use an append-only input")
     }
 
     fileprivate var withoutRow: QueryError {

@@ -39,7 +39,7 @@ package struct StreamLookups: Sendable {
                 throw QueryError(
                     "lookup-too-large",
                     "cannot load the lookup tables of the stream: they need more than \(limitBytes >> 20) MiB",
-                    help: "raise --memory, or select fewer of their rows and columns"
+                    help: "raise --memory, or select fewer rows and columns from these tables"
                 )
             }
             self.tables[index] = JoinTable(rows[lookup], join)

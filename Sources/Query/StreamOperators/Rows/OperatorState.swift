@@ -131,7 +131,7 @@ extension StoredOperator {
 
     func restore(_ chunk: [UInt8], piece: String) throws(QueryError) {
         guard self.state.store.owns(piece: piece) else {
-            throw QueryError(.damaged("the operator has no piece named `\(piece)`"))
+            throw QueryError(.damaged("the operator has no state piece named `\(piece)`"))
         }
         do { try self.state.store.restore(chunk) } catch { throw .init(error) }
     }

@@ -90,11 +90,14 @@ struct RowCodec {
 
     /// Appends the encoding of each row to a list.
     func append(_ batch: ColumnBatch, to rows: inout ByteRows) {
-        precondition(batch.columns.count == self.fields.count, "a codec takes rows of its own types")
+        precondition(batch.columns.count == self.fields.count, "the rows must have the column types of the codec")
         defer { extendLifetime(batch) }
         var (cursors, texts) = ([Cursor](), [Cells<TextView>]())
         for (index, column) in batch.columns.enumerated() {
-            precondition(column.storage == self.types[index].storage, "a codec takes rows of its own types")
+            precondition(
+                column.storage == self.types[index].storage,
+                "the rows must have the column types of the codec"
+            )
             cursors.append(Cursor(self.fields[index], column))
             if column.storage == .bytes { texts.append(column.texts) }
         }

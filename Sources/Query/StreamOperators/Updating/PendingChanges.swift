@@ -189,7 +189,7 @@ extension ChangeBatch {
         guard let weights = self.weights?.int64s, (0..<self.count).contains(where: { weights[$0] != 1 }) else { return }
         throw QueryError(
             "internal",
-            "cannot process a weighted row on an input that only appends",
+            "cannot process a retracted or repeated row on an append-only input",
             help: "this is a bug in Weir, so please report it"
         )
     }

@@ -34,7 +34,7 @@ extension StatelessOperator {
     func finishRestoring(keeping pieces: [RowStatePiece]) {}
 
     func restore(_ chunk: [UInt8], piece: String) throws(QueryError) {
-        throw QueryError(.damaged("the operator has no piece named `\(piece)`"))
+        throw QueryError(.damaged("the operator has no state piece named `\(piece)`"))
     }
 }
 

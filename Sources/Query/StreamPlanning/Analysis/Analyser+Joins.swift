@@ -118,7 +118,7 @@ extension Analyser {
         case .single where !isRightUnique:
             throw QueryError(
                 "unsupported",
-                "a scalar subquery over a stream must be known to return at most one row",
+                "a scalar subquery over a stream is supported only if it is guaranteed to return at most one row",
                 help: "select an aggregate such as max(…), or add ORDER BY … LIMIT 1",
                 at: place.range
             )
@@ -227,7 +227,7 @@ extension Analyser {
                 if time.group == group {
                     facts.times[id] = adapted(time)
                 } else {
-                    facts.timeLoss = "a join that is bounded by another time"
+                    facts.timeLoss = "a join whose time bound uses a different column"
                 }
             }
         }

@@ -50,7 +50,7 @@ extension Analyser {
             reason = "has no watermark after \(loss)"
             help = "use window_time after a window, and bound each join by the event times of both sides"
         } else if !facts.times.isEmpty || facts.computedTime != nil {
-            help = "use the column that the table declares a WATERMARK for, plus or minus a constant interval at most"
+            help = "use the table's WATERMARK column, optionally plus or minus a constant interval"
         }
         throw QueryError(
             "missing-watermark",
@@ -136,7 +136,8 @@ extension Analyser {
         }
         if calls.isEmpty, !keys.isEmpty, !facts.updates { return Node(plan, [input], place, .distinct, facts) }
         facts.times = [:]
-        let help = "group by window_start and window_end of tumble, hop or session to get each result once"
+        let help =
+            "group by window_start and window_end of tumble, hop or session, so that each result is emitted only once"
         facts.cause = facts.cause ?? Facts.Cause(subject: subject, help: help, range: place.range)
         return Node(plan, [input], place, .plain, facts)
     }
@@ -285,7 +286,8 @@ extension Analyser {
                 )
             }
             throw refusal(
-                "a stream cannot number all its rows, as a rank without a limit, INTERSECT ALL or EXCEPT ALL does",
+                "a stream cannot number all of its rows, which is required for a rank without a limit, INTERSECT ALL "
+                    + "and EXCEPT ALL",
                 "limit the rank, as in QUALIFY row_number() OVER (…) <= 10, and compute other window functions afterwards"
             )
         }
@@ -293,7 +295,7 @@ extension Analyser {
         guard !time.isNullable else {
             throw refusal(
                 "the event time of a window function can be NULL after an outer join",
-                "use the time of the side that is always present"
+                "use the event time of the side of the join that is never NULL"
             )
         }
         for call in specification.calls where Self.readsLaterRows(call, order: order[0].expression) {

@@ -126,7 +126,7 @@ extension Lowering {
         guard root.destination != .appends else {
             throw QueryError(
                 "updating-result",
-                "'\(root.name)' only accepts new rows, but the result updates because of \(cause.subject)",
+                "'\(root.name)' is append-only, but the result contains updates because of \(cause.subject)",
                 help:
                     "write to a table with \(key.map { "\($0) or " } ?? "")format = 'debezium-json', or \(cause.help)",
                 at: cause.range
@@ -152,7 +152,7 @@ extension Lowering {
     func finish() throws(QueryError) -> StreamQuery {
         guard !self.sources.isEmpty else {
             let help = "read a table that is declared WITH (connector = '…'), or run the query as a batch job"
-            throw QueryError("unsupported", "a stream needs a table that can be read as a stream", help: help)
+            throw QueryError("unsupported", "a streaming query must read at least one streaming source", help: help)
         }
         var query = StreamQuery()
         query.lookups = self.lookups

@@ -149,7 +149,7 @@ final class Lowering {
         return { expression in
             expression.replacingColumns { id, type in
                 if let position = positions[id] { return .column(position, type) }
-                let message = "the planner lost the column \(self.identifiers.names[id])"
+                let message = "the planner cannot find the column \(self.identifiers.names[id])"
                 self.fail(QueryError("internal", message, help: "report this query as a bug"))
                 return .column(0, type)
             }
@@ -274,7 +274,11 @@ final class Lowering {
             flow.append(.transform(code, values.map(bind)), code.label, layout: plan.columns)
         default:
             self.fail(
-                QueryError("internal", "the planner has no streaming operator here", help: "report this query as a bug")
+                QueryError(
+                    "internal",
+                    "the planner has no streaming implementation of this operator",
+                    help: "report this query as a bug"
+                )
             )
         }
         self.checkRepeatable(evaluated, over: node.input)

@@ -28,19 +28,32 @@ struct LoweredQuery: Sendable {
         let sinks = self.tables.compactMap { if case .deadLetter(let sink) = $0.onError { sink } else { nil } }
         self.deadLetters = sinks.first
         guard Set(sinks).count <= 1 else {
-            let message = "the tables of the stream write their dead letters to different places"
-            throw QueryError("unsupported", message, help: "use one place; each dead letter names its file or topic")
+            let message = "the tables of the stream write their dead letters to different destinations"
+            throw QueryError(
+                "unsupported",
+                message,
+                help: "use the same dead_letter_path for all tables; each dead letter names the file or topic that it "
+                    + "came from"
+            )
         }
         guard !query.sources.isEmpty else {
-            let help = "remove the tables that it does not use, or run it with --mode batch"
-            throw QueryError("unsupported", "cannot run the query as a stream: it reads no rows from one", help: help)
+            let help = "remove the tables that the query does not use, or run it with --mode batch"
+            throw QueryError(
+                "unsupported",
+                "cannot run the query as a stream: it does not read rows from any streaming source",
+                help: help
+            )
         }
         self.shareSources()
         let edgeCount = self.query.stages.reduce(0) { $0 + $1.edges.count }
         guard self.query.stages.count <= StreamGraph.stageLimit, edgeCount <= StreamGraph.edgeLimit else {
             let message =
                 "the stream has more than \(StreamGraph.stageLimit) stages or \(StreamGraph.edgeLimit) connections"
-            throw QueryError("too-complex", message, help: "divide it into several files")
+            throw QueryError(
+                "too-complex",
+                message,
+                help: "split the statements into several files, and run each file as a separate job"
+            )
         }
         self.buildGraph()
     }

@@ -82,7 +82,9 @@ final class TimedCheckpoints {
     func forgetPieces() { self.pieces = nil }
 
     func restore(_ chunk: [UInt8], piece: String) throws(QueryError) {
-        guard self.owns(piece: piece) else { throw QueryError(.damaged("the operator has no piece named `\(piece)`")) }
+        guard self.owns(piece: piece) else {
+            throw QueryError(.damaged("the operator has no state piece named `\(piece)`"))
+        }
         guard piece == self.name else { return try self.restoreHeader(FrozenBatches.numbers(in: chunk, count: 4)) }
         let batch = try FrozenBatches.decode(chunk, as: self.rows.storages)
         let hashes = StreamKeys.hashes(

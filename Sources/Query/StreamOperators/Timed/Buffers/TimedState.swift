@@ -78,7 +78,7 @@ final class TimedState {
             let numbers = try FrozenBatches.numbers(in: chunk, count: 2)
             (self.watermark, self.sequence) = (max(self.watermark, numbers[0]), max(self.sequence, numbers[1]))
         } else {
-            throw QueryError(.damaged("the operator has no piece named `\(piece)`"))
+            throw QueryError(.damaged("the operator has no state piece named `\(piece)`"))
         }
     }
 

@@ -66,7 +66,7 @@ struct OverPlan {
     private mutating func lag(_ original: WindowCall) throws(QueryError) -> Result {
         let arguments = original.call.arguments
         guard case .int64(let offset)? = arguments.count > 1 ? arguments[1].literalValue : .int64(1), offset >= 0 else {
-            throw Self.unsupported(original, "its offset must be a constant that is not negative")
+            throw Self.unsupported(original, "its offset must be a non-negative constant")
         }
         guard !original.ignoresNulls || offset == 1 else {
             throw Self.unsupported(original, "with IGNORE NULLS, its offset must be 1")

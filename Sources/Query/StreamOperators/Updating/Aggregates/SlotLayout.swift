@@ -46,7 +46,7 @@ struct SlotLayout {
             guard self.slots.count < ValueMultiset.numberLimit else {
                 throw QueryError(
                     "too-large",
-                    "cannot compute more than \(ValueMultiset.numberLimit) aggregates at once"
+                    "cannot compute more than \(ValueMultiset.numberLimit) aggregates in one grouping"
                 )
             }
             let states = Array(self.inputs.inputs[start..<start + own.count])

@@ -52,7 +52,7 @@ final class ChannelBatch: ExternalBatch {
     private static let damaged = QueryError(
         "damaged-rows",
         "cannot read the rows from another worker: a batch is damaged",
-        help: "check the network of the machines that run the query",
+        help: "check the network between the machines that run the query",
         cause: .transient
     )
 }

@@ -29,7 +29,9 @@ struct Doubts {
         self.examineStages(of: index, in: run.lowered)
         let words = String(decoding: run.draft.source.bytes, as: UTF8.self).lowercased()
             .split { !$0.isLetter && !$0.isNumber && $0 != "_" }
-        if words.contains(where: Self.clockNames.contains) { self.note("the statements may read the current time") }
+        if words.contains(where: Self.clockNames.contains) {
+            self.note("the statements may depend on the current time")
+        }
         if run.isCopy { self.note("the job may have written more rows since the savepoint") }
         guard let destination = run.destination(of: output) else { return }
         let sink = destination.sinkSettings
@@ -42,7 +44,7 @@ struct Doubts {
         if case .upserts(let keys) = destination.accepts,
             Set(expected.counts.keys.map { row in keys.map { row[$0] } }).count < expected.counts.values.reduce(0, +)
         {
-            self.note("the query has several rows for one key, of which the sink keeps the last to arrive")
+            self.note("the query has several rows for one key, and the sink keeps only the last one to arrive")
         }
     }
 
@@ -66,7 +68,9 @@ struct Doubts {
             case .window: self.hasSums = true
             // The statements that fill in-memory tables from queries do not run during a verification.
             case .scan(let table, _) where !(table is StreamInputTable) && table.statistics.rowCount == 0:
-                self.aboutAnyResult = ["the table '\(table.summary)' is empty here, but the job may have filled it"]
+                self.aboutAnyResult = [
+                    "the table '\(table.summary)' is empty during verification, but the job may have filled it"
+                ]
             default: break
             }
             if expressions.contains(where: \.isVolatile) {

@@ -96,7 +96,7 @@ package final class StreamVerifier: StreamBackend {
             return (store, manifest)
         }
         let message = "there is no checkpoint of the stream '\(name)' in '\(self.directory)'"
-        throw QueryError("no-checkpoint", message, help: "pass the directory that weir run was given with --state")
+        throw QueryError("no-checkpoint", message, help: "pass the directory that was given to weir run as --state")
     }
 }
 

@@ -45,7 +45,9 @@ struct TableReplay {
             call = ConnectorSettings(name: call.name, arguments: call.arguments, options: options)
         }
         guard call.options["from", default: .string("earliest")] == .string("earliest") else {
-            throw self.failure("it does not start at the earliest record, and a checkpoint does not record the start")
+            throw self.failure(
+                "it does not start at the earliest record, and checkpoints do not store its start position"
+            )
         }
         do {
             let source = try connectors.makeSource(call)
@@ -70,7 +72,7 @@ struct TableReplay {
         var ranges: [String: [Range<Int64>]] = [:]
         for (name, position) in self.ends ?? [] {
             guard let mark = name.lastIndex(of: "@"), let start = Int64(name[mark...].dropFirst()) else {
-                throw self.failure("the checkpoint has the unknown split '\(name)'")
+                throw self.failure("the checkpoint refers to the unknown split '\(name)'")
             }
             if position > start { ranges[String(name[..<mark]), default: []].append(start..<position) }
         }
@@ -138,7 +140,9 @@ struct TableReplay {
                 try reader.setPaused(split, true)
             }
             silence = block.count > 0 ? 0 : silence + Self.pollMilliseconds
-            guard silence < Self.silenceLimit else { throw self.failure(reader.warning ?? "no more records arrive") }
+            guard silence < Self.silenceLimit else {
+                throw self.failure(reader.warning ?? "timed out while waiting for more records")
+            }
             if block.count == 0, !pending.isEmpty { wakeup.wait(milliseconds: Self.pollMilliseconds) }
         }
     }

@@ -17,7 +17,7 @@ internal import WorkerService
 /// One comparison of the sinks of a stream with a batch query over the input that a checkpoint covers.
 struct Verification {
     static let undelivered = QueryError.undecided(
-        "the output of the checkpoint has not been delivered yet; resume the job, which delivers it"
+        "the output of the checkpoint has not been delivered yet; resume the job to deliver it"
     )
 
     /// The maximum number of missing rows, and of unexpected rows, that are shown for a sink.
@@ -139,7 +139,9 @@ struct Verification {
             (name: String($0.name.dropFirst(prefix.count)), position: $0.position)
         }
         guard !ends.isEmpty || table.sourceSettings.options["follow"] != nil else {
-            throw .undecided("the checkpoint has no positions of '\(source.name)'; use the file and --mode of the job")
+            throw .undecided(
+                "the checkpoint has no read positions for '\(source.name)'; use the same SQL file and --mode as the job"
+            )
         }
         var batches: [ColumnBatch] = []
         // The stream does not decode the other fields, so their values cannot make a record malformed.
@@ -169,7 +171,9 @@ struct Verification {
         if let split = self.manifest.splits.first(where: { split in
             !sources.contains { split.name.hasPrefix($0.name + ":") }
         }) {
-            throw .undecided("the job also read '\(split.name)' as a stream; use the file and --mode of the job")
+            throw .undecided(
+                "the job also read '\(split.name)' as a stream; use the same SQL file and --mode as the job"
+            )
         }
         let identity = { (table: any Table) in
             identifiers.declarations[ObjectIdentifier(table)]?.key ?? AnyHashable(ObjectIdentifier(table))
