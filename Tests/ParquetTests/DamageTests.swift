@@ -25,9 +25,9 @@ struct DamageTests {
             (CraftedFile(path: Array(repeating: .init(), count: 101)).bytes, "more than 100 levels"),
             (
                 CraftedFile(path: [.init(repetition: .optional)], body: CraftedFile.levels([2])).bytes,
-                "a level is greater"
+                "repetition level is greater"
             ),
-            (noNulls.bytes, place + "the column has a NULL"),
+            (noNulls.bytes, place + "the column contains a NULL"),
             (string([0xC3, 0x28], 0), place + "a string is not valid UTF-8"),
             (string([0xED, 0xA0, 0x80], 0), place + "a string is not valid UTF-8"),
             (string(Array("{".utf8), 19), place + "cannot convert"),

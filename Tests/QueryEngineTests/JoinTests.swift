@@ -154,7 +154,7 @@ struct JoinTests {
 
         let error = #expect(throws: QueryError.self) { try join.run(resources, isBroadcast: isBroadcast) }
 
-        #expect(error?.description == "cannot spill: the disk is full; free some space, or give the query more memory")
+        #expect(error?.description == "cannot spill: the disk is full; free disk space, or give the query more memory")
         #expect(resources.isReleased)
     }
 

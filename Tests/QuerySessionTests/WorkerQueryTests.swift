@@ -53,7 +53,7 @@ struct WorkerQueryTests {
         }
     }
 
-    @Test func `a worker refuses a job for which it derives another plan`() throws {
+    @Test func `a worker refuses a job for which it computed a different plan`() throws {
         let original = try Self.description()
         var changed = original
         changed.source = Array("SELECT a, now() FROM v WHERE a < 2".utf8)

@@ -8,7 +8,7 @@ import Testing
     static let syntaxErrors: [(String, String)] = [
         ("«SELCT» 1", "did you mean SELECT"), ("SELECT a «FORM» t", "did you mean FROM"),
         ("SELECT a FROM t «WHER» a = 1", "did you mean WHERE"), ("SELECT a FROM t WHERE«»", "the end of the text"),
-        ("SELECT «'»abc", "does not end"), ("SELECT 1 «/»* a", "does not end"), ("SELECT «1a»", "not a valid number"),
+        ("SELECT «'»abc", "not closed"), ("SELECT 1 «/»* a", "not closed"), ("SELECT «1a»", "not a valid number"),
         ("SELECT «‘»a’", "typographic"), ("SELECT a, «order» FROM t", "write \"order\""),
         ("SELECT 1 «SELECT» 2", "semicolon"), ("SELECT 1 < 2 «<» 3", "cannot be chained"),
         ("SELECT a::«INTEGR» FROM t", "did you mean INTEGER"), ("SELECT 1::«DECIMAL(39,0)»", "from 1 to 38"),
@@ -60,7 +60,7 @@ import Testing
         ("SELECT day FROM events UNION «SELECT a FROM t»", "in column 1"), ("FROM u x (p, q, «r»)", "3 names"),
         ("SELECT sum(a) OVER («ROWS 1 FOLLOWING») FROM t", "ends before it starts"),
         ("SELECT sum(a) OVER (ORDER BY c «RANGE 1 PRECEDING») FROM t", "one sort key"),
-        ("SELECT sum(a) OVER (ROWS «-1» PRECEDING) FROM t", "negative"), ("SELECT «doc[0]» FROM events", "from 1"),
+        ("SELECT sum(a) OVER (ROWS «-1» PRECEDING) FROM t", "negative"), ("SELECT «doc[0]» FROM events", "at 1"),
         ("SELECT * EXCLUDE («z») FROM t", "unknown column"), ("SELECT «*»", "needs a FROM"),
         ("FROM «'missing.csv'»", "does not exist"), ("FROM «read_cvs»('a')", "did you mean 'read_csv'"),
         ("FROM read_csv('a', header = true, «HEADER» = false)", "twice"), ("FROM range(1, 2, «0»)", "step"),
@@ -68,7 +68,7 @@ import Testing
         ("CREATE TABLE «T» (a INT)", "already exists"),
         ("CREATE TABLE x (a INT, «A» INT)", "twice"), ("DROP VIEW «t»", "DROP TABLE"),
         ("INSERT INTO t «VALUES (1)»", "1 value for 3 columns"), ("INSERT INTO t (a, «a») VALUES (1, 2)", "twice"),
-        ("INSERT INTO t VALUES («'x'», 1, 'a')", "INTEGER"), ("EXPLAIN «SHOW TABLES»", "no plan"),
+        ("INSERT INTO t VALUES («'x'», 1, 'a')", "INTEGER"), ("EXPLAIN «SHOW TABLES»", "no query plan"),
         ("CREATE VIEW v AS SELECT 1; CREATE OR REPLACE VIEW v AS FROM «v»", "refers to itself"),
     ]
 

@@ -182,7 +182,7 @@ struct PlanTests {
             "this watermark"
         ),
         ("CREATE TABLE t (k INT, p AS PROCTIME(), WATERMARK FOR «p» AS p) WITH (path = 'x')", "processing time"),
-        ("CREATE TABLE t (k INT, «j» AS k + 1)", "in memory"),
+        ("CREATE TABLE t (k INT, «j» AS k + 1)", "in-memory"),
     ]
 
     private static func outline(_ text: String) -> String {

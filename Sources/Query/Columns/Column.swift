@@ -72,7 +72,7 @@ package struct Column: Sendable {
     @inlinable package var nullFlags: Cells<UInt8>? { self.nulls?.cells() }
 
     @inlinable func cells<Element>(_ expected: Storage) -> Cells<Element> {
-        precondition(self.storage == expected, "a column is read with its own storage")
+        precondition(self.storage == expected, "a column must be read with its own storage type")
         return self.values.cells()
     }
 

@@ -25,7 +25,7 @@ package struct ColumnBuilder {
 
     /// Appends the selected rows of a column, or all of its rows.
     package mutating func append(_ column: Column, _ selection: Selection? = nil) {
-        precondition(column.storage == self.storage, "a builder takes columns of one storage")
+        precondition(column.storage == self.storage, "all columns added to a builder must have the same storage type")
         let added = selection?.count ?? column.count
         self.reserve(self.count + added)
         self.copy(column.values, width: self.storage.width, selection, count: added, to: self.values)

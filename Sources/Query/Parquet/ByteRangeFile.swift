@@ -37,7 +37,7 @@ package struct ParquetFileVersion: Hashable, Sendable {
 extension ByteRangeFile {
     /// Reads `count` bytes into the start of a buffer.
     func read(at offset: Int, count: Int, into buffer: Buffer) throws(QueryError) {
-        precondition(count <= buffer.byteCount, "the buffer holds the range")
+        precondition(count <= buffer.byteCount, "the buffer must contain the requested range")
         guard count > 0 else { return }
         unsafe try self.read(at: Int64(offset), into: UnsafeMutableRawBufferPointer(start: buffer.base, count: count))
     }

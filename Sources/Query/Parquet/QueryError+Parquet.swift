@@ -3,7 +3,7 @@ internal import Columns
 extension QueryError {
     /// Returns the error for a file that violates the format.
     static func damaged(_ reason: String) -> QueryError {
-        QueryError("parquet-damaged", reason, help: "the file is damaged, so restore it or write it again")
+        QueryError("parquet-damaged", reason, help: "the file is damaged; restore it from a backup or regenerate it")
     }
 
     /// Returns the error for a valid file that uses an unsupported feature or exceeds a limit.
@@ -13,7 +13,11 @@ extension QueryError {
 
     /// Returns the error for a stored value that is not valid for its type.
     static func invalidValue(_ reason: String) -> QueryError {
-        QueryError("parquet-value", reason, help: "correct the value or the type where the file is written")
+        QueryError(
+            "parquet-value",
+            reason,
+            help: "correct the value or the column type in the program that writes the file"
+        )
     }
 
     static var encrypted: QueryError {

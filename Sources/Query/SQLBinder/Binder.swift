@@ -142,12 +142,12 @@ extension QueryError {
     }
 
     static func duplicate(_ kind: String, _ name: Name) -> QueryError {
-        let message = "the \(kind) '\(name.text)' is named twice"
+        let message = "the \(kind) '\(name.text)' is specified twice"
         return QueryError("duplicate-name", message, help: "remove or rename one of them", at: name.range)
     }
 
     static func limitExceeded(_ limit: Int, _ subject: String, at range: Range<Int>?) -> QueryError {
-        let help = "divide it into several statements with CREATE TABLE … AS"
+        let help = "split it into several statements with CREATE TABLE … AS"
         return QueryError("limit-exceeded", "the statement has more than \(limit) \(subject)", help: help, at: range)
     }
 

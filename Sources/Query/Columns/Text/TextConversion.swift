@@ -32,7 +32,7 @@ package enum TextConversion {
             case .timestamp, .timestamptz: "expected a valid timestamp such as 2024-01-31 13:45:00"
             case .interval: "expected an interval such as 1 day 02:00:00"
             case .json: "expected valid JSON with at most \(TextCursor.jsonDepthLimit) levels of nesting"
-            case .bytea: "expected \\x and pairs of hexadecimal digits"
+            case .bytea: "expected \\x followed by pairs of hexadecimal digits"
             case .null, .text: "expected NULL"
             }
         return QueryError("invalid-cast", "cannot convert \(text.quoted) to \(type): \(reason)")

@@ -76,7 +76,7 @@ enum DateFormatFunctions {
 
     private static func read(_ row: Row, _ compile: (Row) -> DateFormat?) -> Int64? {
         guard let format = row.prepared(compile) else { return nil }
-        return format.read(row.text(0)) ?? row.fail("the text is not a valid date in this format")
+        return format.read(row.text(0)) ?? row.fail("the text is not a valid date in the given format")
     }
 }
 
@@ -147,7 +147,7 @@ private final class DateFormat {
                 let isPadded = !cursor.take("-")
                 guard let items = self.specifiers[Unicode.Scalar(cursor.next)] else {
                     let known = self.specifiers.keys.sorted().map { "%\($0)" }.joined(separator: " ")
-                    return row.reject("the format has an unknown specifier; the specifiers are \(known)")
+                    return row.reject("the format has an unknown specifier; the valid specifiers are \(known)")
                 }
                 for item in items { format.items.append((item, isPadded && !self.isName(item))) }
             } else {

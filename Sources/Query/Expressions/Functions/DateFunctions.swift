@@ -77,7 +77,7 @@ enum DateFunctions {
         init?(_ row: Row) {
             guard let part = DatePart(named: row.text(0).string), part.isUnit else {
                 let names = DatePart.allCases.filter(\.isUnit).map(\.rawValue).joined(separator: ", ")
-                _ = row.reject("the units are \(names)") as Bool?
+                _ = row.reject("the unit must be one of \(names)") as Bool?
                 return nil
             }
             self.part = part
@@ -155,17 +155,17 @@ enum DateFunctions {
 
     private static func bin(_ row: Row, _ timestamp: Int64) -> Int64? {
         let width = row.interval(0)
-        guard width.totalMicroseconds > 0 else { return row.fail("the width is not positive") }
+        guard width.totalMicroseconds > 0 else { return row.fail("the bucket width must be greater than zero") }
         guard width.months != 0 else {
             let origin = row.count == 3 ? row.int64(2) : self.monday
             return self.floor(timestamp, step: width.totalMicroseconds, origin: origin) ?? row.overflow()
         }
         guard width.days == 0, width.microseconds == 0 else {
-            return row.fail("the width mixes months with smaller units")
+            return row.fail("the bucket width cannot combine months with smaller units")
         }
         let origin = row.count == 3 ? self.month(of: row.int64(2)) : 2_000 * 12
         guard row.count == 2 || self.start(ofMonth: origin) == row.int64(2) else {
-            return row.fail("the origin for a width in months must be the start of a month")
+            return row.fail("if the bucket width is in months, the origin must be the start of a month")
         }
         return self.floor(self.month(of: timestamp), step: Int64(width.months), origin: origin).flatMap(self.start)
             ?? row.overflow()
@@ -184,16 +184,16 @@ enum DateFunctions {
     private static func date(_ row: Row) -> Int64? {
         let year = row.int64(0)
         let date = CivilDate(year: year < 0 ? year + 1 : year, month: row.int64(1), day: row.int64(2))
-        return year != 0 && date.isValid ? date.days : row.fail("there is no such date")
+        return year != 0 && date.isValid ? date.days : row.fail("the arguments do not form a valid date")
     }
 
     private static func time(_ row: Row, from first: Int) -> Int64? {
         let (hour, minute, second) = (row.int64(first), row.int64(first + 1), row.double(first + 2))
         guard (0...24).contains(hour), (0..<60).contains(minute), second >= 0, second <= 60 else {
-            return row.fail("there is no such time")
+            return row.fail("the arguments do not form a valid time")
         }
         let time = (hour * 60 + minute) * 60_000_000 + Int64((second * 1e6).rounded())
-        return time <= Interval.dayMicroseconds ? time : row.fail("there is no such time")
+        return time <= Interval.dayMicroseconds ? time : row.fail("the arguments do not form a valid time")
     }
 
     private static func timestamp(_ row: Row) -> Int64? {

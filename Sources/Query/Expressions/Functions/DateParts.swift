@@ -180,13 +180,13 @@ enum DateParts {
         guard arguments[0].type == .text, case .bytes(let bytes) = arguments[0].foldedIfConstant.literalValue else {
             throw QueryError(
                 "wrong-arguments",
-                "the field of date_part must be constant text, such as 'year'",
+                "the field of date_part must be a string constant, such as 'year'",
                 at: range
             )
         }
         let name = String(decoding: bytes, as: UTF8.self)
         guard let part = DatePart(named: name) else {
-            let help = "the fields are \(DatePart.allCases.map(\.rawValue).joined(separator: ", "))"
+            let help = "the valid fields are \(DatePart.allCases.map(\.rawValue).joined(separator: ", "))"
             throw QueryError(
                 FunctionCall.invalidOptionCode,
                 "there is no field '\(name)'",

@@ -33,7 +33,7 @@ enum FlinkFunctions {
         case 0: Int128(row.int64(0)) * 1_000_000
         case 3: Int128(row.int64(0)) * 1_000
         case 6: Int128(row.int64(0))
-        default: row.fail("the precision is 0 for seconds, 3 for milliseconds or 6 for microseconds")
+        default: row.fail("the precision must be 0 for seconds, 3 for milliseconds or 6 for microseconds")
         }
     }
 }

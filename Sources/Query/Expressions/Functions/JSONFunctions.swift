@@ -76,7 +76,9 @@ enum JSONFunctions {
     /// Returns the value at the path in the second argument, or the whole document if no path is given.
     private static func value(_ row: Row) -> Bytes? {
         guard row.count == 2 else { return TextCursor(trimming: row.text(0)).rest }
-        return row.prepared { JSONPath($0.text(1)) ?? $0.reject("a path has the form $.key[0].\"other key\"") }?.find(
+        return row.prepared {
+            JSONPath($0.text(1)) ?? $0.reject("the JSON path must have the form $.key[0].\"other key\"")
+        }?.find(
             in: row.text(0)
         )
     }
@@ -134,7 +136,7 @@ enum JSONFunctions {
             let isKey = isObject && argument.isMultiple(of: 2)
             if argument > 0 { output.append(isObject && !isKey ? ":" : ",") }
             let value = row.text(argument)
-            guard value.count > 0 || !isKey else { return row.fail("a key is NULL") }
+            guard value.count > 0 || !isKey else { return row.fail("an object key cannot be NULL") }
             output.append(value.count > 0 ? value : Bytes("null"))
         }
         output.append(isObject ? "}" : "]")

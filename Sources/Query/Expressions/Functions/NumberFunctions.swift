@@ -213,7 +213,8 @@ enum NumberFunctions {
                 type,
                 [.fallible],
                 .int128 { row in
-                    row.int(1) < 0 ? row.fail("the shift is negative") : Int128(row.int64(0)) << min(row.int(1), 64)
+                    row.int(1) < 0
+                        ? row.fail("the shift count cannot be negative") : Int128(row.int64(0)) << min(row.int(1), 64)
                 }
             ),
             ScalarFunction(
@@ -222,7 +223,7 @@ enum NumberFunctions {
                 type,
                 [.fallible],
                 .int64 { row in
-                    row.int(1) < 0 ? row.fail("the shift is negative") : row.int64(0) >> row.int(1)
+                    row.int(1) < 0 ? row.fail("the shift count cannot be negative") : row.int64(0) >> row.int(1)
                 }
             ),
             ScalarFunction("gcd", pair, type, [.fallible], .int128 { Self.divisor($0) }),

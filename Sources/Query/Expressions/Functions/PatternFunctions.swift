@@ -46,12 +46,13 @@ enum PatternFunctions {
 
     private static func escape(_ row: Row) -> Bytes? {
         let escape = row.count == 3 ? row.text(2) : Bytes("\\")
-        return escape.characterCount <= 1 ? escape : row.reject("the escape must be one character or empty")
+        return escape.characterCount <= 1 ? escape : row.reject("the escape string must be empty or a single character")
     }
 
     private static func likePattern(_ row: Row) -> LikePattern? {
         guard let escape = self.escape(row) else { return nil }
-        return LikePattern(row.text(1), escape: escape) ?? row.reject("the pattern ends with the escape character")
+        return LikePattern(row.text(1), escape: escape)
+            ?? row.reject("the pattern cannot end with the escape character")
     }
 
     private static func isSimilar(_ row: Row) -> Bool? {
@@ -99,7 +100,9 @@ enum PatternFunctions {
     private static func extract(_ row: Row) -> Bytes? {
         guard let regex = self.regex(row) else { return nil }
         let group = row.count == 3 ? row.int(2) : 0
-        guard group >= 0, group <= regex.groupCount else { return row.reject("the pattern has no group \(group)") }
+        guard group >= 0, group <= regex.groupCount else {
+            return row.reject("the pattern has no capture group \(group)")
+        }
         return regex.find(row, from: 0).map { _ in row.text(0)[regex.group(group) ?? 0..<0] }
     }
 
@@ -149,7 +152,7 @@ private final class Regex {
             case "s": lines = "s"
             case "n", "m": lines = "m"
             default:
-                _ = row.reject("the flags are c, g, i, m, n and s") as Bool?
+                _ = row.reject("the valid flags are c, g, i, m, n and s") as Bool?
                 return nil
             }
         }

@@ -135,7 +135,7 @@ enum TextFunctions {
         let (text, skipped) = (row.text(0), self.bounded(row.int(1)) - 1)
         let rest = text.suffix(from: text.length(ofFirst: skipped))
         guard row.count == 3 else { return rest }
-        guard row.int(2) >= 0 else { return row.reject("the length is negative") }
+        guard row.int(2) >= 0 else { return row.reject("the length cannot be negative") }
         return rest.prefix(rest.length(ofFirst: self.bounded(row.int(2)) + min(skipped, 0)))
     }
 
@@ -163,7 +163,9 @@ enum TextFunctions {
     private static func part(_ row: Row) -> Bytes? {
         let (text, separator) = (row.text(0), row.text(1))
         var number = row.int(2)
-        guard number != 0 else { return row.reject("the position is 0; the first part is 1 and the last is -1") }
+        guard number != 0 else {
+            return row.reject("the position cannot be 0; use 1 for the first part or -1 for the last")
+        }
         guard separator.count > 0 else { return number == 1 || number == -1 ? text : text.prefix(0) }
         var start = 0
         if number < 0 {
@@ -310,7 +312,7 @@ enum TextFunctions {
 
     private static func overlay(_ row: Row, _ output: inout TextWriter) -> Bool? {
         let (text, kept) = (row.text(0), self.bounded(row.int(2)) - 1)
-        guard kept >= 0 else { return row.reject("the position is below 1") }
+        guard kept >= 0 else { return row.reject("the start position must be at least 1") }
         let replaced = row.count == 4 ? self.bounded(row.int(3)) : row.text(1).characterCount
         output.append(text.prefix(text.length(ofFirst: kept)))
         output.append(row.text(1))
@@ -320,7 +322,7 @@ enum TextFunctions {
 
     private static func character(_ row: Row, _ output: inout TextWriter) -> Bool? {
         guard let code = UInt32(exactly: row.int64(0)), let scalar = Unicode.Scalar(code) else {
-            return row.fail("the number is not the code of a Unicode character")
+            return row.fail("the number is not a valid Unicode code point")
         }
         output.append(scalar: scalar)
         return true
@@ -346,7 +348,7 @@ enum TextFunctions {
 
     private static func isBase64(_ row: Row) -> Bool? {
         row.text(1).spells("base64")
-            ? true : row.text(1).spells("hex") ? false : row.reject("the formats are hex and base64")
+            ? true : row.text(1).spells("hex") ? false : row.reject("the format must be 'hex' or 'base64'")
     }
 
     private static func encode(_ row: Row, _ output: inout TextWriter) -> Bool? {
@@ -377,13 +379,15 @@ enum TextFunctions {
                 continue
             }
             let digit = isBase64 ? self.base64Value(text[index]) : TextCursor.hexValue(text[index])
-            guard let digit, !isPadded else { return row.fail("the text has an invalid digit") }
+            guard let digit, !isPadded else {
+                return row.fail("the text contains a character that is not valid in this encoding")
+            }
             (bits, count) = ((bits << width | Int(digit)) & 0xFFFF, count + width)
             guard count >= 8 else { continue }
             count -= 8
             output.append(byte: UInt8(truncatingIfNeeded: bits >> count))
         }
-        return count < width ? true : row.fail("the text ends within a byte")
+        return count < width ? true : row.fail("the encoded text is truncated, because its last byte is incomplete")
     }
 
     private static func base64Value(_ byte: UInt8) -> UInt8? {

@@ -14,7 +14,7 @@ enum ComparisonKernel {
 
     /// Compares a 64-bit column with a constant, as a test for a range or its complement.
     static func compare(_ comparison: Expression.Comparison, _ column: Column, _ constant: Scalar) -> Column {
-        guard case .int64(let value) = constant else { preconditionFailure("the constant is stored in 64 bits") }
+        guard case .int64(let value) = constant else { preconditionFailure("the constant must be stored in 64 bits") }
         let (lower, upper, invert): (Int64, Int64, UInt8) =
             switch comparison {
             case .equal: (value, value, 0)

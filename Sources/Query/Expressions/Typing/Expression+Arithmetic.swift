@@ -22,7 +22,7 @@ extension Expression {
                 "type-mismatch",
                 "the operator \(operation.rawValue) does not accept \(left.type) and \(right.type)",
                 help: isText && operation == .add
-                    ? "join text with ||, or convert it with CAST" : "convert an operand with CAST",
+                    ? "concatenate text with ||, or convert it with CAST" : "convert an operand with CAST",
                 at: range
             )
         }

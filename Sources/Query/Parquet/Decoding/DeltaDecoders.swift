@@ -56,7 +56,7 @@ struct DeltaSequence {
             self.offset += self.miniblockCount
         }
         self.width = Int(self.bytes[self.widths.removeFirst()])
-        guard self.width <= 64 else { throw .damaged("deltas have more than 64 bits") }
+        guard self.width <= 64 else { throw .damaged("a delta-encoded page has a bit width above 64") }
         self.leftInMiniblock = min(self.miniblockLength, self.left)
         self.bit = self.offset * 8
         guard self.bit + self.leftInMiniblock * self.width <= self.bytes.count * 8 else {

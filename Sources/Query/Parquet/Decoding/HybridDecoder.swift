@@ -33,7 +33,7 @@ struct HybridDecoder {
     private var bit = 0
 
     init(_ bytes: Bytes, width: Int) {
-        precondition(width >= 0 && width <= 32, "the caller checks the width")
+        precondition(width >= 0 && width <= 32, "the caller must validate the bit width")
         self.bytes = bytes
         self.width = width
     }

@@ -100,7 +100,9 @@ final class ByteStreamSplitDecoder: ValueDecoder {
     init(_ values: EncodedValues) throws(QueryError) {
         self.values = values
         self.total = values.bytes.count / values.leaf.width
-        guard values.bytes.count % values.leaf.width == 0 else { throw .damaged("the byte streams differ in length") }
+        guard values.bytes.count % values.leaf.width == 0 else {
+            throw .damaged("the streams of a BYTE_STREAM_SPLIT page have different lengths")
+        }
     }
 
     func skip(_ count: Int) throws(QueryError) {
@@ -129,7 +131,7 @@ final class DictionaryDecoder: ValueDecoder {
 
     init(_ values: EncodedValues, dictionary: Column) throws(QueryError) {
         guard values.bytes.count > 0 else { throw EncodedValues.truncated }
-        guard values.bytes[0] <= 32 else { throw .damaged("dictionary indexes have more than 32 bits") }
+        guard values.bytes[0] <= 32 else { throw .damaged("the dictionary indexes have a bit width above 32") }
         self.values = values
         self.dictionary = dictionary
         self.indexes = HybridDecoder(values.bytes.dropping(1), width: Int(values.bytes[0]))
@@ -160,7 +162,7 @@ final class DictionaryDecoder: ValueDecoder {
         let (indexes, wanted) = (self.values.workspace.indexes.cells(UInt32.self), picks?.count ?? count)
         try self.indexes.read(count, picks, into: indexes)
         guard indexes.allAreBelow(self.dictionary.count, count: wanted) else {
-            throw .damaged("an index is beyond the \(self.dictionary.count) values of the dictionary")
+            throw .damaged("a dictionary index is out of range; the dictionary has \(self.dictionary.count) values")
         }
         let (from, to) = (self.dictionary.values, column.values)
         switch column.storage.width {

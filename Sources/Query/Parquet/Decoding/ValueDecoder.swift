@@ -85,7 +85,8 @@ struct EncodedValues {
         case (.deltaByteArray, .byteArray), (.deltaByteArray, .fixedLengthByteArray):
             return try DeltaStringDecoder(self, hasPrefixes: true)
         case (.byteStreamSplit, _) where self.leaf.width > 0: return try ByteStreamSplitDecoder(self)
-        default: throw .damaged("a page has the encoding \(encoding.rawValue), which does not apply to its type")
+        default:
+            throw .damaged("a page has the encoding \(encoding.rawValue), which is not valid for the column's type")
         }
     }
 }

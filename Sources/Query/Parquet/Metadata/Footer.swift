@@ -72,7 +72,7 @@ final class Footer: Sendable {
             firstRow += groups[index].rowCount
         }
         // Some old writers leave the total at 0.
-        if rowCount > firstRow { reader.fail("its row groups have fewer rows than the file") }
+        if rowCount > firstRow { reader.fail("its row groups contain fewer rows than the total that it states") }
         do throws(QueryError) {
             if let failure = reader.failure { throw .damaged("the footer is invalid because \(failure)") }
             self.schema = try Schema(elements)

@@ -110,7 +110,11 @@ struct SchemaElement {
             case 2: self.fixedLength = reader.integer()
             case 3:
                 let repetition = Repetition(rawValue: reader.integer())
-                if let repetition { self.repetition = repetition } else { reader.fail("a repetition is unknown") }
+                if let repetition {
+                    self.repetition = repetition
+                } else {
+                    reader.fail("a field has an unknown repetition type")
+                }
             case 4: (self.name, hasName) = (reader.string(), true)
             case 5: self.childCount = reader.integer()
             case 6: convertedType = reader.integer()

@@ -97,7 +97,9 @@ final class ChunkReader {
         return column
     }
 
-    private static var invalidLevel: QueryError { .damaged("a level is greater than the schema allows") }
+    private static var invalidLevel: QueryError {
+        .damaged("a definition or repetition level is greater than the schema allows")
+    }
 
     private func takeIfAllDefined(_ count: Int) throws(QueryError) -> Bool {
         guard self.leaf.definitionLevel > 0 else { return true }
@@ -173,7 +175,7 @@ final class ChunkReader {
 
     /// Moves to an entry, and skips the pages before it without reading their bodies.
     private func seek(to entry: Int) throws(QueryError) {
-        precondition(entry >= self.position, "a column is read once for each batch")
+        precondition(entry >= self.position, "a column must be read only once for each batch")
         while entry >= self.pageEnd {
             let header = try self.pages.next()
             if header.kind == .dictionary {
@@ -221,10 +223,12 @@ final class ChunkReader {
             switch encoding {
             case .rle: (start, size) = (4, Int(bytes.load(UInt32.self, at: 0)))
             case .bitPacked: size = (header.entryCount * width + 7) / 8
-            default: throw .damaged("the levels of a page have an unknown encoding")
+            default: throw .damaged("the definition or repetition levels of a page have an unknown encoding")
             }
         }
-        guard start + size <= bytes.count else { throw .damaged("the levels are longer than their page") }
+        guard start + size <= bytes.count else {
+            throw .damaged("the definition or repetition levels extend beyond the end of their page")
+        }
         let levels = bytes.slice(at: start, count: size)
         bytes = bytes.dropping(start + size)
         guard encoding == .bitPacked, width > 0 else { return HybridDecoder(levels, width: width) }
@@ -242,7 +246,7 @@ final class ChunkReader {
     private func values() throws(QueryError) -> any ValueDecoder {
         if let decoder = self.decoder { return decoder }
         guard let (values, code) = self.encoded else {
-            preconditionFailure("a page is loaded before its values are read")
+            preconditionFailure("a page must be loaded before its values are read")
         }
         guard let encoding = Encoding(rawValue: code) else {
             throw .unsupported("the encoding \(code) is not supported", help: "write the column with another encoding")
@@ -258,7 +262,7 @@ final class ChunkReader {
         if let dictionary = self.dictionary { return dictionary }
         guard let header = self.dictionaryHeader else { throw .damaged("a page refers to a missing dictionary") }
         guard header.encoding == Encoding.plain.rawValue || header.encoding == Encoding.plainDictionary.rawValue else {
-            throw .damaged("the dictionary has the encoding \(header.encoding)")
+            throw .damaged("the dictionary page has the invalid encoding \(header.encoding)")
         }
         let (page, bytes) = try self.pages.body(
             of: header,

@@ -87,7 +87,9 @@ final class NestedReader {
     private var output = ByteSink()
     private var row = 0
 
-    static var inconsistent: QueryError { .damaged("the levels of the nested column are inconsistent") }
+    static var inconsistent: QueryError {
+        .damaged("the definition and repetition levels of the nested column are inconsistent")
+    }
 
     init(_ root: SchemaNode, readers: [ChunkReader], rowCount: Int) throws(QueryError) {
         // A structure with many fields decodes fewer entries of each at a time, which limits its memory.

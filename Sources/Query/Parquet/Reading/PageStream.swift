@@ -25,7 +25,10 @@ struct PageStream {
     init(_ chunk: ColumnChunk, in file: any ByteRangeFile, dataEnd: Int) throws(QueryError) {
         guard !chunk.isEncrypted else { throw .encrypted }
         guard !chunk.isInOtherFile else {
-            throw .unsupported("the column is stored in another file", help: "read the data files, not `_metadata`")
+            throw .unsupported(
+                "the column is stored in another file",
+                help: "read the data files instead of `_metadata`"
+            )
         }
         guard chunk.offset >= FooterBytes.magic.count, chunk.offset <= dataEnd else {
             throw .damaged("the column chunk starts outside the file")

@@ -86,7 +86,9 @@ final class ParquetReader: TableReader {
             var column = try self.read(position, as: field.type, selection)
             if !field.isNullable, let flags = column.nullFlags {
                 for row in 0..<column.count where flags[row] != 0 {
-                    throw .damaged("the column has a NULL, although its statistics or its declaration exclude that")
+                    throw .damaged(
+                        "the column contains a NULL, but it is declared NOT NULL or its statistics report no NULLs"
+                    )
                 }
                 column.nulls = nil
             }

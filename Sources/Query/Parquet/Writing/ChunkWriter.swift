@@ -46,7 +46,7 @@ final class ChunkWriter {
     }
 
     func append(_ column: Column) throws(QueryError) {
-        precondition(column.storage == self.stored.type.storage, "a column has the storage of its field")
+        precondition(column.storage == self.stored.type.storage, "a column must have the storage type of its field")
         let present = self.appendLevels(column)
         if present.count > 0 { try self.appendValues(present) }
         let isDictionaryFull = self.plainBytesOfDictionary > Self.dictionaryByteLimit

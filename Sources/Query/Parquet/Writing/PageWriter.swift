@@ -35,7 +35,7 @@ final class PageWriter {
             throw QueryError(
                 "unrepresentable-value",
                 "a value does not fit in a page of 1 GiB",
-                help: "split the value"
+                help: "split the value into smaller values"
             )
         }
         var header = ThriftWriter()

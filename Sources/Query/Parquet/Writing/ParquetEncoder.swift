@@ -59,14 +59,18 @@ package final class ParquetEncoder: TableEncoder {
             )
         }
         guard !fields.isEmpty else {
-            throw QueryError("no-columns", "cannot write Parquet: there are no columns", help: "select at least one")
+            throw QueryError(
+                "no-columns",
+                "cannot write Parquet: there are no columns",
+                help: "select at least one column"
+            )
         }
         let highest = options.compression == .zstd ? 22 : options.compression == .gzip ? 9 : 0
         if let level = options.compressionLevel, level < 1 || level > highest {
             throw QueryError(
                 "invalid-option",
-                "the compression `\(options.compression)` has no level \(level)",
-                help: highest == 0 ? "remove the level" : "use a level from 1 to \(highest)"
+                "the compression `\(options.compression)` does not support level \(level)",
+                help: highest == 0 ? "omit the compression level" : "use a level from 1 to \(highest)"
             )
         }
         guard (1...Int(Int32.max)).contains(options.rowGroupRowCount) else {

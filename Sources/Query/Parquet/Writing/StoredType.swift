@@ -77,8 +77,9 @@ struct StoredType {
                 else {
                     throw QueryError(
                         "unrepresentable-value",
-                        "the interval \(TextConversion.text(of: column[row], .interval)) has no Parquet form, which "
-                            + "allows no negative part, no fraction of a millisecond and at most 1,193 hours",
+                        "the interval \(TextConversion.text(of: column[row], .interval)) cannot be stored in Parquet, "
+                            + "which does not support negative parts, fractions of a millisecond or more than 1,193 "
+                            + "hours",
                         help: "cast the column to TEXT"
                     )
                 }

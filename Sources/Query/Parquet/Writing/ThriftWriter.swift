@@ -6,7 +6,10 @@ struct ThriftWriter {
     private var lastField = 0
 
     private mutating func header(_ field: Int, _ type: ThriftType) {
-        precondition((1...15).contains(field - self.lastField), "fields ascend in steps that fit the short form")
+        precondition(
+            (1...15).contains(field - self.lastField),
+            "field IDs must ascend in steps that fit the short header form"
+        )
         self.output.append(UInt8(field - self.lastField) << 4 | type.rawValue)
         self.lastField = field
     }

@@ -291,7 +291,8 @@ extension QueryError {
         QueryError(
             "overflow",
             "cannot compute \(function): the result is out of range for \(type)",
-            help: type.isInteger || type.isDecimal ? "cast the argument to DOUBLE" : "scale the argument down",
+            help: type.isInteger || type.isDecimal
+                ? "cast the argument to DOUBLE" : "divide the argument by a constant to reduce its magnitude",
             at: arguments.first?.range
         )
     }

@@ -17,7 +17,10 @@ internal import Columns
     /// Creates a comparison, which ignores the null flags of the keys for which `matchesNull` is false.
     init(_ left: [Column], _ right: [Column], matchesNull: [Bool]) {
         self.pairs = left.indices.map { key in
-            precondition(left[key].storage == right[key].storage, "the two sides of a join key have one storage")
+            precondition(
+                left[key].storage == right[key].storage,
+                "both sides of a join key must have the same storage type"
+            )
             return unsafe Pair(
                 storage: left[key].storage,
                 left: left[key].values.base,

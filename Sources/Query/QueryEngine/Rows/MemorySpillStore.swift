@@ -32,7 +32,7 @@ package final class MemorySpillStore: BatchSpillStore {
                 throw QueryError(
                     "disk-full",
                     "cannot spill: the disk is full",
-                    help: "free some space, or give the query more memory",
+                    help: "free disk space, or give the query more memory",
                     cause: .permanent
                 )
             }

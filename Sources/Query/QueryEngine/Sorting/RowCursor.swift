@@ -22,11 +22,15 @@ final class RowCursor {
 
     /// Moves to the batch that contains a position.
     func seek(_ position: Int) throws(QueryError) {
-        precondition(position >= self.base, "a cursor does not move backwards")
+        precondition(position >= self.base, "a cursor cannot move backwards")
         while position >= self.base + self.batch.count {
             try self.context.checkCancellation()
             guard let batch = try self.next() else {
-                throw QueryError("damaged-rows", "cannot read intermediate rows: some are missing", cause: .transient)
+                throw QueryError(
+                    "damaged-rows",
+                    "cannot read intermediate rows: some of the rows are missing",
+                    cause: .transient
+                )
             }
             self.base += self.batch.count
             self.batch = batch
@@ -95,7 +99,7 @@ final class RowCursor {
             try self.seek(result[index])
             let (values, base, end) = (self.batch.columns[0].int64s, self.base, self.base + self.batch.count)
             while index < result.count, result[index] < end {
-                precondition(result[index] < 0 || result[index] >= base, "a cursor does not move backwards")
+                precondition(result[index] < 0 || result[index] >= base, "a cursor cannot move backwards")
                 result[index] = result[index] < 0 ? 0 : Int(values[result[index] - base])
                 index += 1
             }

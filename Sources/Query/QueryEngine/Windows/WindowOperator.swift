@@ -90,7 +90,7 @@ extension WindowCall {
         guard !self.call.isDistinct else {
             throw QueryError(
                 "unsupported",
-                "DISTINCT is not supported in the window call of \(name)",
+                "DISTINCT is not supported when \(name) is used as a window function",
                 help: "compute the aggregate with GROUP BY in a subquery, and join its result",
                 at: range
             )
@@ -106,7 +106,8 @@ extension WindowCall {
         for case .value(let bound) in [self.start, self.end] where order.map(\.expression.type) != [bound.type] {
             throw QueryError(
                 "invalid-frame",
-                "a RANGE frame with an offset needs exactly one ORDER BY key, of the type of its bound (\(bound.type))",
+                "a RANGE frame with an offset needs exactly one ORDER BY key, which must have the same type as the "
+                    + "frame bound (\(bound.type))",
                 at: bound.range
             )
         }

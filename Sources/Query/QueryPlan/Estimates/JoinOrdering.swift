@@ -173,7 +173,7 @@ private struct JoinSearch {
 
     private mutating func join(_ pair: Pair, rows: Double) {
         guard let left = self.plans[pair.first], let right = self.plans[pair.second] else {
-            preconditionFailure("only existing partial results are joined")
+            preconditionFailure("only existing partial results can be joined")
         }
         var applied: [Expression] = []
         for (index, members) in self.classes.enumerated() {

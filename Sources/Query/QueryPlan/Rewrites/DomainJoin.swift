@@ -145,7 +145,7 @@ struct DomainJoin {
         }
         let first = self.push(into: left)
         guard case .join(let kind, let condition) = self.substituting(first.values, in: join).operation else {
-            preconditionFailure("substitution keeps the operator")
+            preconditionFailure("substitution must preserve the operator")
         }
         let conditions = Self.matching(first.values, second.values) + condition.conjuncts
         let plan = first.plan.joined(kind, second.plan, on: .all(conditions))

@@ -54,7 +54,7 @@ extension StagePlanner {
 
     func scan(_ plan: LogicalPlan, filters: [Expression], needed: Set<Int>, hints: [KeyHint], rows: Double) -> Fragment
     {
-        guard case .scan(let table, let fields) = plan.operation else { preconditionFailure("the plan is a scan") }
+        guard case .scan(let table, let fields) = plan.operation else { preconditionFailure("the plan must be a scan") }
         let read = filters.reduce(into: needed) { $1.addColumnIDs(to: &$0) }
         let requested = zip(plan.columns, fields).filter { read.contains($0.0.id) }
         let columns = requested.map(\.0)

@@ -129,7 +129,7 @@ final class StagePlanner {
                 self.fail(
                     QueryError(
                         "internal",
-                        "the planner lost the column \(self.identifiers.names[id])",
+                        "the planner cannot find the column \(self.identifiers.names[id])",
                         help: "report this query as a bug"
                     )
                 )
@@ -210,7 +210,7 @@ final class StagePlanner {
             )
         case .window(let specification): return self.window(plan, specification, needed: below[0])
         case .unnest(let array, let keeps): return self.unnest(plan, array, keepsEmpty: keeps, needed: needed)
-        case .timeWindow: preconditionFailure("the normaliser replaces time windows in a batch query")
+        case .timeWindow: preconditionFailure("time windows must have been replaced before a batch query is planned")
         case .sort(let keys): return self.sort(plan, keys, limit: nil, needed: needed)
         case .limit(let count, let offset): return self.limit(plan, count: count, offset: offset, needed: needed)
         case .unionAll:

@@ -98,7 +98,11 @@ extension Binder {
                 continue
             }
             guard let window = scope.groupWindow else {
-                throw .unsupportedSyntax("a window in a grouping set", "write the window in FROM", at: syntax.range)
+                throw .unsupportedSyntax(
+                    "a window in a grouping set",
+                    "use the window function in the FROM clause instead",
+                    at: syntax.range
+                )
             }
             positions.formUnion([grouping.add(window.start.expression), grouping.add(window.end.expression)])
         }
@@ -282,7 +286,8 @@ private final class GroupRewriter {
                 ?? QueryError(
                     "ungrouped-column",
                     "the column '\(self.binder.name(of: id))' is neither in GROUP BY nor in an aggregate function",
-                    help: "add it to GROUP BY, write GROUP BY ALL, or use any_value(…) if any value will do",
+                    help: "add it to GROUP BY, write GROUP BY ALL, or use any_value(…) if it does not matter which "
+                        + "value is chosen",
                     at: expression.range
                 )
         }

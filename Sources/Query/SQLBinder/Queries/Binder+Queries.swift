@@ -64,7 +64,7 @@ extension Binder {
 
     func checkAliases(_ names: [Name], columnCount: Int) throws(QueryError) {
         guard names.count > columnCount else { return }
-        let message = "\(names.count) names are given for \(QueryError.count(columnCount, "column"))"
+        let message = "\(names.count) names were given for \(QueryError.count(columnCount, "column"))"
         throw QueryError("column-count", message, help: "remove the extra names", at: names[columnCount].range)
     }
 
@@ -93,7 +93,8 @@ extension Binder {
         }
         for (number, row) in rows.enumerated() {
             guard row.count == cells.count else {
-                let message = "this row has \(QueryError.count(row.count, "value")), but the first has \(cells.count)"
+                let message =
+                    "this row has \(QueryError.count(row.count, "value")), but the first row has \(cells.count)"
                 throw QueryError("column-count", message, help: "write NULL for a missing value", at: row[0].range)
             }
             for (position, syntax) in row.enumerated() {

@@ -61,7 +61,7 @@ extension Binder {
         // A later clause may have moved the value of an alias into a column of its own.
         late.values.replaceSubrange(scope.items.indices, with: scope.items.map(\.value))
         if let qualify = syntax.qualify, scope.windows.isEmpty {
-            let message = "QUALIFY filters by window functions, but the query has none"
+            let message = "QUALIFY requires a window function, but the query has none"
             throw QueryError("misplaced-window", message, help: "use WHERE or HAVING", at: qualify.range)
         }
         if grouping != nil || late.having != nil || scope.aggregateUses > 0 {
@@ -198,7 +198,7 @@ extension Binder {
             return first
         }
         let help =
-            "it names the selected columns \(QueryError.list(found.map { String($0 + 1) })); rename one of them"
+            "it matches the selected columns \(QueryError.list(found.map { String($0 + 1) })); rename one of them"
         throw QueryError("ambiguous-name", "the name '\(name.text)' is ambiguous", help: help, at: name.range)
     }
 
@@ -247,7 +247,12 @@ extension Binder {
         }
         if let table = star.table, columns.isEmpty { throw self.unknownQualifier(table, scope) }
         guard !columns.isEmpty else {
-            throw QueryError("syntax", "SELECT * needs a FROM clause", help: "name a table or a path", at: syntax.range)
+            throw QueryError(
+                "syntax",
+                "SELECT * needs a FROM clause",
+                help: "add FROM with a table name or a file path",
+                at: syntax.range
+            )
         }
         for position in columns.indices { columns[position].visibility = .everywhere }
         let list = ColumnList(columns)
@@ -272,7 +277,7 @@ extension Binder {
             throw QueryError(
                 "column-count",
                 "EXCLUDE removes every column",
-                help: "keep at least one",
+                help: "keep at least one column",
                 at: syntax.range
             )
         }

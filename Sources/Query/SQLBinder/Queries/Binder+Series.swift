@@ -26,7 +26,7 @@ extension Binder {
             if !signs.isSuperset(of: [-1, 1]) { step = interval.totalMicroseconds }
         }
         guard step != 0 else {
-            let message = "the step of \(name.text) must be either positive or negative"
+            let message = "the step of \(name.text) cannot be zero"
             throw QueryError("invalid-argument", message, at: values[2].range ?? range)
         }
         let last = Int128(end) - (name.key == "generate_series" ? 0 : Int128(step.signum()))
@@ -67,7 +67,7 @@ extension Binder {
         at range: Range<Int>
     ) throws(QueryError) -> [Expression] {
         let usage =
-            "write \(name.text)(start, end) or \(name.text)(start, end, step); timestamps need an INTERVAL as step"
+            "write \(name.text)(start, end) or \(name.text)(start, end, step); timestamps need an INTERVAL as the step"
         var syntaxes: [ExpressionSyntax] = []
         var types: [SQLType] = []
         for argument in arguments {
@@ -83,7 +83,11 @@ extension Binder {
             types.append(try self.constant(syntax, as: nil, in: "an argument of \(name.text)").type)
         }
         guard !types.contains(where: { $0 == .double || $0.scale > 0 }) else {
-            throw .unsupportedSyntax("a series of fractions", "divide a series of integers", at: range)
+            throw .unsupportedSyntax(
+                "a series of fractions",
+                "generate a series of integers, and divide each value",
+                at: range
+            )
         }
         let isTemporal = types.contains { [.date, .timestamp, .timestamptz, .interval].contains($0) }
         guard isTemporal ? types.count == 3 : (1...3).contains(types.count) else {

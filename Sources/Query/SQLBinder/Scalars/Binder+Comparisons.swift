@@ -104,7 +104,8 @@ extension Binder {
             let plan = try self.query(query, outer: scope).plan
             guard plan.columns.count == 1 else {
                 let message =
-                    "a subquery that is used as a value must have one column, but this has \(plan.columns.count)"
+                    "a subquery that is used as a value must have one column, but this subquery has "
+                    + "\(plan.columns.count)"
                 throw QueryError(
                     "column-count",
                     message,

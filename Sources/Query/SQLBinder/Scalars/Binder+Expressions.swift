@@ -78,10 +78,11 @@ extension Binder {
         case .boolean(let value): return .literal(.boolean(value), .boolean)
         case .number(let digits): return try Self.number(digits, at: syntax.range)
         case .row:
-            let help = "a row can only be compared, as in (a, b) IN (…); otherwise remove the parentheses"
+            let help =
+                "a row value can be used only in a comparison, such as (a, b) IN (…); otherwise remove the parentheses"
             throw .unsupportedSyntax("a row as a value", help, at: syntax.range)
         case .star:
-            let help = "it can only be a whole item of a select list, without an alias, or the argument of count"
+            let help = "* is allowed only as a select-list item without an alias, or in count(*)"
             throw QueryError("syntax", "* is not allowed here", help: help, at: syntax.range)
         default: return .literal(.text(try self.text(of: syntax)), .text)
         }
@@ -123,7 +124,12 @@ extension Binder {
         default:
             let value = try self.converted(self.constant(syntax, as: nil, in: "an option"), to: .text, at: syntax.range)
             guard case .bytes(let bytes) = value.folded().literalValue else {
-                throw QueryError("invalid-argument", "an option cannot be NULL", help: "omit it", at: syntax.range)
+                throw QueryError(
+                    "invalid-argument",
+                    "an option cannot be NULL",
+                    help: "omit the option to use its default",
+                    at: syntax.range
+                )
             }
             return String(decoding: bytes, as: UTF8.self)
         }
@@ -220,14 +226,14 @@ extension Binder {
         _ scope: Scope
     ) throws(QueryError) -> Expression {
         guard value.type == .json else {
-            let message = "only a JSON value has fields and elements, but this one is \(value.type)"
+            let message = "only a JSON value has fields and elements, but this value is \(value.type)"
             throw QueryError("type-mismatch", message, help: "convert text with ::JSON, or use substring", at: range)
         }
         guard key.type.isInteger else { return try .makeCall("->", [value, key], at: range) }
         if case .int64(let index) = key.literalValue {
             guard index != 0 else {
-                let help = "write [1] for the first element, or use the operator ->, which counts from 0"
-                throw QueryError("invalid-argument", "subscripts count from 1", help: help, at: range)
+                let help = "write [1] for the first element, or use the operator ->, whose indexes start at 0"
+                throw QueryError("invalid-argument", "subscripts start at 1", help: help, at: range)
             }
             return try .makeCall("->", [value, .literal(.int64(index > 0 ? index - 1 : index), key.type)], at: range)
         }

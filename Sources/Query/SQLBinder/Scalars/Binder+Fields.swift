@@ -36,7 +36,7 @@ extension Binder {
         guard value.type == .json else { return }
         throw QueryError(
             "type-mismatch",
-            "JSON values have no order",
+            "JSON values cannot be ordered",
             help: "cast the value, as in price::DOUBLE or name::TEXT",
             at: range
         )

@@ -72,7 +72,7 @@ extension Binder {
         guard arguments.count == parameters.count else {
             let message =
                 "\(name) takes \(QueryError.count(parameters.count, "argument")), but the call has \(arguments.count)"
-            throw QueryError("argument-count", message, help: "the function is \(signature)", at: range)
+            throw QueryError("argument-count", message, help: "the function is declared as \(signature)", at: range)
         }
         var converted: [Expression] = []
         for (argument, parameter) in zip(arguments, parameters) {
@@ -88,7 +88,7 @@ extension Binder {
             } catch {
                 var error = error
                 error.range = error.range ?? argument.range ?? range
-                error.help = "the function is \(signature); convert the argument with CAST"
+                error.help = "the function is declared as \(signature); convert the argument with CAST"
                 throw error
             }
         }

@@ -85,7 +85,7 @@ extension Binder {
         var seen: Set<String> = []
         let tables = scope.chain.flatMap { $0.list.columns.compactMap(\.table) }.filter { seen.insert($0).inserted }
         var error = QueryError.unknown("table", name, among: tables)
-        error.message = "no table of FROM is visible here under the name '\(name.text)'"
+        error.message = "no table named '\(name.text)' is visible in this part of the query"
         if error.help.isEmpty { error.help = "a subquery in FROM needs LATERAL to refer to the tables before it" }
         return error
     }

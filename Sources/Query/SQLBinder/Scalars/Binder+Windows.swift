@@ -39,7 +39,7 @@ extension Binder {
             window.frame == nil || result.frame == nil
         else {
             let message = "a window that extends '\(name.text)' cannot replace its partitioning, ordering or frame"
-            throw QueryError("syntax", message, help: "write the whole window", at: name.range)
+            throw QueryError("syntax", message, help: "write a complete window definition instead", at: name.range)
         }
         result.order += window.order
         result.frame = window.frame ?? result.frame
@@ -79,13 +79,13 @@ extension Binder {
         if AggregateFunctions.isWindowFunction(name), call.isDistinct || call.filter != nil {
             throw QueryError(
                 "syntax",
-                "\(name) takes neither DISTINCT nor FILTER",
+                "\(name) does not accept DISTINCT or FILTER",
                 help: "filter the rows in a subquery",
                 at: range
             )
         }
         if call.ignoresNulls, !["lag", "lead", "first_value", "last_value", "nth_value"].contains(name) {
-            let help = "it applies to lag, lead, first_value, last_value and nth_value"
+            let help = "IGNORE NULLS applies only to lag, lead, first_value, last_value and nth_value"
             throw .unsupportedSyntax("IGNORE NULLS with \(name)", help, at: range)
         }
     }
@@ -131,7 +131,7 @@ extension Binder {
             throw QueryError(
                 "invalid-frame",
                 "the frame ends before it starts",
-                help: "write the earlier end first",
+                help: "write the earlier bound first",
                 at: frame.range
             )
         default: break
@@ -140,7 +140,7 @@ extension Binder {
             throw QueryError(
                 "invalid-frame",
                 "a GROUPS frame needs ORDER BY",
-                help: "add it to the window",
+                help: "add ORDER BY to the window",
                 at: frame.range
             )
         }
@@ -185,7 +185,8 @@ extension Binder {
         }
         let type = order.first?.expression.type ?? .null
         guard order.count == 1, type.isNumeric || [.date, .timestamp, .timestamptz, .interval].contains(type) else {
-            let message = "a RANGE frame with a distance needs one sort key that is a number, date or timestamp"
+            let message =
+                "a RANGE frame with an offset needs exactly one sort key, which must be a number, date or timestamp"
             throw QueryError("invalid-frame", message, help: "use ROWS or GROUPS", at: frame.range)
         }
         var distance = try self.frameDistance(syntax, as: nil)
@@ -199,7 +200,7 @@ extension Binder {
     }
 
     private func frameDistance(_ syntax: ExpressionSyntax, as type: SQLType?) throws(QueryError) -> Expression {
-        let distance = try self.constant(syntax, as: type, in: "the distance in a frame")
+        let distance = try self.constant(syntax, as: type, in: "the offset of a frame")
         let isValid =
             switch distance.literalValue {
             case .int64(let value): value >= 0
@@ -208,8 +209,13 @@ extension Binder {
             default: distance.literalValue != .null
             }
         guard isValid else {
-            let message = "the distance in a frame can be neither negative nor NULL"
-            throw QueryError("invalid-frame", message, help: "exchange PRECEDING and FOLLOWING", at: syntax.range)
+            let message = "the offset of a frame cannot be negative or NULL"
+            throw QueryError(
+                "invalid-frame",
+                message,
+                help: "use a non-negative offset, and choose the direction with PRECEDING or FOLLOWING",
+                at: syntax.range
+            )
         }
         return distance
     }

@@ -49,7 +49,7 @@ extension Binder {
             let help = "write it in single quotes"
             throw QueryError(
                 "invalid-argument",
-                "'\(option.name.text)' needs one value",
+                "'\(option.name.text)' needs a single value",
                 help: help,
                 at: option.name.range
             )

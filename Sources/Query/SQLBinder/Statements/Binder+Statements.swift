@@ -200,7 +200,13 @@ extension Binder {
     private func target(_ name: Name) throws(QueryError) -> TableDefinition {
         switch self.context.catalog[name.text] {
         case .table(let table, _): return table.writable
-        case .view: throw QueryError("wrong-object", "'\(name.text)' is a view", help: "name a table", at: name.range)
+        case .view:
+            throw QueryError(
+                "wrong-object",
+                "'\(name.text)' is a view",
+                help: "specify a table instead",
+                at: name.range
+            )
         case nil:
             let names = self.context.catalog.entries.map(\.name)
             throw .unknown("table", name, among: names, otherwise: "create it with CREATE TABLE")

@@ -302,7 +302,7 @@ struct Lexer {
     }
 
     private static func unterminated(_ subject: String, _ closer: String, at start: Int) -> QueryError {
-        let message = "the \(subject) that starts here does not end"
+        let message = "the \(subject) that starts here is not closed"
         return QueryError(Self.unterminatedCode, message, help: "close it with \(closer)", at: start..<start + 1)
     }
 }

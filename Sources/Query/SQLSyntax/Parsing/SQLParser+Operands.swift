@@ -214,7 +214,11 @@ extension SQLParser {
         if hasEnd { try self.expect("and") }
         let last = hasEnd ? try self.frameBound() : .currentRow
         if self.accept("exclude", "no") { try self.expect("others") }
-        try self.refuse("exclude", "EXCLUDE in a frame", "combine the frames before and after the current row")
+        try self.refuse(
+            "exclude",
+            "EXCLUDE in a frame",
+            "compute separate frames before and after the current row, and combine their results"
+        )
         return FrameSyntax(unit: unit, start: first, end: last, range: self.range(from: start))
     }
 

@@ -56,7 +56,7 @@ extension SQLParser {
                 break
             }
         }
-        try self.refuse("for", "FOR UPDATE", "remove it, because there are no transactions")
+        try self.refuse("for", "FOR UPDATE", "remove it; Weir's SQL has no transactions")
         if commonTables.isEmpty, order.isEmpty, limit == nil, offset == nil { return body }
         return QuerySyntax(
             body.isPlain ? body.body : .nested(body),
@@ -327,7 +327,7 @@ extension SQLParser {
         try self.refuse(
             ",",
             "UNNEST with several arguments",
-            "unnest one array WITH ORDINALITY, and subscript the others"
+            "unnest one array WITH ORDINALITY, and use the ordinality as an index into the others"
         )
         try self.expect(")")
         return array

@@ -9,7 +9,7 @@ extension SQLParser {
         ),
         (
             Keywords.set("begin start commit rollback abort savepoint"),
-            "there are no transactions, and each statement takes effect by itself"
+            "Weir's SQL has no transactions; each statement takes effect on its own"
         ),
         (Keywords.set("pivot unpivot"), "use aggregates with FILTER (WHERE …), or UNION ALL"),
         (Keywords.set("reset pragma"), "use SET, or an option of the command"),
@@ -79,7 +79,7 @@ extension SQLParser {
         if isOptional { try self.expect("exists") }
         let creation = CreationSyntax(name: try self.tableName(), replaces: replaces, isOptional: isOptional)
         guard !replaces || !isOptional else {
-            let message = "OR REPLACE and IF NOT EXISTS contradict each other"
+            let message = "OR REPLACE cannot be combined with IF NOT EXISTS"
             throw QueryError("syntax", message, help: "remove one of them", at: creation.name.range)
         }
         guard isView else { return .createTable(creation, try self.tableBody()) }
@@ -156,14 +156,17 @@ extension SQLParser {
     private func startPrimaryKey(of table: TableSyntax) throws(QueryError) {
         guard table.primaryKey.isEmpty else {
             let help = "list all its columns in one PRIMARY KEY (…)"
-            throw QueryError("syntax", "a table has only one primary key", help: help, at: self.current.range)
+            throw QueryError("syntax", "a table can have only one primary key", help: help, at: self.current.range)
         }
         self.index += 2
     }
 
     private func refuseConstraint() throws(QueryError) {
         guard self.isAt(anyOf: Keywords.set("unique check references foreign generated collate")) else { return }
-        throw self.unsupported(self.current.text.uppercased(), "the only constraints are PRIMARY KEY and NOT NULL")
+        throw self.unsupported(
+            self.current.text.uppercased(),
+            "the only supported constraints are PRIMARY KEY and NOT NULL"
+        )
     }
 
     private func drop() throws(QueryError) -> Statement.Kind {
@@ -173,7 +176,7 @@ extension SQLParser {
         guard isView || self.accept("table") else { throw self.unexpected("TABLE or VIEW") }
         let isOptional = self.accept("if", "exists")
         let names = try self.list(self.tableName)
-        try self.refuse("cascade", "CASCADE", "drop each view by its name")
+        try self.refuse("cascade", "CASCADE", "drop each dependent view separately")
         return .drop(names, isView: isView, isOptional: isOptional)
     }
 

@@ -46,7 +46,12 @@ extension SQLParser {
     /// Parses `WATERMARK FOR column AS expression`.
     func watermark(of table: inout TableSyntax) throws(QueryError) {
         guard table.watermark == nil else {
-            throw QueryError("syntax", "a table has only one watermark", help: "remove one", at: self.current.range)
+            throw QueryError(
+                "syntax",
+                "a table can have only one watermark",
+                help: "remove one of the WATERMARK clauses",
+                at: self.current.range
+            )
         }
         self.index += 2
         let column = try self.name()

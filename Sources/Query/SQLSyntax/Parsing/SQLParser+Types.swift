@@ -22,7 +22,7 @@ extension SQLParser {
 
     func type() throws(QueryError) -> SQLType {
         guard self.current.kind == .word else { throw self.unexpected("a type") }
-        let nestedHelp = "nested data has the type JSON"
+        let nestedHelp = "use the type JSON for nested data"
         if self.isAt(anyOf: ["struct", "map", "list", "array", "row"]) {
             throw self.unsupported("the type \(self.current.text.uppercased())", nestedHelp)
         }
@@ -73,7 +73,8 @@ extension SQLParser {
         guard type.isDecimal else { return type }
         let scale = sizes.count > 1 ? sizes[1] : 0
         guard (1...SQLType.precisionLimit).contains(sizes[0]), scale <= sizes[0] else {
-            let help = "the precision is from 1 to \(SQLType.precisionLimit), and the scale is at most the precision"
+            let help =
+                "the precision must be from 1 to \(SQLType.precisionLimit), and the scale cannot exceed the precision"
             throw QueryError("unknown-type", "this is not a valid decimal type", help: help, at: range)
         }
         return .decimal(precision: sizes[0], scale: scale)

@@ -155,7 +155,7 @@ extension SQLParser {
         guard self.isAt(".") || self.isAt("/") else { return name }
         throw QueryError(
             "unknown-table",
-            "a table name has only one part, because there are no schemas",
+            "a table name cannot be qualified, because there are no schemas",
             help: "to name a file, put its path in single quotes",
             at: name.range.lowerBound..<Int(self.peek(1).end)
         )

@@ -81,7 +81,8 @@ final class CSVCellReader: CellReader {
         if let other = file.layout.otherSeparator {
             self.warn(about: "separator") {
                 let (used, rival) = (Self.shown(file.layout.syntax.separator), Self.shown(other))
-                return "'\(file.resource)' is read with the separator \(used), but \(rival) also fits; set delim"
+                return "'\(file.resource)' is read with the separator \(used), but \(rival) is also plausible; set "
+                    + "delim to choose one"
             }
         }
         if let start = file.layout.swallowingRecord { self.warnAboutSwallowedLines(at: Int64(start)) }
@@ -121,7 +122,7 @@ final class CSVCellReader: CellReader {
         }
         let used = Set(places)
         if self.request.reportsUnknownFields, let extra = names.indices.first(where: { !used.contains($0) }) {
-            let message = start + "it has the column '\(names[extra])', which the sampled files lack"
+            let message = start + "it has the column '\(names[extra])', which the sampled files do not have"
             throw QueryError("unknown-field", message, help: "set union_by_name => true to examine all files")
         }
         return (places, names.count)
@@ -249,14 +250,17 @@ extension CSVCellReader {
         if let fault = parser.scanner.fault {
             let help = "set quote => '' if quotes are ordinary characters, or \(skip)"
             guard fault.kind == .textAfterQuote else { return ("a quoted field is not closed", "close it, " + help) }
-            return ("text follows a closing quote", "double the quotes inside fields, set escape => '\\', " + help)
+            return (
+                "there is text after a closing quote", "double the quotes inside fields, set escape => '\\', " + help
+            )
         }
         guard count != expected, !parser.scanner.isComment, !self.isBlank(parser), parser.record.count >= count else {
             return nil
         }
         if count < expected ? self.settings.dialect.allowsShortRows : parser.usedFieldCount <= expected { return nil }
         var help =
-            count < expected ? "set null_padding => true if fields may be missing" : "quote fields with separators"
+            count < expected
+            ? "set null_padding => true if fields may be missing" : "quote the fields that contain separators"
         if let line = file.layout.likelyHeaderLine { help = "set skip => \(line - 1) if the header is on line \(line)" }
         let problem = "the record has \(count) field\(count == 1 ? "" : "s"), but the table has \(expected)"
         return (problem, "\(help), or \(skip)")
@@ -336,7 +340,7 @@ extension CSVCellReader: RecordCellReader {
     }
 
     func read(_ text: RecordText, next: inout Int, malformed: inout [MalformedRecord]) throws(QueryError) -> Selection {
-        guard let file = self.file else { preconditionFailure("the layout is adopted before records are read") }
+        guard let file = self.file else { preconditionFailure("the layout must be set before records are read") }
         self.window.load(text)
         var parser = CSVRecordParser(file.layout.syntax, empty: self.window.bytes)
         var columns = self.places.map { _ in CellColumn(capacity: text.count) }

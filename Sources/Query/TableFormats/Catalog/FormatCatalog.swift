@@ -173,10 +173,10 @@ package struct FormatCatalog: TableResolver, Sendable {
 
     private func source(of reference: TableReference) throws(QueryError) -> any Source {
         guard !reference.paths.isEmpty || reference.isStandardInput else {
-            throw QueryError("missing-option", "the table has no path", help: "set the option path")
+            throw QueryError("missing-option", "the table has no path", help: "set the option 'path'")
         }
         guard self.readsPipes || !reference.isStandardInput else {
-            let message = "cannot read standard input: the query does not run in this process only"
+            let message = "cannot read standard input: the query may run in other processes, which have no access to it"
             throw QueryError("unsupported", message, help: "write the input to a file first")
         }
         let encoding = reference.options["encoding"]?.text.map { ["encoding": SettingValue.string($0)] } ?? [:]
@@ -201,8 +201,8 @@ package struct FormatCatalog: TableResolver, Sendable {
         }
         let start = "cannot read '\(source.summary)' as a table: "
         guard (source as? any StreamSource)?.isBounded != false else {
-            let help = "SQL supports only batch queries; use define-streaming-job"
-            throw QueryError("unsupported", start + "it does not end", help: help)
+            let help = "SQL can stream only from files and Kafka; use define-streaming-job for this source"
+            throw QueryError("unsupported", start + "it is unbounded", help: help)
         }
         guard reference.fields != nil else {
             throw QueryError(

@@ -83,7 +83,8 @@ extension FormatCatalog {
         throw QueryError(
             "unknown-format",
             "cannot write '\(path)': Weir has no format with the extension '.\(suffix)'",
-            help: "name a .csv, .json or .parquet file, or give the option format to write a directory of parts"
+            help: "use a path that ends in .csv, .json or .parquet, or set the option 'format' to write a directory of "
+                + "part files"
         )
     }
 
@@ -109,7 +110,9 @@ extension FormatCatalog {
         partSuffix: String?
     ) throws(QueryError) -> any Sink {
         guard reference.paths.count == 1, let path = reference.paths.first, !path.contains("*") else {
-            let message = "cannot write to a pattern or to \(reference.paths.isEmpty ? "no path" : "several paths")"
+            let message =
+                "cannot write the output: "
+                + "\(reference.paths.isEmpty ? "it has no path" : "it has a pattern or several paths")"
             throw QueryError("option-value", message, help: "specify one file or directory")
         }
         let settings: [String: SettingValue] = [

@@ -159,7 +159,7 @@ final class JSONCellReader: CellReader {
             guard self.keys.count < Self.keyLimit else {
                 let message =
                     "cannot read '\(self.resource)': its records have more than \(Self.keyLimit) different keys"
-                throw QueryError("invalid-record", message, help: "list the fields to read in the option columns")
+                throw QueryError("invalid-record", message, help: "list the fields to read in the option 'columns'")
             }
             column = self.keys.count
             self.keys.append(name)
@@ -174,7 +174,7 @@ final class JSONCellReader: CellReader {
 
     private func report(unknown name: String, row: Int) throws(QueryError) {
         let problem = "the field '\(name)' did not occur in the sample, so the table has no column for it"
-        let help = "set sample_size => -1 to sample all records, or list the fields to read in the option columns"
+        let help = "set sample_size => -1 to sample all records, or list the fields to read in the option 'columns'"
         let place = { self.input.location(of: self.offset(ofRow: row), in: self.resource) }
         guard self.request.skipsErrors else {
             throw QueryError("unknown-field", "cannot read \(place()): \(problem)", help: help)

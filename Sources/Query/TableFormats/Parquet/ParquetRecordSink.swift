@@ -171,7 +171,10 @@ private final class ParquetRecordWriter: SinkWriter {
         for member in self.object.members {
             let key = value[Int(member.keyStart)..<Int(member.keyEnd)]
             guard let column = self.column(named: key) else {
-                throw self.error("the field '\(key.excerpt)' has no column", help: "add it to :columns, or remove it")
+                throw self.error(
+                    "the field '\(key.excerpt)' has no matching column",
+                    help: "add it to :columns, or remove it"
+                )
             }
             self.row[column] = value[Int(member.valueStart)..<Int(member.valueEnd)]
         }
@@ -195,7 +198,10 @@ private final class ParquetRecordWriter: SinkWriter {
         while start < value.count - 1 {
             let end = JSONScan.valueEnd(value.engineBytes, start, limit: value.count, depth: 1)
             guard end > start, end < value.count, let column = self.nextColumn else {
-                throw self.error("there are too few columns for \(value.excerpt)", help: "add one for each element")
+                throw self.error(
+                    "there are too few columns for \(value.excerpt)",
+                    help: "add one column for each element"
+                )
             }
             self.row[column] = value[start..<end]
             start = end + 1

@@ -39,7 +39,7 @@ extension TextSchema {
     }
 
     static func noColumns(in input: TableInput) -> QueryError {
-        let message = "cannot find the columns of '\(input.summary)': it is empty"
+        let message = "cannot infer the columns of '\(input.summary)': it is empty"
         return QueryError("empty-input", message, help: "declare them, as in columns => {'id': 'BIGINT'}")
     }
 

@@ -30,7 +30,11 @@ struct TimeFormat: Sendable {
             index = sign + 2
         }
         guard index == 0 else { return }
-        throw QueryError("option-value", "\(option) '\(text)' has no specifier", help: "write it like '%d/%m/%Y'")
+        throw QueryError(
+            "option-value",
+            "\(option) '\(text)' has no specifier",
+            help: "write a format such as '%d/%m/%Y'"
+        )
     }
 
     /// Returns the ISO form of a cell, or nil if the cell does not match the pattern.

@@ -14,8 +14,8 @@ extension DataflowLowering {
         guard !join.hasInterval else {
             throw QueryError(
                 "unsupported",
-                "\(name) in a batch dataflow takes no :from or :to, because its records have no event time",
-                help: "compare the times in the function of the join, and return nil to drop a pair",
+                "\(name) in a batch dataflow does not accept :from or :to, because its records have no event time",
+                help: "compare the times in the join's function, and return nil to drop a pair",
                 in: join.range
             )
         }
@@ -184,7 +184,7 @@ private struct GroupMethod {
         case .collect: method = ("collect", .element, ["string_agg"], .elements(function))
         case .top: method = ("top", .element, ["string_agg"], .elements(function))
         case .quantile: method = ("quantile", .element, ["string_agg"], .elements(function))
-        case .leading: preconditionFailure("only the top step of a stream creates this aggregate")
+        case .leading: preconditionFailure("only the top step of a stream can create this aggregate")
         case .first, .last:
             throw QueryError(
                 "unsupported",

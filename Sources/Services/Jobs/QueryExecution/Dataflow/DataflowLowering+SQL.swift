@@ -69,7 +69,7 @@ extension DataflowLowering {
         let statements = try SQLParser.statements(self.queries.add(query, in: self.environment.program))
         guard statements.count == 1, case .query = statements[0].kind else {
             let help = "write (sql \"SELECT …\"), and use WITH to name its parts"
-            throw QueryError("syntax", "sql takes exactly one query", help: help, in: query.range)
+            throw QueryError("syntax", "the sql step takes exactly one query", help: help, in: query.range)
         }
         var context = BindingContext(
             catalog: Catalog(),
@@ -88,15 +88,16 @@ extension DataflowLowering {
             var error = error
             if error.code == "unknown-table", !error.help.hasPrefix("did you mean") {
                 error.help =
-                    "a query reads the earlier flows that end in (columns …); "
-                    + "put a name with a hyphen in double quotes"
+                    "a query can read only earlier flows that end in (columns …); put a name that contains a hyphen in "
+                    + "double quotes"
             }
             throw error
         }
-        guard let bound else { preconditionFailure("a query has a plan") }
+        guard let bound else { preconditionFailure("a query must have a plan") }
         var seen: Set<String> = []
         if let repeated = bound.fields.first(where: { !seen.insert($0.name).inserted }) {
-            let message = "the query has two columns named \(repeated.name), but a record can have only one such field"
+            let message =
+                "the query has two columns named \(repeated.name), but the field names of a record must be unique"
             throw QueryError("duplicate-name", message, help: "rename one of them with AS", in: query.range)
         }
         return Records(.rows(bound.plan, .fields(bound.fields.map { ($0.name, .sql($0.type)) })), at: query.range)

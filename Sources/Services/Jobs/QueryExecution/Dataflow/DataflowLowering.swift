@@ -137,7 +137,7 @@ final class DataflowLowering {
     }
 
     func records(_ name: String) -> Records {
-        guard let make = self.named[name] else { preconditionFailure("the checker has resolved every name") }
+        guard let make = self.named[name] else { preconditionFailure("the checker must have resolved every name") }
         return make()
     }
 

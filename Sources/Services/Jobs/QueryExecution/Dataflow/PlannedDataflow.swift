@@ -83,7 +83,8 @@ package struct PlannedDataflow {
     ) throws(QueryError) {
         if let call = settings.late ?? settings.alerts {
             let message =
-                "a batch dataflow has no :\(settings.late == nil ? "alerts" : "late"), which belongs to streams"
+                "the option :\(settings.late == nil ? "alerts" : "late") applies only to streams, but this dataflow is "
+                + "a batch job"
             throw QueryError("unsupported", message, help: "remove the option", in: call.range)
         }
         var paths: [[Substring]] = []
@@ -100,7 +101,12 @@ package struct PlannedDataflow {
             }
             guard !call.options.contains(where: { $0.name == "sorted" && $0.value == .boolean(true) }) else {
                 let help = "end the flow with (sort KEY)"
-                throw QueryError("unsupported", "the sink of a dataflow has no :sorted", help: help, in: call.range)
+                throw QueryError(
+                    "unsupported",
+                    "the sink of a dataflow does not support :sorted",
+                    help: help,
+                    in: call.range
+                )
             }
             guard call.name == "distributed-path", let text = call.arguments.first?.optionText else { continue }
             let path = (text.hasPrefix("/") ? ["/"] : ["."]) + text.split(separator: "/").filter { $0 != "." }
@@ -136,7 +142,8 @@ package struct PlannedDataflow {
         description: JobDescription
     ) throws(WorkerRefusal) -> PreparedJob {
         let different = WorkerRefusal(
-            reason: "this worker derives another plan for \(definition.name); use the same version of weir everywhere"
+            reason: "this worker computed a different plan for \(definition.name); use the same version of Weir on all "
+                + "nodes"
         )
         guard let facts = try? DataflowFacts(description.plan) else { throw different }
         var planned: PlannedDataflow

@@ -40,7 +40,7 @@ final class EdgeStore: Sendable {
         for stage in edge.stages {
             let pieces = self.stages.withLock { stages in
                 guard let found = stages[stage]?[partition], found.readerCount > 0 else {
-                    preconditionFailure("a partition is taken once for each of its readers")
+                    preconditionFailure("a partition must be taken once for each of its readers")
                 }
                 stages[stage]?[partition].readerCount -= 1
                 if found.readerCount == 1 { stages[stage]?[partition].pieces = [] }

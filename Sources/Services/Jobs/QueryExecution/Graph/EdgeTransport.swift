@@ -86,7 +86,7 @@ final class EdgeReceiver {
             else {
                 throw QueryError(
                     "damaged-rows",
-                    "cannot read intermediate rows: a batch belongs to no input of its stage",
+                    "cannot read intermediate rows: a batch does not belong to any input of its stage",
                     help: "check the disks and the network of the machines that run the query",
                     cause: .transient
                 )

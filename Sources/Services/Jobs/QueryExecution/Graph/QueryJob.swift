@@ -68,7 +68,7 @@ package final class QueryJob: GraphJob {
         var sinks: [any Sink] = []
         let sinkIndexes = destinations.map { destination -> Int? in
             guard case .sink(let sink, _, _) = destination else {
-                precondition(!isDistributed, "a callback receives the result of one process")
+                precondition(!isDistributed, "a callback can receive the result of only one process")
                 return nil
             }
             sinks.append(sink)
@@ -151,7 +151,7 @@ package final class QueryJob: GraphJob {
     }
 
     package func makeTask(_ attempt: SubtaskAttempt, context: StageContext) throws(JobFailure) -> any StageTask {
-        precondition(context.storesEdges == self.isDistributed, "a job is created for the way in which it runs")
+        precondition(context.storesEdges == self.isDistributed, "the job was created for a different execution mode")
         let index = attempt.subtask.stage.rawValue
         let stage = self.graph.stages[index]
         guard !self.isDistributed else {

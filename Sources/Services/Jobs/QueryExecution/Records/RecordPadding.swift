@@ -85,7 +85,7 @@ final class RecordPadding {
             let column = (previous + 1 + step) % self.names.count
             if self.names[column].bytes.equals(name) { return column }
         }
-        throw Self.failure("one of its fields has no column")
+        throw Self.failure("one of its fields has no matching column")
     }
 
     private func decode(_ bytes: Engine.Bytes) throws(EngineError) -> Value {

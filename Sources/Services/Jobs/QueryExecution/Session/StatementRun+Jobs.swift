@@ -26,7 +26,7 @@ extension StatementRun {
     /// The maximum size of the tables in memory that are sent to each worker process of a job.
     static let sentTableBytesLimit = 8 << 20
     private static let tablesReason =
-        "the tables in memory that it reads exceed \(Quantity.memory(Int64(sentTableBytesLimit)))"
+        "the in-memory tables that it reads exceed \(Quantity.memory(Int64(sentTableBytesLimit)))"
     static let tablesTooLarge = QueryError(
         "limit-exceeded",
         "cannot send the query to the workers: \(tablesReason)",

@@ -139,7 +139,8 @@ final class StatementRun {
             }
             guard self.deferred?.isEndless != true else {
                 let message =
-                    "the statement must wait for the files of an earlier one, which is a stream that does not end"
+                    "the statement reads the output files of an earlier statement, but that statement is a stream that "
+                    + "never ends"
                 throw QueryError("unsupported", message, help: "run it separately, or use a view instead of the files")
             }
             try self.runDeferred()
@@ -158,8 +159,10 @@ final class StatementRun {
         Diagnostic(
             .warning,
             Self.dependency.code,
-            "this statement and the later ones were not checked: it reads the output of an earlier statement",
-            help: "it runs after that output has been committed, so the file is not one atomic job",
+            "this statement and the following ones were not checked, because it reads the output of an earlier "
+                + "statement",
+            help: "it runs after that output has been committed, so the statements of the file do not run as one "
+                + "atomic job",
             at: SourceRange(start: self.offset, end: self.offset)
         )
     }
@@ -201,7 +204,8 @@ final class StatementRun {
         try settings.set(name, to: value)
         guard settings != self.session.settings else { return }
         guard self.deferred?.isStream != true else {
-            let message = "cannot change \(name) here: the statements of a stream are one job with one set of settings"
+            let message =
+                "cannot change \(name) here: all statements of a stream run as one job and share the same settings"
             throw QueryError("unsupported", message, help: "move SET before the first INSERT")
         }
         try self.runDeferred()
@@ -214,7 +218,11 @@ final class StatementRun {
         }
         guard !isAnalysed else {
             self.isValidating = true
-            throw QueryError("unsupported", "cannot analyse a stream", help: "use EXPLAIN, and weir why while it runs")
+            throw QueryError(
+                "unsupported",
+                "EXPLAIN ANALYZE is not supported for a streaming query",
+                help: "use EXPLAIN to see the plan, and weir why to inspect the running job"
+            )
         }
         let explained = try self.planStream(self.draft).explained
         return explained.plan + explained.warnings.map { "warning: \($0)\n" }.joined()
@@ -256,7 +264,7 @@ final class StatementRun {
             guard table == nil else {
                 self.isValidating = true
                 let help = "use a view, or INSERT into a table that has a connector"
-                throw QueryError("unsupported", "cannot store the result of a stream in a table in memory", help: help)
+                throw QueryError("unsupported", "cannot store the result of a stream in an in-memory table", help: help)
             }
             try self.runStream(self.draft)
         } else if let table, let query = statement.query {
@@ -364,7 +372,7 @@ final class CollectedRows: Sendable {
         let free = Quantity.memory(Int64(max(0, limitBytes)))
         let error = QueryError(
             "limit-exceeded",
-            "cannot fill the table \(table): its rows need more than the \(free) that are left for tables in memory",
+            "cannot fill the table \(table): its rows need more than the \(free) that are left for in-memory tables",
             help: "use a view, or write the rows to a file with COPY … TO 'name.parquet'"
         )
         self.init(limitBytes: limitBytes, error: error)

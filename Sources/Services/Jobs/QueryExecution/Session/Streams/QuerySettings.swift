@@ -32,13 +32,18 @@ struct QuerySettings: Hashable, Sendable {
         switch name {
         case "mode", "execution.runtime-mode":
             guard let mode = QueryMode(rawValue: text) ?? Self.modes[text] else {
-                throw QueryError("option-value", "'\(value)' is not a mode", help: "use 'stream', 'batch' or 'auto'")
+                throw QueryError(
+                    "option-value",
+                    "'\(value)' is not a valid mode",
+                    help: "use 'stream', 'batch' or 'auto'"
+                )
             }
             self.mode = mode
         case "state_ttl", "table.exec.state.ttl":
             guard let time = Self.milliseconds(text) else {
-                let help = "write a whole number and a unit, such as '30 min' or '1 h', or '0' to keep state for ever"
-                throw QueryError("option-value", "'\(value)' is not a duration", help: help)
+                let help =
+                    "write a whole number and a unit, such as '30 min' or '1 h', or '0' to keep state indefinitely"
+                throw QueryError("option-value", "'\(value)' is not a valid duration", help: help)
             }
             self.stateTimeToLive = time == 0 ? nil : time
         default:

@@ -19,7 +19,7 @@ extension StatementRun {
         guard let backend = self.options.streams else {
             throw QueryError(
                 "unsupported",
-                "cannot run the query here: it is a stream",
+                "cannot run the query: streaming queries are not supported in this context",
                 help: "use weir run or weir sql"
             )
         }
@@ -38,7 +38,7 @@ extension StatementRun {
         let shown = draft.members.indices.filter { draft.members[$0].target == nil }
         guard shown.count <= 1 else {
             let help = "write the other results to tables with INSERT"
-            throw QueryError("unsupported", "cannot print the results of two queries of one stream", help: help)
+            throw QueryError("unsupported", "a stream can print the result of only one query", help: help)
         }
         // The output of a worker of a cluster goes to the log of its node.
         if self.options.isClusterWorker, let index = shown.first {
@@ -55,7 +55,7 @@ extension StatementRun {
             throw QueryError(
                 "unsupported",
                 "cannot run the stream: the job was accepted as a batch job",
-                help: "submit it again"
+                help: "submit the job again"
             )
         }
         let fields = draft.members.first { $0.target == nil }?.query.fields

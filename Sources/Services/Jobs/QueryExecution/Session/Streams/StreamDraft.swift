@@ -80,7 +80,7 @@ package struct StreamDraft {
         let tooLarge = QueryError(
             "lookup-too-large",
             "cannot load a table that the stream is joined with: it needs more than the "
-                + "\(Quantity.memory(Int64(max(limitBytes, 0)))) that are left for such tables",
+                + "\(Quantity.memory(Int64(max(limitBytes, 0)))) that are left for lookup tables",
             help: "raise --memory, or select fewer of its rows and columns"
         )
         let rows = CollectedRows(limitBytes: limitBytes, error: tooLarge)

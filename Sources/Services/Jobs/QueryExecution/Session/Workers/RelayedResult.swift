@@ -67,7 +67,7 @@ struct RelayedResult: Sink {
 
         func finish() throws(ConnectorError) -> SinkPart {
             guard self.pending.isEmpty else {
-                throw ConnectorError(.internal, retry: .never, "the result that the workers have sent is incomplete")
+                throw ConnectorError(.internal, retry: .never, "the workers sent an incomplete result")
             }
             return SinkPart(partition: self.partition, attempt: self.attempt, bytes: self.byteCount, token: "")
         }

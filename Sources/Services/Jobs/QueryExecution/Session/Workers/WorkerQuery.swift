@@ -16,11 +16,11 @@ package import WorkerService
 
 /// The worker-side counterpart of a SQL job, which plans the job again and checks that it gets the manager's plan.
 package enum WorkerQuery {
-    private static let advice = "use the same version of weir everywhere"
+    private static let advice = "use the same version of Weir on all nodes"
 
     private static let differentPlan = QueryError(
         "different-plan",
-        "this worker derives another plan for the query",
+        "this worker computed a different plan for the query",
         help: Self.advice
     )
 
@@ -127,7 +127,7 @@ package enum WorkerQuery {
         }
         let missing = QueryError(
             "different-plan",
-            "this worker cannot find a statement of the query",
+            "this worker cannot find one of the query's statements",
             help: Self.advice
         )
         var draft = JobDraft()
@@ -205,7 +205,7 @@ package enum WorkerQuery {
 
 /// A resolver for statements that read no table.
 private struct UndescribedTables: TableResolver {
-    static let error = QueryError("different-plan", "the manager of the job has not described this table")
+    static let error = QueryError("different-plan", "the job's manager did not send a description of this table")
 
     func table(_ reference: TableReference) throws(QueryError) -> any Table { throw Self.error }
 }
