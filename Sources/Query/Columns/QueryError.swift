@@ -1,7 +1,7 @@
 /// An error in a query, its input or its output.
 package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
     package enum Cause: Hashable, Sendable {
-        /// The query or its data is wrong, so a retry would fail in the same way.
+        /// The query or its data is invalid, so a retry would fail in the same way.
         case query
         /// The machine or another system failed in a way that a retry may fix.
         case transient

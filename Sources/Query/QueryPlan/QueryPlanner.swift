@@ -13,7 +13,7 @@ package struct PlannerOptions: Hashable, Sendable {
     /// Tests turn them off to check that they do not change results.
     package var optimises = true
 
-    /// A factor for all estimates, with which tests get the plans of large inputs for small ones.
+    /// A factor for all estimates, which lets tests produce the plans for large inputs from small inputs.
     package var estimateScale = 1.0
 
     /// Whether the other columns break the ties of a top-N query, as they do in a stream.
@@ -29,10 +29,12 @@ package struct PlannerOptions: Hashable, Sendable {
 
 /// The optimiser, which turns bound queries into the stages of one job.
 package enum QueryPlanner {
-    /// Plans queries, of which the one at index `i` writes the destination `i`.
+    /// Plans a list of queries.
     ///
-    /// A single output is written by one subtask, in the order of the query's rows. The same input always gives the same
-    /// graph, so that workers can plan for themselves.
+    /// The query at index `i` writes to destination `i`.
+    ///
+    /// A single output is written by one subtask, in the order of the query's rows. The same input always gives the
+    /// same graph, so each worker can plan the queries independently.
     package static func plan(
         _ roots: [(plan: LogicalPlan, isSingleOutput: Bool)],
         identifiers: PlanIdentifiers,

@@ -38,7 +38,7 @@ package final class SeriesTable: Table {
     package func makeReader(for request: ScanRequest) -> any TableReader { SeriesReader(self) }
 }
 
-/// The reader of a ``SeriesTable``, which weighs each row as one byte.
+/// The reader of a ``SeriesTable``, which counts each row as one byte of progress.
 private final class SeriesReader: TableReader {
     private let table: SeriesTable
     private var rows: Range<Int64> = 0..<0

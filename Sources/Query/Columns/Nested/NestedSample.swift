@@ -26,7 +26,7 @@ package struct NestedSample {
     private struct Node {
         var kind = Kind.none
 
-        /// The types that hold every value without loss, in order of preference.
+        /// The types that can represent every value without loss, in order of preference.
         var candidates: [SQLType] = []
 
         /// The nodes of the members of an object, or of the elements of an array.

@@ -5,14 +5,16 @@ enum NumberParser {
     /// Returns the value and the count of the leading digits in a 64-bit word, reading at most `limit` digits.
     @inline(__always) static func digits(_ word: UInt64, limit: Int) -> (value: UInt64, count: Int) {
         let values = word ^ 0x3030_3030_3030_3030
-        // A carry only leaves a byte that is not a digit, so it cannot hide the first such byte.
+        // A carry can only come from a non-digit byte, so it cannot hide the first non-digit.
         let others = ((values &+ 0x7676_7676_7676_7676) | values) & 0x8080_8080_8080_8080
         let count = min(others.trailingZeroBitCount &>> 3, limit)
         let half = UInt64(truncatingIfNeeded: 32 &- 4 &* count)
         return (self.value(ofDigits: (values &<< half) &<< half), count)
     }
 
-    /// Returns the number whose eight digits are the bytes of a word, with the most significant in the lowest byte.
+    /// Returns the number whose eight digits are the bytes of a word.
+    ///
+    /// The lowest byte is the most significant digit.
     @inline(__always) private static func value(ofDigits word: UInt64) -> UInt64 {
         let pairs = ((word &* 2_561) &>> 8) & 0x00FF_00FF_00FF_00FF
         let quads = ((pairs &* 6_553_601) &>> 16) & 0x0000_FFFF_0000_FFFF

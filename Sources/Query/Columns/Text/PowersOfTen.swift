@@ -29,7 +29,7 @@ package enum PowersOfTen {
         return exponent < 0 ? self.quotient(mantissa, power) : self.product(mantissa, power)
     }
 
-    // Both functions keep at least 62 bits and record any lost bits in the lowest, so the conversion rounds correctly.
+    // Both functions keep at least 62 bits and use the lowest bit as a sticky bit, so the conversion rounds correctly.
     private static func quotient(_ mantissa: UInt64, _ power: UInt64) -> Double {
         let (up, down) = (mantissa.leadingZeroBitCount, power.leadingZeroBitCount)
         let normal = mantissa &<< up

@@ -96,10 +96,11 @@ package struct TextWriter {
         self.count &+= 1
     }
 
-    /// Appends the shortest text that reads back as the same double.
+    /// Appends the shortest decimal text that parses back to the same double.
     package mutating func append(double value: Double) {
         guard value.isFinite else { return self.append(value.isNaN ? "NaN" : value < 0 ? "-Infinity" : "Infinity") }
-        // A text of at most 15 digits that reads back is unique, so it is also the shortest without its trailing zeros.
+        // A round-tripping representation with at most 15 digits is unique, so removing its trailing zeros gives the
+        // shortest one.
         let scaled = (value * 10_000).rounded()
         guard scaled != 0, scaled.magnitude < 1e15, scaled / 10_000 == value else {
             return self.append(string: value.description)
@@ -121,7 +122,9 @@ package struct TextWriter {
         }
     }
 
-    /// Appends a date, a time of day after a separator if `time` is given, and `zone`.
+    /// Appends a date.
+    ///
+    /// If `time` is given, the separator and the time of day follow. `zone` is appended last.
     mutating func append(days: Int64, time: Int64? = nil, separator: StaticString = " ", zone: StaticString = "") {
         let date = CivilDate(days: days)
         self.append(integer: date.year > 0 ? date.year : 1 &- date.year, width: 4)

@@ -23,7 +23,9 @@ enum TimeParser {
         return parts.days
     }
 
-    /// Parses a timestamp, whose offset from UTC is ignored unless `hasZone` is set.
+    /// Parses a timestamp.
+    ///
+    /// Its UTC offset is ignored unless `hasZone` is set.
     static func timestamp(_ text: Bytes, hasZone: Bool) -> Int64? {
         guard let parts = self.parts(text) else { return nil }
         return CivilDate.timestamp(days: parts.days, time: (parts.time ?? 0) - (hasZone ? parts.offset : 0))

@@ -115,7 +115,9 @@ private final class DateFormat {
         "T": [.number(.hour, width: 2), .byte(58), .number(.minute, width: 2), .byte(58), .number(.second, width: 2)],
     ]
 
-    /// The words of `to_char`, of which the first that matches wins, with nil for those that are not supported.
+    /// The pattern keywords of `to_char`, in the order in which they are tried.
+    ///
+    /// The item is nil for an unsupported keyword.
     private static let words: [(word: StaticString, item: Item?)] = [
         ("yyyy", .number(.year, width: 4)), ("yyy", nil), ("yy", .shortYear), ("iyyy", .number(.isoyear, width: 4)),
         ("month", .name(.month, isShort: false, .upper)), ("mon", .name(.month, isShort: true, .upper)),
@@ -158,7 +160,7 @@ private final class DateFormat {
         return format
     }
 
-    /// The runs of letters in a pattern of `date_format`.
+    /// The pattern letters of `date_format`, such as `yyyy`, and the items that they stand for.
     private static let runs: [String: Item] = [
         "yyyy": .number(.year, width: 4), "yy": .shortYear, "MMMM": .name(.month, isShort: false, .capitalised),
         "MMM": .name(.month, isShort: true, .capitalised), "MM": .number(.month, width: 2),
@@ -261,14 +263,14 @@ private final class DateFormat {
         }
     }
 
-    /// The fields that have been read.
+    /// The date and time fields that have been parsed so far.
     private struct Reading {
         var date = CivilDate(year: 1_900, month: 1, day: 1)
         var dayOfYear: Int64?
         var hour: Int64 = 0
         var isAfternoon: Bool?
 
-        /// The time after the hour, less the offset from UTC.
+        /// The microseconds since the start of the hour, minus the UTC offset.
         var microseconds: Int64 = 0
     }
 

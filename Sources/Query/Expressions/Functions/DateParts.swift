@@ -132,7 +132,7 @@ enum DateParts {
     private static func values(_ part: DatePart, ofDates column: Column) -> Column {
         var result = Column(.int64, count: column.count)
         let (days, values) = (column.int64s, result.int64s)
-        // The most common parts have loops of their own, which compute nothing else of the date.
+        // The most common parts have dedicated loops that skip the other fields of the date.
         switch part {
         case .year:
             for row in 0..<column.count {
@@ -150,7 +150,7 @@ enum DateParts {
         ScalarFunction("epoch", [.date], .double, [], .double { Double($0.int64(0)) * 86_400 }),
         ScalarFunction("epoch", [.timestamp], .double, [], .double { Double($0.int64(0)) / 1e6 }),
         ScalarFunction("epoch", [.time], .double, [], .double { Double($0.int64(0)) / 1e6 }),
-        // A whole year has 365.25 days here, and not the 360 of the total length.
+        // A year has 365.25 days here, whereas the total length of an interval assumes 360.
         ScalarFunction(
             "epoch",
             [.interval],

@@ -1,6 +1,6 @@
 internal import Columns
 
-/// The functions that queries for Flink commonly use, and that have other names in PostgreSQL.
+/// The functions that are common in Flink queries and have different names in PostgreSQL.
 enum FlinkFunctions {
     static let all: [ScalarFunction] = [
         ScalarFunction("split_index", [.text, .text, .bigint], .text, [], .slice(Self.part)),

@@ -9,7 +9,7 @@ enum Kernel: Sendable {
     /// An interval, or a number that is checked against the range of the result type.
     case int128(@Sendable (Row) -> Int128?)
     case double(@Sendable (Row) -> Double?)
-    /// A part of the first argument, which is not copied.
+    /// A function that returns a substring of its first argument without copying it.
     case slice(@Sendable (Row) -> Bytes?)
     case text(@Sendable (Row, inout TextWriter) -> Bool?)
     case batch(@Sendable (FunctionCall) -> Column)

@@ -1,12 +1,12 @@
 internal import Columns
 
-/// A function that is defined by other expressions.
+/// A function that is implemented by rewriting its calls to other expressions.
 struct FunctionRewrite: Sendable {
     typealias Expansion = @Sendable ([Expression], Range<Int>?) throws(QueryError) -> Expression
 
     let name: String
 
-    /// The parameters as a message shows them.
+    /// The parameter list as it is shown in error messages.
     let parameters: String
     let counts: ClosedRange<Int>
     let expand: Expansion

@@ -140,7 +140,7 @@ enum JSONFunctions {
             output.append(value.count > 0 ? value : Bytes("null"))
         }
         output.append(isObject ? "}" : "]")
-        // Only a long text can be nested too deeply.
+        // Short text cannot exceed the nesting limit.
         guard output.count > 2 * TextCursor.jsonDepthLimit, !output.isTooLong, !TextCursor.isJSON(output.bytes) else {
             return true
         }

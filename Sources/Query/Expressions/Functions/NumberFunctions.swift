@@ -136,9 +136,9 @@ enum NumberFunctions {
         guard row.count == 2, value.isFinite else { return value.rounded(rule) }
         let factor = pow(10, Double(row.int64(1)).magnitude)
         guard row.int64(1) < 0 else {
-            // A double of this size has no digits left to drop.
+            // A double of this magnitude has no fractional digits to round.
             guard (value * factor).magnitude < 0x1p52 else { return value }
-            // The product may fall just short of a whole number that the value stands for, as 0.29 times 100 does.
+            // The product can be slightly below the exact whole number, as with 0.29 times 100.
             let nearest = (value * factor).rounded()
             return nearest / factor == value ? value : (value * factor).rounded(rule) / factor
         }

@@ -142,7 +142,7 @@ private final class Regex {
     private let expression: RegularExpression
     private var matcher = RegularExpressionMatcher()
 
-    /// Compiles a pattern, in which `.` also matches a line break unless a flag says otherwise.
+    /// Compiles a pattern, in which `.` also matches a line break unless a flag disables this.
     init?(_ pattern: [UInt8], flags: Bytes, _ row: Row) {
         var (isGlobal, ignoresCase, lines) = (false, false, "s")
         for flag in flags.array {

@@ -8,12 +8,15 @@ package enum ScalarFunctions {
         Array(Self.functions.keys) + Array(Self.aliases.keys) + Array(FunctionRewrite.all.keys)
     ).filter { $0.first?.isLetter == true }.sorted()
 
-    /// The functions that a user's function of the same name replaces, because released programs may define one.
+    /// The built-in functions that a user-defined function of the same name overrides, because existing programs may
+    /// define one.
     package static let replaceableNames: Set = [
         "date_format", "split_index", "timestampadd", "timestampdiff", "to_timestamp_ltz",
     ]
 
-    /// The signatures of each canonical name, of which the earlier one wins if two fit equally well.
+    /// The signatures of each canonical name.
+    ///
+    /// If two match equally well, the earlier one is chosen.
     static let functions: [String: [ScalarFunction]] = Dictionary(
         grouping: [
             NumberFunctions.all, TextFunctions.all, PatternFunctions.all, DateParts.all, DateFunctions.all,
@@ -112,7 +115,8 @@ package enum ScalarFunctions {
         return cost.map { (target, $0) }
     }
 
-    /// Reports an invalid constant option before the query runs, by calling the function with zeros for the rest.
+    /// Reports an invalid constant option before the query runs, by calling the function with zeros for the other
+    /// arguments.
     private static func checkOptions(_ call: Expression, _ function: ScalarFunction) throws(QueryError) {
         guard !function.options.isEmpty, function.hasConstantOptions(call.arguments) else { return }
         let columns = call.arguments.map { argument in

@@ -43,7 +43,7 @@ struct ArithmeticKernel {
                 values[row] = isRemainder ? first[row] &- quotient.partialValue &* second[row] : quotient.partialValue
             }
         }
-        // The precision of a decimal result holds every value that fits in 64 bits and that its operands can produce.
+        // The precision of a decimal result is large enough for every 64-bit value that its operands can produce.
         return fits && (self.type.isDecimal || result.isWithin(self.type.storedRange)) ? result : nil
     }
 

@@ -127,7 +127,8 @@ struct CastKernel {
                 return range.contains(Int128(value)) ? value : nil
             }
         }
-        // The result is the rounded text of the double, which a multiplication gives unless it is large or near a tie.
+        // The result must equal the rounded decimal text of the double. A multiplication gives that unless the value is
+        // large or near a tie.
         let factor = Double(PowersOfTen.wide(self.to.scale))
         let plain = try CastKernel(from: .double, to: self.to, isLenient: true).map(column, .int64) { row -> Int64? in
             let scaled = values[row] * factor

@@ -32,7 +32,7 @@ extension Expression {
 
     private typealias OperationTypes = (left: SQLType, right: SQLType, result: SQLType)
 
-    /// Gives a NULL or a text literal the type that suits the other operand.
+    /// Converts a NULL or a text literal to a type that is compatible with the other operand.
     private func asOperand(of operation: Arithmetic, beside other: Expression) throws(QueryError) -> Expression {
         guard self.type == .null || self.isUntypedText else { return self }
         let candidates: [SQLType] =

@@ -19,7 +19,7 @@ extension Expression {
                 let result = try CastKernel(from: value.type, to: type, isLenient: isLenient).run(column)
                 return Expression(.literal(result.stored(as: type)[0]), type: type, at: range)
             } catch {
-                // Any other constant may be in a branch that no row takes.
+                // Any other constant may be in a branch that is never evaluated.
                 if value.isUntypedText { throw QueryError(error.code, error.message, help: error.help, at: range) }
             }
         }
@@ -94,7 +94,8 @@ extension Expression {
     /// The last argument is tested first, because a chain of operators forms a left-deep tree.
     private var readsColumn: Bool { self.columnID != nil || self.arguments.reversed().contains { $0.readsColumn } }
 
-    /// Converts a literal to another type, provided that no comparison with a value of that type changes its result.
+    /// Converts a literal to another type, provided that this does not change the result of any comparison with that
+    /// type.
     func exactLiteral(as type: SQLType) -> Expression? {
         guard let scalar = self.literalValue, let common = SQLType.common(self.type, type) else { return nil }
         guard self.type != type else { return self }

@@ -12,7 +12,7 @@ extension Expression {
 
     @inline(never) private func simplified() -> Expression {
         switch self.kind {
-        // A user's function may run for long, so it is never called during planning.
+        // A user-defined function may be slow, so it is never called during planning.
         case .column, .literal, .external: return self
         case .and, .or: return self.simplifiedJunction()
         case .conditional: return self.simplifiedConditional()

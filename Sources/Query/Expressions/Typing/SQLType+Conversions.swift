@@ -59,7 +59,8 @@ extension SQLType {
         case .double: return target.isExactNumber
         case .integer, .bigint, .decimal:
             guard target.isExactNumber, (self, target) != (.integer, .bigint) else { return false }
-            // Rounding can add a digit, and an integer type does not hold every number with its digit count.
+            // Rounding can add a digit, and an integer type cannot represent every number that has its maximum number
+            // of digits.
             let needed = self.wholeDigits + (target.scale < self.scale ? 1 : 0)
             return needed > target.wholeDigits - (target.isInteger ? 1 : 0)
         default: return false

@@ -19,7 +19,7 @@ struct SchemaNode: Sendable {
     /// A list or a map is non-empty at any higher level.
     let definitionLevel: Int
 
-    /// The repetition level that continues a list or a map.
+    /// The repetition level of the second and later entries of a list or a map.
     var repetitionLevel = 0
     let leaves: Range<Int>
     var children: [SchemaNode] = []

@@ -7,7 +7,7 @@ struct TableSummary {
         let name: String
         var type = SQLType.null
 
-        /// The file that gave the field its current type.
+        /// The file that determined the field's current type.
         var typeFile = ""
         var typeInFile = SQLType.null
         var isNullable = false
@@ -118,7 +118,7 @@ struct TableSummary {
             if range == nil { entry.isRangeKnown = false }
             if group.rowCount > largest.rowCount { largest = (index, group.rowCount, range) }
         }
-        // A sample costs a read, so it is replaced only by a much larger one.
+        // Taking a sample requires a read, so an existing sample is replaced only by a much larger one.
         if largest.rowCount > 2 * (entry.sample?.rowCount ?? 0) {
             entry.sample = ChunkSample(footer, leaf: leaf, rowGroup: largest.index, range: largest.range, file)
         }

@@ -155,7 +155,8 @@ final class ChunkWriter {
             writer.body.appendPacked(self.values.buffer.cells(), count: self.values.count / 4, width: 1)
         } else {
             writer.body.append(self.values.bytes)
-            // Some readers expect no dictionary page after a plain page, as for a first page of only NULLs.
+            // Some readers do not expect a dictionary page after a plain page, such as a first page that has only
+            // NULLs.
             self.dictionary = nil
         }
         self.pages.append(try self.compress(.data, entryCount: self.pendingRowCount, encoding: encoding))

@@ -97,7 +97,8 @@ struct StatisticsBuilder {
     private static func truncate(_ bytes: [UInt8], isText: Bool, isMaximum: Bool) -> [UInt8]? {
         for length in (1...self.limitBytes).reversed() where !isText || bytes[length] & 0xC0 != 0x80 {
             guard isMaximum else { return Array(bytes[..<length]) }
-            // The last byte of a character can be incremented unless it is the highest of its kind.
+            // The last byte of a character can be incremented unless it already has the highest value that UTF-8 allows
+            // there.
             let last = bytes[length - 1]
             if isText ? last != 0x7F && last != 0xBF : last != 0xFF { return bytes[..<(length - 1)] + [last + 1] }
         }

@@ -1,6 +1,6 @@
 internal import Columns
 
-/// The way in which a SQL type is stored in a file.
+/// The Parquet representation of a SQL type.
 struct StoredType {
     let type: SQLType
     let physicalType: PhysicalType

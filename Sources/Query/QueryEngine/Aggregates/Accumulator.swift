@@ -7,7 +7,7 @@ package protocol Accumulator: AnyObject {
 
     /// Merges each row of states into its group, or into group 0 if `groups` is nil.
     ///
-    /// The number of groups grows to `groupCount`, and each new group has a row.
+    /// The number of groups grows to `groupCount`, and each new group must occur in at least one row.
     func merge(_ states: [Column], into groups: Selection?, groupCount: Int) throws(QueryError)
 
     /// Returns the merged states of consecutive groups, after the last merge.
@@ -41,7 +41,7 @@ extension AggregateState {
     }
 }
 
-/// An accumulator that keeps the row whose first column a rule prefers, as `min` and `arg_max` do.
+/// An accumulator that keeps one row per group, chosen by comparing the first column, as for `min` and `arg_max`.
 final class ChoiceAccumulator: ScanningAccumulator {
     private let rule: AggregateState.Rule
     private var columns: [StateColumn]
@@ -84,7 +84,7 @@ final class ChoiceAccumulator: ScanningAccumulator {
         return states.map { $0.gatheredOrNull(rows) }
     }
 
-    /// Updates the best keys, and returns the rows that replaced one with their groups.
+    /// Updates the best key of each group, and returns the rows that replaced a key together with their groups.
     private func improve<Element: OrderedCell>(
         _ best: Column,
         _ key: Column,

@@ -70,7 +70,9 @@ extension AggregateCall {
         }
     }
 
-    /// Returns sums or averages of intervals, in which a fraction of a month or day moves to the next field.
+    /// Returns sums or averages of intervals.
+    ///
+    /// A fraction of a month or day is carried into the next smaller field.
     private func intervals(_ states: [Column]) throws(QueryError) -> Column {
         var result = Column(.int128, count: states[0].count)
         let (months, days, microseconds) = (states[0].int128s, states[1].int128s, states[2].int128s)

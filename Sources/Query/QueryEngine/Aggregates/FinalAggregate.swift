@@ -4,16 +4,20 @@ package import QueryPlan
 
 /// The second phase of a grouping, which merges the states of one partition and outputs keys with results.
 ///
-/// If the groups do not fit in the allowance, the partition is split by another hash and its parts are grouped in turn.
+/// If the groups do not fit in the operator's memory, the partition is split with a different hash, and its parts are
+/// grouped one at a time.
 package final class FinalAggregate {
-    /// The number of splits after which a part is grouped in memory, whatever its size.
+    /// The maximum depth of splitting.
+    ///
+    /// At this depth, a partition is grouped in memory regardless of its size.
     private static let depthLimit = 12
     private static let fanOutLimit = 32
 
     /// The number of groups up to which a table is never split, because that would free little memory.
     private static let splitGroupMinimum = 64
 
-    /// The number of groups at which a table is split whatever the allowance, so that their numbers fit in a slot.
+    /// The number of groups at which a table is split regardless of the memory limit, so that group numbers fit in a
+    /// hash slot.
     private static let groupLimit = 1 << 28
 
     private let step: AggregateStep

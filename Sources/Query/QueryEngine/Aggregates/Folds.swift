@@ -1,7 +1,7 @@
 package import Columns
 package import Expressions
 
-/// A state of fixed size with a commutative merge, whose identity has only zero bytes.
+/// A fixed-size aggregate state with a commutative merge operation, whose identity element is all zero bytes.
 ///
 /// Its fields are the columns of the state, and all have the same storage.
 protocol Fold: BitwiseCopyable {
@@ -15,7 +15,7 @@ protocol Fold: BitwiseCopyable {
 
     /// Merges each row into the total of its group, or into the first total, and returns whether that overflowed.
     ///
-    /// The loops are requirements so that the compiler specialises them for each state.
+    /// The loops are protocol requirements so that the compiler specialises them for each state.
     static func merge(_ states: [Column], into totals: Buffer, _ groups: Selection?) -> Bool
 
     /// Computes running states as ``ScanningAccumulator`` describes them, and returns whether that overflowed.
@@ -123,7 +123,7 @@ struct ParityFold: Fold {
     }
 }
 
-/// The state of a variance, merged by the formula of Chan, Golub and LeVeque, which subtracts no large sums.
+/// The state of a variance, merged by the formula of Chan, Golub and LeVeque, which avoids subtracting large sums.
 struct MomentsFold: Fold {
     static var storage: Storage { .double }
     static var isNullable: Bool { false }
@@ -174,7 +174,7 @@ final class FoldAccumulator<State: Fold>: ScanningAccumulator {
     private let source: AggregateState
     private var values = GrowingCells<State>()
 
-    /// The null flags, which are not kept until the first NULL arrives.
+    /// The null flags, which are allocated only when the first NULL arrives.
     private var nulls: GrowingCells<UInt8>?
 
     init(_ source: AggregateState) {
@@ -219,7 +219,7 @@ extension Column {
         for row in 0..<self.count { isEmpty[Int(numbers?[row] ?? 0)] &= nulls?[row] ?? 0 }
     }
 
-    /// Returns flags for the rows up to which a scan of their segment has found only NULL.
+    /// Returns a flag for each row, which is set if a scan of its segment has found only NULLs up to that row.
     fileprivate func runningNulls(starts: Column, isBackward: Bool) -> Buffer? {
         guard let nulls = self.nullFlags else { return nil }
         let result = Buffer(byteCount: self.count)
@@ -231,7 +231,8 @@ extension Column {
         return result
     }
 
-    /// Passes each row with the one that was visited before it in its segment, or -1, until `stops` returns true.
+    /// Calls `stops` with each row and the previously visited row of its segment, or -1 for the first row, until it
+    /// returns true.
     @inline(__always) fileprivate func scanSegments(isBackward: Bool, _ stops: (Int, Int) -> Bool) -> Bool {
         let (starts, step) = (self.flags, isBackward ? -1 : 1)
         for index in 0..<self.count {
@@ -242,7 +243,9 @@ extension Column {
         return false
     }
 
-    /// Returns the values row by row, for one column of any storage or several of doubles.
+    /// Returns the values in row-major order.
+    ///
+    /// The input is one column of any storage, or several columns of doubles.
     fileprivate static func interleaving(_ columns: [Column]) -> Buffer {
         guard columns.count > 1 else { return columns[0].values }
         let result = Buffer(byteCount: columns.count * columns[0].count * 8)

@@ -1,6 +1,6 @@
 package import Columns
 
-/// A table that numbers distinct keys from zero.
+/// A table that assigns consecutive numbers to distinct keys, starting at zero.
 package protocol GroupTable: AnyObject {
     var count: Int { get }
     var byteCount: Int { get }
@@ -14,7 +14,7 @@ package protocol GroupTable: AnyObject {
     func groups(of keys: ColumnBatch) -> Selection?
 }
 
-/// Returns an empty table of the kind that suits the keys.
+/// Returns an empty table of the most efficient kind for the given key storages.
 package func makeGroupTable(_ storages: [Storage]) -> any GroupTable {
     guard !storages.isEmpty else { return SingleGroupTable() }
     return storages == [.int64] ? IntegerGroupTable() : HashGroupTable(storages)
@@ -34,20 +34,23 @@ private final class SingleGroupTable: GroupTable {
 
 /// The slots of a hash table with linear probing, which is at most half full.
 ///
-/// A slot holds the high half of a hash as its tag, above the group's number plus one. The position also derives from the
-/// tag, so the table grows without hashing its keys again.
+/// A slot holds the high half of a hash as a tag in its high bits, and the group's number plus one in its low bits. The
+/// position also derives from the tag, so the table grows without hashing its keys again.
 private struct GroupSlots {
-    /// A seed that no partitioning uses, because the keys of a partition would fill only part of the table.
+    /// The hash seed.
+    ///
+    /// It differs from all partitioning seeds, because the keys of one partition would otherwise fill only part of the
+    /// table.
     static let seed: UInt64 = 0x5851_F42D_4C95_7F2D
     static let tagMask: UInt64 = 0xFFFF_FFFF_0000_0000
 
-    /// The size from which the slots are assumed not to be in the cache.
+    /// The size above which the slots are assumed not to fit in the CPU cache.
     private static let cachedBytesLimit = 256 << 10
 
     private(set) var buffer = Buffer(byteCount: 16, isZeroed: true)
     private(set) var shift: UInt64 = 63
 
-    /// A checksum of loads that only serve to fill the cache, which keeps the compiler from removing them.
+    /// A checksum of the prefetching loads, which keeps the compiler from removing them.
     private var prefetched: UInt64 = 0
 
     var cells: Cells<UInt64> { self.buffer.cells() }
@@ -99,7 +102,7 @@ private final class HashGroupTable: GroupTable {
         defer { extendLifetime(hashes) }
         let values = hashes.values
         for (index, key) in keys.columns.enumerated() {
-            // A NULL has the hash of zero, and grouping sets have many keys that differ in nothing else.
+            // NULL hashes like zero, and grouping sets produce many keys that differ only in which columns are NULL.
             guard let nulls = key.nullFlags else { continue }
             let salt = RowHashes.mix(GroupSlots.seed, UInt64(index))
             for row in 0..<keys.count { values[row] &+= UInt64(nulls[row]) &* salt }
@@ -118,7 +121,7 @@ private final class HashGroupTable: GroupTable {
         return groups
     }
 
-    /// Returns the next group with the tag of each pending row, or a new group if there is none.
+    /// Returns, for each pending row, the next group with a matching tag, or a new group if there is none.
     private func candidates(
         for pending: Selection,
         of keys: ColumnBatch,
@@ -159,7 +162,9 @@ private final class HashGroupTable: GroupTable {
     }
 }
 
-/// A table for one 64-bit key, which looks up each run of equal keys once and needs no slots while the keys ascend.
+/// A group table for a single 64-bit key.
+///
+/// It looks up each run of equal keys once, and needs no hash slots as long as the keys are in ascending order.
 private final class IntegerGroupTable: GroupTable {
     private var stored = GrowingCells<Int64>()
     private var slots = GroupSlots()

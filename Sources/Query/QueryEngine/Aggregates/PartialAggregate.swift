@@ -2,15 +2,16 @@ package import Columns
 internal import Expressions
 package import QueryPlan
 
-/// The first phase of a grouping, which merges the rows that fall into a small table and outputs keys with states.
+/// The first phase of a grouping, which pre-aggregates rows in a small hash table and outputs the keys with their
+/// partial states.
 package final class PartialAggregate: BatchConsumer {
-    /// The size beyond which a table is too slow to be worth filling before the final phase.
+    /// The maximum size of the hash table, beyond which pre-aggregation is too slow to pay off.
     private static let tableBytesLimit = 16 << 20
 
-    /// The number of groups at which a table is abandoned if almost every row has started a group.
+    /// The number of groups at which pre-aggregation is suspended if almost every row has created a new group.
     private static let trialGroupCount = 32 << 10
 
-    /// The number of rows that skip the table after it has failed to reduce them, for each row that it received.
+    /// The number of rows that bypass pre-aggregation after an unsuccessful trial, as a multiple of the trial's rows.
     private static let bypassFactor = 16
 
     private let layout: AggregateLayout

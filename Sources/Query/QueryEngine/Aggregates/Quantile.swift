@@ -1,7 +1,7 @@
 internal import Columns
 internal import Expressions
 
-/// The rule by which a quantile function derives its result from two neighbours among sorted values.
+/// The rule by which a quantile function computes its result from two adjacent values in sorted order.
 struct Quantile {
     private let fraction: Double
     private let interpolates: Bool
@@ -21,7 +21,7 @@ struct Quantile {
         self.interpolates = call.function == "quantile_cont"
     }
 
-    /// Returns the places of the neighbours, from zero, and the weight of the upper one.
+    /// Returns the zero-based indexes of the two adjacent values, and the interpolation weight of the upper one.
     func places(among count: Int) -> (lower: Int, upper: Int, weight: Double) {
         guard self.interpolates else {
             let place = max(Int((self.fraction * Double(count)).rounded(.up)) - 1, 0)
@@ -31,7 +31,7 @@ struct Quantile {
         return (Int(place), Int(place.rounded(.up)), place - place.rounded(.down))
     }
 
-    /// Returns the results for sets with the given counts, from a column with both neighbours of each set.
+    /// Returns the quantile of each set, given the size of each set and a column with its two adjacent values.
     func results(pairs: Column, counts: [Int]) -> Column {
         let result = pairs.gathered(Selection(rows: counts.indices.map { 2 * $0 })).droppingUnusedNulls
         guard self.interpolates else { return result }
@@ -58,7 +58,9 @@ struct Quantile {
         Int64(clamping: Int128(first) + Int128((Double(Int128(second) - Int128(first)) * weight).rounded()))
     }
 
-    /// Returns an interval that is expressed in days only if one of its neighbours has days or months.
+    /// Interpolates between two intervals.
+    ///
+    /// The result uses days only if one of the two has days or months.
     private static func between(_ first: Interval, _ second: Interval, _ weight: Double) -> Interval {
         let total = self.between(first.totalMicroseconds, second.totalMicroseconds, weight)
         let days = first.days | first.months | second.days | second.months == 0 ? 0 : total / Interval.dayMicroseconds

@@ -1,6 +1,6 @@
 package import Columns
 
-/// Comparisons of keys as grouping makes them: NULL equals only NULL, both zeros are equal, and so are all NaNs.
+/// Comparisons of keys with the semantics of `GROUP BY`: NULL equals NULL, `0.0` equals `-0.0`, and all NaNs are equal.
 enum RowComparison {
     /// Sets the flag at each position of the selections at which the selected values differ.
     static func markDifferences(
@@ -31,13 +31,14 @@ enum RowComparison {
     }
 }
 
-/// A detector of the rows of a sequence whose keys differ from those of the row before.
+/// A detector of the rows in a sequence whose keys differ from those of the previous row.
 package struct KeyChanges {
     private var last: [Column]?
 
     package init() {}
 
-    /// Returns a boolean column that is true for each such row, and for the first row of the sequence.
+    /// Returns a boolean column that is true for each row whose keys have changed, and for the first row of the
+    /// sequence.
     package mutating func next(_ keys: ColumnBatch) -> Column {
         let changes = Column(.byte, count: keys.count, values: Buffer(byteCount: keys.count, isZeroed: true))
         let (first, rows, earlier) = (

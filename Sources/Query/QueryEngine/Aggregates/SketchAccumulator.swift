@@ -10,13 +10,15 @@ final class SketchAccumulator: Accumulator {
     private static let hashLimit = 256
     private static let seed: UInt64 = 0x2545_F491_4F6C_DD1D
 
-    /// The sketches, of which a list has space up to the next power of two and moves when that is full.
+    /// The sketches.
+    ///
+    /// A list of hashes has a capacity that is a power of two, and is moved when it is full.
     private var sketches = GrowingCells<TextView>()
     private var arena = TextArena()
 
     var byteCount: Int { self.sketches.buffer.byteCount + self.arena.byteCount }
 
-    /// Returns the sketch of each single value.
+    /// Returns a single-value sketch for each value.
     static func sketches(of values: Column) -> Column {
         let hashes = RowHashes(of: [values], count: values.count, seed: self.seed)
         defer { extendLifetime(hashes) }
@@ -79,7 +81,7 @@ final class SketchAccumulator: Accumulator {
         return (lower, 8 * lower < list.count && list.word(at: 8 * lower) == hash)
     }
 
-    /// Returns the registers of a group, to which it converts a list.
+    /// Returns the registers of a group, after converting its list of hashes to registers if necessary.
     private static func registers(of group: Int, _ sketches: Cells<TextView>, _ arena: inout TextArena) -> Cells<UInt8>
     {
         let sketch = sketches.bytes(at: group)
@@ -99,7 +101,7 @@ final class SketchAccumulator: Accumulator {
         registers[index] = max(registers[index], UInt8(rank))
     }
 
-    /// Returns the number of distinct values, by Ertl's estimator, which needs no table of corrections.
+    /// Estimates the number of distinct values with Ertl's estimator, which needs no bias correction table.
     static func estimate(_ sketch: Bytes) -> Int64 {
         guard sketch.count == self.registerCount else { return Int64(sketch.count / 8) }
         let size = Double(self.registerCount)

@@ -27,9 +27,11 @@ struct GrowingCells<Element: BitwiseCopyable> {
     }
 }
 
-/// A column with one value for each group, which starts as NULL, is updated in place and owns its text.
+/// A column with one value for each group, which owns the memory of its strings.
+///
+/// Each value starts as NULL and is updated in place.
 struct StateColumn {
-    /// The amount of replaced text that is never worth a compaction.
+    /// The amount of unused string memory below which the column is never compacted.
     private static let garbageBytesMinimum = 16 << 10
 
     let storage: Storage
@@ -59,7 +61,9 @@ struct StateColumn {
         self.nulls.resize(count, filling: 1)
     }
 
-    /// Stores the selected rows of a column in the groups at the same positions, of which a later one wins.
+    /// Stores each selected row of a column in the corresponding target group.
+    ///
+    /// If a group occurs twice, the later row wins.
     mutating func assign(_ source: Column, _ selection: Selection, to targets: Selection) {
         let (rows, groups, count) = (selection.rows, targets.rows, selection.count)
         func copy<Element>(_ from: Cells<Element>, _ to: Cells<Element>) {
@@ -95,7 +99,7 @@ struct StateColumn {
 }
 
 extension Column {
-    /// Whether a boolean column has a true value.
+    /// Whether any value of a boolean column is true.
     var isAnyTrue: Bool {
         let flags = self.flags
         var union: UInt8 = 0
@@ -111,14 +115,14 @@ extension Column {
         return copy
     }
 
-    /// Returns the column with 128-bit storage if that is required and it has 64-bit storage.
+    /// Returns the column widened from 64-bit to 128-bit storage if `storage` requires that.
     package func extended(to storage: Storage) -> Column {
         guard self.storage == .int64, storage == .int128 else { return self }
         let narrow = self.int64s
         return .computed(.int128, count: self.count, nulls: self.nulls) { Int128(narrow[$0]) }
     }
 
-    /// Returns a column of computed values, of which those with a null flag are replaced by zero.
+    /// Returns a column of computed values, with zero in the rows whose null flag is set.
     @inline(__always) static func computed<Element: BitwiseCopyable>(
         _ storage: Storage,
         count: Int,

@@ -1,7 +1,7 @@
 package import Columns
 package import Expressions
 
-/// An evaluator of the states that each single row contributes to a list of aggregate calls.
+/// An evaluator that computes the initial aggregate states of each input row for a list of aggregate calls.
 package final class StateEvaluator {
     /// The states that share a filter, whose arguments are evaluated only for the rows that pass it.
     private struct FilteredStates {

@@ -3,7 +3,7 @@ internal import Expressions
 
 /// The values of a holistic state, which are sorted by group and can spill.
 final class ValueCollector {
-    /// The size of the concatenated values from which a batch of results takes no further group.
+    /// The size of the concatenated values at which no more groups are added to a batch of results.
     private static let resultBytesLimit = 1 << 20
 
     private let state: AggregateState
@@ -46,7 +46,7 @@ final class ValueCollector {
         try self.sort.append(batch)
     }
 
-    /// Returns as many of the groups as have concatenated results of a moderate size, but at least one.
+    /// Returns the longest prefix of the groups whose concatenated results fit the size limit, but at least one group.
     func fittingPrefix(of groups: Range<Int>) -> Range<Int> {
         guard case .pieces = self.state.kind, self.valueCount > 0 else { return groups }
         var remaining = Self.resultBytesLimit / (self.textBytes / self.valueCount) + 1

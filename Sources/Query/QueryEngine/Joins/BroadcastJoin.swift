@@ -5,11 +5,11 @@ package import QueryPlan
 package struct BroadcastBuild: Sendable {
     enum Contents: Sendable {
         case table(JoinTable)
-        /// The rows of a side that does not fit in the pool, split by their keys.
+        /// The rows of a build side that does not fit in the memory pool, partitioned by key.
         case partitions([HeldRows])
     }
 
-    /// The size up to which a table is built although the pool is exhausted.
+    /// The maximum size of a table that is built even if the memory pool is exhausted.
     private static let unreservedBytesLimit = 256 << 10
 
     let contents: Contents
@@ -66,7 +66,7 @@ private final class TableProbe: BatchConsumer {
     func flush() throws(QueryError) { try self.next.flush() }
 }
 
-/// An operator that holds its input in the partitions of a large build side, and joins them when it is flushed.
+/// An operator that buffers its input, partitioned like a large build side, and performs the join when it is flushed.
 private final class DeferredProbe: BatchConsumer {
     private let partitions: [HeldRows]
     private let writer: PartitionWriter

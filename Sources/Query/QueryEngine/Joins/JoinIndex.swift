@@ -91,7 +91,7 @@ struct DirectIndex: Sendable {
 
 /// A bitmap of the values of a sparse `int64` key, in which the rank of a bit is the position of its entry.
 ///
-/// It needs two bits for each value in the range, so it stays in the cache if a hash table would not.
+/// It needs two bits for each value in the range, so it stays in the cache even when a hash table would not.
 struct RankedIndex: Sendable {
     private let range: KeyRange
 
@@ -146,7 +146,7 @@ struct RankedIndex: Sendable {
 
 /// A hash table with linear probing for keys of any type, which is at most half full.
 struct HashedIndex: Sendable {
-    /// The seed of the hash, which no partitioning uses.
+    /// The hash seed, which differs from all partitioning seeds.
     private static let seed: UInt64 = 1
 
     /// The number of rows whose slots are loaded together, so that their cache misses overlap.
@@ -155,17 +155,21 @@ struct HashedIndex: Sendable {
     private let keys: [Column]
     private let matchesNull: [Bool]
 
-    /// The low half of the hash and one more than the first row for each key, or zero for an empty slot.
+    /// For each key, the low half of its hash and the index of its first row plus one.
+    ///
+    /// An empty slot is zero.
     private let slots: Buffer
 
-    /// For each slot, one of eight bits for each key whose search starts there, which ends most failed searches.
+    /// An 8-bit filter for each slot, with one bit set for each key whose search starts there.
+    ///
+    /// It ends most unsuccessful searches early.
     private let summaries: Buffer
 
     init(_ keys: [Column], matchesNull: [Bool], chains: inout JoinChains) {
         let count = chains.rowCount
         self.keys = keys
         self.matchesNull = matchesNull
-        // A small table is kept emptier, because most searches then end at their first slot.
+        // A small table uses a lower load factor, so that most searches end at their first slot.
         self.summaries = Buffer(byteCount: 2 * count + min(6 * count, 8_192), isZeroed: true)
         self.slots = Buffer(byteCount: 8 * self.summaries.byteCount, isZeroed: true)
         let comparison = KeyComparison(keys, keys, matchesNull: matchesNull)
@@ -176,7 +180,7 @@ struct HashedIndex: Sendable {
         }
     }
 
-    /// Returns the flags of the rows that have a NULL in a key that does not match NULL.
+    /// Returns flags for the rows that cannot match because one of their keys is NULL.
     private func unmatchable(_ keys: [Column]) -> Buffer? {
         Column.nulls(inAnyOf: keys.indices.filter { !self.matchesNull[$0] }.map { keys[$0] })
     }
@@ -250,7 +254,8 @@ struct HashedIndex: Sendable {
         self.verify(keys, hashes, &pairs)
     }
 
-    /// Gives each pair the first build row with the tag of its probe row, and removes the pairs that have none.
+    /// Assigns to each pair the first build row whose tag matches its probe row, and removes the pairs without such a
+    /// row.
     private func seek(_ hashes: RowHashes, _ pairs: inout RowPairs) {
         let (values, slots) = (hashes.values, self.slots.cells(UInt64.self))
         let (probe, build) = (pairs.probe.rows, pairs.build.rows)

@@ -27,7 +27,7 @@ final class JoinMatcher {
         self.context = context
     }
 
-    /// Passes all matches of a batch to `body`, in pieces that are not empty, until it returns false.
+    /// Calls `body` with all matches of a batch, in non-empty chunks, until it returns false.
     func forEachMatch(
         _ batch: ColumnBatch,
         _ table: JoinTable,
@@ -49,7 +49,8 @@ final class JoinMatcher {
         }
     }
 
-    /// Loads the first links of many chains at once, because following one chain waits for each cache miss in turn.
+    /// Prefetches the first links of many chains, because following a single chain would incur the cache misses one
+    /// after another.
     private static func preload(_ links: Buffer, from firsts: Selection) {
         guard links.byteCount > self.cachedLinkBytes else { return }
         let scratch = Selection(capacity: firsts.count)
@@ -164,7 +165,7 @@ final class JoinMatcher {
         }
     }
 
-    /// Whether the rows of a chain can match separately.
+    /// Whether the rows of one chain can match independently of each other.
     func removesLinks(of table: JoinTable) -> Bool { self.residual != nil && table.next != nil }
 
     private static func follow(

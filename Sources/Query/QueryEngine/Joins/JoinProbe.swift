@@ -1,7 +1,7 @@
 package import Columns
 package import QueryPlan
 
-/// The join of probe batches with one table at a time, which produces the output of every kind of join.
+/// A join of probe batches with one hash table at a time, which supports every kind of join.
 package final class JoinProbe {
     private let step: JoinStep
     private let matcher: JoinMatcher
@@ -28,7 +28,7 @@ package final class JoinProbe {
         self.table = JoinTable(BatchBuilder(buildStorages).batch, keys: [])
     }
 
-    /// Starts to join with a table.
+    /// Starts probing a hash table.
     package func begin(_ table: JoinTable) {
         self.table = table
         guard self.step.kind.tracksBuildRows else { return }
@@ -38,7 +38,7 @@ package final class JoinProbe {
         }
     }
 
-    /// Emits the build rows that depend on all probe rows, and releases the table.
+    /// Emits the build rows whose output is known only after all probe rows have been seen, and releases the table.
     package func end() throws(QueryError) {
         if let matched = self.matchedBuildRows {
             let count = self.table.rows.count
@@ -53,7 +53,7 @@ package final class JoinProbe {
         (self.matchedBuildRows, self.remainingLinks) = (nil, nil)
     }
 
-    /// Joins a batch with a table that has all build rows that it can match.
+    /// Joins a batch with a table that contains all build rows that the batch can match.
     package func join(_ batch: ColumnBatch) throws(QueryError) {
         switch self.step.kind {
         case .inner, .buildOuter: try self.emitMatches(batch, flagging: nil)

@@ -5,7 +5,7 @@ package import QueryPlan
 ///
 /// A chain has only equal keys, so following it needs no comparison. The table is immutable, and threads may share it.
 package final class JoinTable: Sendable {
-    /// The most memory that the index and the match flags need for each row.
+    /// The maximum memory per row for the index and the match flags.
     package static let indexBytesPerRow = 26
 
     /// The maximum number of rows, for which slot numbers still fit in 32 bits.

@@ -1,10 +1,10 @@
 package import Columns
 package import QueryPlan
 
-/// The join of pairs of held partitions, of any size, within the allowance of one operator.
+/// A join of pairs of buffered partitions of any size, which stays within the memory limit of one operator.
 ///
-/// A build side that is too large is split again together with its probe side. If that does not make it smaller, because
-/// most of its rows share a key or the join has no keys, it is joined in blocks.
+/// A build side that is too large is split again together with its probe side. If that does not make it smaller,
+/// because most of its rows share a key or the join has no keys, it is joined in blocks.
 package final class PartitionedJoin {
     struct Pair {
         var probe: HeldRows
@@ -95,7 +95,7 @@ package final class PartitionedJoin {
         return max(count, 1)
     }
 
-    /// Returns the seed for a split at a depth, which differs from those of edges and tables.
+    /// Returns the hash seed for a split at the given depth, which differs from the seeds of edges and hash tables.
     static func seed(atDepth depth: Int) -> UInt64 { UInt64(depth + 2) }
 
     static func split(
@@ -167,7 +167,8 @@ package final class PartitionedJoin {
         return try writer.finish()
     }
 
-    /// Loads at least one batch, and stops at half of the allowance because the builder may double in size.
+    /// Loads at least one batch, and stops at half of the operator's memory limit, because the builder may double in
+    /// size.
     private func loadBlock(_ cursor: HeldRows.Cursor, _ storages: [Storage]) throws(QueryError) -> JoinTable {
         var builder = BatchBuilder(storages)
         while let batch = try cursor.next() {

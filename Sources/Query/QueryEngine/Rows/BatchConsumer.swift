@@ -1,13 +1,13 @@
 package import Columns
 
-/// An operator that is passed batches, and usually passes its results to another consumer.
+/// An operator that receives batches, and usually passes its results to another consumer.
 ///
 /// Isolation: one thread.
 package protocol BatchConsumer: AnyObject {
     /// Processes a batch of 1 to `ColumnBatch.rowLimit` rows.
     func consume(_ batch: ColumnBatch) throws(QueryError)
 
-    /// Passes on everything that the batches so far have produced, and then flushes the next consumer.
+    /// Emits all output for the batches received so far, and then flushes the next consumer.
     ///
     /// More batches may follow, and their results must not depend on the earlier ones, except in a limit.
     func flush() throws(QueryError)

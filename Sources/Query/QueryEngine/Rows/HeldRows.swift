@@ -66,7 +66,7 @@ package final class HeldRows: Sendable {
         while let batch = try cursor.next(), try body(batch) {}
     }
 
-    /// A position in held rows, for one thread.
+    /// A read position in a ``HeldRows`` value, for use by one thread.
     package final class Cursor {
         private let rows: HeldRows
         private var segment = 0

@@ -22,7 +22,7 @@ package final class HeldRowsWriter {
     /// The memory of the incomplete batch, which is not reserved.
     private(set) var bufferedBytes = 0
 
-    /// The writer of all partitions, if this one writes one of them.
+    /// The owning ``PartitionWriter``, if this writer writes one of its partitions.
     unowned var owner: PartitionWriter?
     var partition = 0
 
@@ -104,7 +104,7 @@ package final class HeldRowsWriter {
         self.byteCount += batch.columns.reduce(0) {
             $0 + batch.count * ($1.storage.width + ($1.nulls == nil ? 0 : 1)) + $1.outOfLineByteCount
         }
-        // A column costs its description, and the header and padding of its buffer.
+        // Each column also needs memory for its descriptor, and for the header and padding of its buffer.
         let size = batch.byteCount + 32 + 160 * batch.columns.count
         while self.run == nil {
             if self.context.memory.reserveForHeldRows(size) {
@@ -116,7 +116,9 @@ package final class HeldRowsWriter {
         try self.write(batch)
     }
 
-    /// Moves the complete batches to disk, where all later batches go too.
+    /// Moves the complete batches to disk.
+    ///
+    /// All later batches are also written to disk.
     private func spill() throws(QueryError) {
         self.run = try self.context.spill.makeRun()
         for batch in self.batches { try self.write(batch) }
@@ -170,7 +172,9 @@ extension ColumnBatch {
         return total
     }
 
-    /// Divides the selected rows into ranges that each have one row or at most the given amount of text.
+    /// Divides the selected rows into ranges with at most the given amount of text.
+    ///
+    /// A single row may exceed that amount.
     func ranges(_ selection: Selection?, textBytesLimit: Int) -> [Range<Int>] {
         let texts = self.columns.filter { $0.storage == .bytes }.map(\.texts)
         let count = selection?.count ?? self.count

@@ -27,8 +27,8 @@ package struct OperatorContext: Sendable {
 /// The memory that the queries of a process may use.
 ///
 /// Held rows and shared join tables reserve their memory from a common pool and spill if it is exhausted. In addition,
-/// each running subtask may use ``operatorBytes`` for the table or sort buffer of its source, and as much again for that of
-/// its last operator. Those allowances are always available, so a full pool never stops progress.
+/// each running subtask may use ``operatorBytes`` for the table or sort buffer of its source, and the same amount for
+/// that of its last operator. Those allowances are always available, so a full pool never stops progress.
 package final class MemoryBudget: Sendable {
     /// The size of the pool, which is half of the limit.
     package let poolBytes: Int

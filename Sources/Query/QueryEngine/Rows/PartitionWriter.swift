@@ -5,7 +5,7 @@ package import Columns
 /// The incomplete batches of all partitions use at most half of an operator's allowance. If the pool is exhausted, the
 /// partition that holds the most memory is spilled first.
 package final class PartitionWriter {
-    /// The least memory for incomplete batches, below which spilled records would be too small to be efficient.
+    /// The minimum memory for incomplete batches, below which spilled records would be too small to be efficient.
     private static let minimumBufferBytes = 64 << 10
 
     private let storages: [Storage]
@@ -15,7 +15,9 @@ package final class PartitionWriter {
     private let bufferBytesLimit: Int
     private var writers: [HeldRowsWriter?]
 
-    /// A function that takes each complete batch with its partition, in which case no rows are held.
+    /// A function that receives each complete batch and its partition.
+    ///
+    /// If it is set, the writer keeps no rows.
     package var destination: ((ColumnBatch, Int) throws(QueryError) -> Void)?
 
     /// Creates a writer.
@@ -49,7 +51,7 @@ package final class PartitionWriter {
         try self.limitBuffers()
     }
 
-    /// Appends a whole batch to one partition, whatever its keys are.
+    /// Appends a whole batch to one partition, regardless of its keys.
     package func append(_ batch: ColumnBatch, to partition: Int) throws(QueryError) {
         try self.writer(partition).append(batch)
         if self.writers.count > 1 { try self.limitBuffers() }
@@ -57,7 +59,7 @@ package final class PartitionWriter {
 
     /// Returns the rows of each partition, and leaves the writer empty so that it can be used again.
     package func finish() throws(QueryError) -> [HeldRows] {
-        // A finished partition can no longer spill in favour of a smaller one.
+        // Once a partition is finished, it can no longer be spilled to free memory for a smaller one.
         for writer in self.writers { try writer?.endBatch() }
         let empty = HeldRows(self.storages)
         var partitions: [HeldRows] = []
@@ -65,7 +67,7 @@ package final class PartitionWriter {
         return partitions
     }
 
-    /// Returns the writer that holds the most memory of the pool, if that is more than the given amount.
+    /// Returns the writer that uses the most pool memory, if it uses more than the given amount.
     func writer(holdingMoreThan byteCount: Int) -> HeldRowsWriter? {
         var largest: HeldRowsWriter?
         for case let writer? in self.writers where writer.reservedBytes > largest?.reservedBytes ?? byteCount {

@@ -1,6 +1,7 @@
 package import Columns
 
-/// A superset of the `int64` keys of a join's build side, with which a scan drops rows before it decodes them.
+/// A filter built from the `int64` keys of a join's build side, which lets a scan drop non-matching rows before
+/// decoding them.
 ///
 /// It is an exact bitmap if the range of the keys is small enough, and a blocked Bloom filter otherwise.
 package final class KeyFilter: Sendable {

@@ -2,7 +2,7 @@ internal import Columns
 internal import Expressions
 internal import QueryPlan
 
-/// One step of a scan that rejects rows, with its recent pass rate.
+/// One filtering step of a scan, with the fraction of recent rows that passed it.
 final class ScanCondition {
     enum Kind {
         case filter(RowFilter)
@@ -25,7 +25,7 @@ final class ScanCondition {
         self.cost = cost
     }
 
-    /// Groups the filters of a scan so that each group reads a column that the one before it does not.
+    /// Groups the filters of a scan so that each group reads a column that the previous group does not read.
     static func filters(of step: ScanStep) throws(QueryError) -> [ScanCondition] {
         var groups: [(columns: [Int], conditions: [Expression])] = []
         for condition in step.filters.flatMap(\.conjuncts) {
@@ -48,10 +48,12 @@ final class ScanCondition {
         return filters
     }
 
-    /// The share of the recent rows that passed, which is 0 before any has been tested.
+    /// The fraction of recent rows that passed, or 0 if no row has been tested yet.
     var passRate: Double { self.passedRows / max(self.testedRows, 1) }
 
-    /// The cost for each rejected row, by which conditions are best ordered.
+    /// The cost per rejected row.
+    ///
+    /// Conditions are cheapest to evaluate in ascending order of this value.
     var rank: Double { self.cost / max(1 - self.passRate, 0.001) }
 
     func select(_ batch: ColumnBatch) throws(QueryError) -> Selection {
@@ -66,10 +68,10 @@ final class ScanCondition {
     }
 }
 
-/// The order in which a scan tests its conditions, which follows their pass rates.
+/// The order in which a scan tests its conditions, which adapts to their pass rates.
 ///
-/// Filters keep their order, because an earlier one may protect a later one from an error. Key filters go wherever they
-/// are cheapest, and are left out while they reject few rows.
+/// Filters keep their order, because an earlier one may protect a later one from an error. Key filters are placed where
+/// they are cheapest, and are skipped while they reject few rows.
 struct ScanOrder {
     /// The pass rate above which a key filter costs more than it saves.
     private static let passRateLimit = 0.7

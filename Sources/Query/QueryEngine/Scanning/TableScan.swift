@@ -1,7 +1,7 @@
 internal import Columns
 internal import QueryPlan
 
-/// A source that reads splits, and decodes each column only for the rows that the conditions before it have passed.
+/// A source that reads splits, and decodes each column only for the rows that have passed the preceding conditions.
 final class TableScan {
     let reader: any TableReader
     private let output: [Int]
@@ -87,7 +87,7 @@ final class TableScan {
         }
     }
 
-    /// Replaces the row of an error with its location in the table.
+    /// Replaces the row number in an error with the row's location in the table.
     private func locate(_ error: QueryError) -> QueryError {
         guard let row = error.row else { return error }
         var error = error

@@ -3,12 +3,12 @@ package import Columns
 /// A function that returns the next batch of a sequence, or nil at its end.
 package typealias BatchSequence = () throws(QueryError) -> ColumnBatch?
 
-/// A stable sort of any number of rows, which spills sorted runs if they exceed its allowance.
+/// A stable sort of any number of rows, which spills sorted runs if they exceed its memory limit.
 package final class ExternalSort {
-    /// The number of runs that are merged at once, which depends on the allowance.
+    /// The number of runs that are merged at once, which depends on the memory limit.
     private static let fanInRange = 4...64
 
-    /// The memory that a merge should have for each run.
+    /// The memory that a merge should have available for each run.
     private static let runBytes = 128 << 10
 
     private let schema: SortSchema

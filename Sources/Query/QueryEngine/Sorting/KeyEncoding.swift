@@ -14,7 +14,9 @@ package struct KeyOrder: Hashable {
     /// The bits by which a value's encoding differs from its ascending encoding.
     var mask: UInt64 { self.isDescending ? .max : 0 }
 
-    /// The first byte of a NULL's encoding, where that of any other value is 1.
+    /// The first byte of a NULL's encoding.
+    ///
+    /// The first byte of any other value is 1.
     var nullMarker: UInt8 { self.areNullsFirst ? 0 : 2 }
 }
 
@@ -23,7 +25,9 @@ extension SortKey {
 }
 
 extension Column {
-    /// Returns values of a type in a form in which equal values are stored alike, which only intervals require.
+    /// Returns the values in a canonical form in which equal values have equal bytes.
+    ///
+    /// Only intervals need a conversion.
     package func asKey(of type: SQLType) -> Column {
         guard type == .interval else { return self }
         let intervals = self.int128s
@@ -31,11 +35,12 @@ extension Column {
     }
 }
 
-/// An encoding of keys whose bytes compare as the keys do.
+/// An order-preserving binary encoding of keys.
 ///
-/// Each key has a marker byte, which places NULL, followed by its value, which is inverted in a descending key. A number
-/// is big-endian and unsigned, with one zero and one NaN, which is the greatest double. Text ends with a zero byte, and
-/// its bytes 0 and 1 are written as `01 01` and `01 02`. No encoding is a prefix of another.
+/// Each key has a marker byte, which determines the position of NULL, followed by its value, which is inverted in a
+/// descending key. A number is big-endian and unsigned, with a single encoding for zero and for NaN, which sorts as the
+/// greatest double. Text ends with a zero byte, and its bytes 0 and 1 are written as `01 01` and `01 02`. No encoding
+/// is a prefix of another.
 package enum KeyEncoding {
     @inline(__always) static func word(_ value: Int64) -> UInt64 { UInt64(bitPattern: value) ^ (1 << 63) }
 
@@ -155,7 +160,7 @@ extension TextView: OrderedCell {
         return self.tail == other.tail ? self.count < other.count : self.tail.byteSwapped < other.tail.byteSwapped
     }
 
-    /// Returns a negative number, zero or a positive number if this value sorts before, with or after the other.
+    /// Returns a negative number, zero or a positive number if this value sorts before, equal to or after the other.
     func compareBytes(with other: TextView) -> Int {
         var pair = (self, other)
         return unsafe withUnsafeMutablePointer(to: &pair) { pointer in

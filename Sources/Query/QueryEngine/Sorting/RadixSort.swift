@@ -11,7 +11,9 @@ package struct RadixSort {
     private static let digitBitsLimit = 11
     private static let digitBitsMinimum = 4
 
-    /// A range that is sorted by one word of one key, and whose ties from `next` on are not yet sorted further.
+    /// A range that has been sorted by one word of one key.
+    ///
+    /// Its runs of ties at or after `next` still have to be sorted.
     private struct Step {
         var next: Int
         let end: Int
@@ -144,7 +146,8 @@ struct SortEntry: BitwiseCopyable {
 
 /// A view of a key column as sequences of words that compare as ``KeyEncoding`` does.
 ///
-/// Part -1 is the NULL marker. Each part of a text has seven bytes, and then the remaining length, capped at 8.
+/// Part -1 is the NULL marker. Each part of a string consists of seven bytes followed by the remaining length, capped
+/// at 8.
 struct SortWords {
     private let storage: Storage
     private let values: Cells<UInt8>

@@ -62,7 +62,9 @@ final class RowCursor {
         return builder.batch
     }
 
-    /// Returns the rows at positions that do not descend, except that a negative position yields NULL.
+    /// Returns the rows at the given positions, which must be in non-decreasing order.
+    ///
+    /// A negative position yields NULL.
     func gather(_ positions: [Int]) throws(QueryError) -> ColumnBatch {
         var builder = BatchBuilder(self.storages, capacity: positions.count)
         var (places, pending) = (Selection(capacity: positions.count), Selection(capacity: positions.count))
@@ -86,7 +88,8 @@ final class RowCursor {
         return ColumnBatch(builder.batch.columns.map { $0.gatheredOrNull(places) }, count: positions.count)
     }
 
-    /// Returns the first column at positions as ``gather(_:)`` takes them, with 0 for a negative position.
+    /// Returns the values of the first column at the given positions, as ``gather(_:)`` does, with 0 for a negative
+    /// position.
     func integers(at positions: [Int]) throws(QueryError) -> [Int] {
         var result = positions
         var index = 0
@@ -108,7 +111,9 @@ final class RowCursor {
     }
 }
 
-/// A reader that holds a range of rows in memory, whose start only moves forwards.
+/// A reader that keeps a range of rows in memory.
+///
+/// The start of the range only moves forwards.
 final class RowBuffer {
     private let cursor: RowCursor
     private let storages: [Storage]
@@ -123,7 +128,7 @@ final class RowBuffer {
         self.builder = BatchBuilder(rows.storages)
     }
 
-    /// Returns the rows from ``base`` on, which include those at the given positions.
+    /// Returns the rows in memory, which start at ``base`` and include those at the given positions.
     func load(_ positions: Range<Int>) throws(QueryError) -> ColumnBatch {
         let obsolete = positions.lowerBound - self.base
         if obsolete > max(self.builder.count / 2, ColumnBatch.rowLimit) {

@@ -1,6 +1,8 @@
 internal import Columns
 
-/// A merge of sorted runs by a tree of losers, in which the earlier run wins a tie.
+/// A merge of sorted runs that uses a loser tree.
+///
+/// The earlier run wins a tie.
 final class RunMerge {
     /// The position of a run in its current record.
     @safe private struct Head: BitwiseCopyable {
@@ -89,7 +91,9 @@ final class RunMerge {
         self.heads.cells(Head.self)[run] = head
     }
 
-    /// Fills a subtree, whose leaves are numbered from the number of runs on, and returns its winner.
+    /// Fills a subtree and returns its winner.
+    ///
+    /// Leaf numbers start at the number of runs.
     private func winner(below node: Int) -> Int {
         guard node < self.runs.count else { return node - self.runs.count }
         let (left, right) = (self.winner(below: 2 * node), self.winner(below: 2 * node + 1))

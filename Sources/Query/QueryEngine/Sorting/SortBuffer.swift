@@ -1,6 +1,6 @@
 package import Columns
 
-/// The columns of rows that are sorted, and which of them are the keys.
+/// The columns of the rows to sort, and the positions of the sort keys among them.
 package struct SortSchema {
     var storages: [Storage]
 
@@ -23,10 +23,10 @@ package struct SortSchema {
 ///
 /// With a limit, the buffer repeatedly drops all but the first rows, and rejects any row that sorts after them.
 struct SortBuffer {
-    /// The number of rows at which the buffer is full, whatever its allowance.
+    /// The number of rows at which the buffer is full, regardless of its memory limit.
     private static let rowLimit = 1 << 30
 
-    /// The least number of rows that is worth sorting in order to drop them.
+    /// The minimum number of surplus rows that justifies a sort in order to drop them.
     private static let surplusMinimum = 256
 
     private let schema: SortSchema
@@ -95,7 +95,9 @@ struct SortBuffer {
     }
 }
 
-/// The last row that is within a limit, before which a later row must sort to be needed.
+/// The last row within a limit.
+///
+/// A later row is needed only if it sorts before this one.
 private struct SortBoundary {
     private let schema: SortSchema
     private let encoded: Column

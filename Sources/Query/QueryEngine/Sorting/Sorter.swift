@@ -46,9 +46,9 @@ package final class Sorter {
     }
 }
 
-/// The operator that passes on a superset of the first rows of an ordering, so that a later sort reads few rows.
+/// The operator that discards rows that cannot be in a top-N result, so that a later sort reads few rows.
 ///
-/// It never spills: if its rows exceed the allowance, it passes them on.
+/// It never spills: if its rows exceed the memory limit, it passes them on.
 package final class TopRows: BatchConsumer {
     private let input: SortInput
     private let empty: SortBuffer
@@ -88,7 +88,7 @@ package final class TopRows: BatchConsumer {
     }
 }
 
-/// The rows of a sort, in which the keys that are not columns of the input follow those columns.
+/// The input rows of a sort, with an additional column appended for each computed key.
 private struct SortInput {
     let schema: SortSchema
 

@@ -55,7 +55,9 @@ extension JoinStep {
 }
 
 extension Storage {
-    /// A type with this storage, for literal rows, whose real types a stage does not record.
+    /// An arbitrary type with this storage.
+    ///
+    /// It is used for literal rows, because a stage does not record their actual types.
     fileprivate var plainType: SQLType {
         switch self {
         case .byte: .boolean

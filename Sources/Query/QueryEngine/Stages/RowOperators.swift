@@ -2,7 +2,7 @@ package import Columns
 package import Expressions
 package import QueryPlan
 
-/// An operator that passes on some columns of the rows that meet its conditions.
+/// An operator that filters rows by its conditions, and outputs selected columns.
 package final class FilterOperator: BatchConsumer {
     private let filter: RowFilter?
     private let output: [Int]
@@ -27,7 +27,9 @@ package final class FilterOperator: BatchConsumer {
     package func flush() throws(QueryError) { try self.next.flush() }
 }
 
-/// An operator that passes on one batch for each of its lists of expressions, of which a projection has one.
+/// An operator that outputs one batch for each of its lists of expressions.
+///
+/// A plain projection has a single list.
 package final class ProjectOperator: BatchConsumer {
     private let evaluators: [Evaluator]
     private let next: any BatchConsumer

@@ -11,7 +11,7 @@ package struct StageInputs {
 
     /// A function that returns a partition of one of the stage's partitioned inputs.
     ///
-    /// It is called once for each use, just before the rows are needed, so that it can give up its own reference.
+    /// It is called once for each use, just before the rows are needed, so that it can release its own reference.
     package var partition: (Edge, Int) -> HeldRows
 
     package init(
@@ -51,7 +51,8 @@ package final class StageRunner {
     private var lastPosition = 0
     private var isSplitOpen = false
 
-    /// Whether a join holds rows until the next flush and then reads its whole build side, so flushes should be rare.
+    /// Whether a join buffers rows until the next flush and then reads its whole build side, in which case flushes
+    /// should be rare.
     package let defersRows: Bool
 
     package init(
@@ -111,7 +112,7 @@ package final class StageRunner {
     /// The number of rows that the source and each operator have produced.
     package var rowCounts: [Int] { self.links.map(\.rowCount) }
 
-    /// The totals of what a scan has read so far, and of the rows that were skipped because of errors.
+    /// The totals of the bytes and rows that a scan has read, and of the rows that it skipped because of errors.
     package var input: (bytes: Int64, rows: Int64, rejected: Int64) {
         let rejected = self.transforms.reduce(0) { $0 + $1.kernel.rejectedCount }
         guard let scan = self.scan else { return (0, 0, rejected) }

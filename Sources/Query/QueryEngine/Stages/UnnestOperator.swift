@@ -1,9 +1,10 @@
 package import Columns
 package import Expressions
 
-/// An operator that passes on some columns of a row for each element of its array, with the element and its position.
+/// An operator that outputs one row for each element of an array, with selected input columns, the element and its
+/// position.
 package final class UnnestOperator: BatchConsumer {
-    /// The size of the repeated text from which an output batch is passed on, because a consumer may copy that text.
+    /// The size of the repeated text at which an output batch is emitted, because a consumer may copy that text.
     private static let repeatedBytesLimit = 4 << 20
 
     /// An output batch that is being filled.

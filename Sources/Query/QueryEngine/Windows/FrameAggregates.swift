@@ -1,7 +1,7 @@
 package import Columns
 package import Expressions
 
-/// The operations on the states of one call, if they all support running merges.
+/// The operations on the states of one call, available if all of those states can be computed cumulatively.
 package struct StateScanner {
     let layout: AggregateLayout
     private let accumulators: [any ScanningAccumulator]
@@ -27,7 +27,8 @@ package struct StateScanner {
     }
 }
 
-/// An aggregate whose frames start with the partition, so that each has the running state of its last row.
+/// An aggregate over frames that start at the beginning of the partition, so each result is the running state at the
+/// frame's last row.
 final class RunningAggregate: WindowFunction {
     private let scanner: StateScanner
     private let frames: FrameCursor
@@ -134,7 +135,7 @@ final class SlidingQuantile: WindowFunction {
     }
 }
 
-/// A multiset of indexes that finds its element at any place in logarithmic time.
+/// A multiset of indexes that finds its k-th smallest element in logarithmic time.
 private struct FenwickTree {
     private var sums: [Int]
     private(set) var total = 0
@@ -190,7 +191,8 @@ extension FrameCursor {
     }
 }
 
-/// An aggregate that groups the rows of each distinct frame, in time proportional to the total size of those frames.
+/// An aggregate that is computed from scratch for each distinct frame, in time proportional to the total size of those
+/// frames.
 final class RecomputedAggregate: WindowFunction {
     private let layout: AggregateLayout
     private let states: RowBuffer

@@ -1,7 +1,7 @@
 package import Columns
 internal import Expressions
 
-/// A function of a row's place in its partition, such as `rank` and `ntile`.
+/// A window function that depends only on a row's position in its partition, such as `rank` or `ntile`.
 final class RankingFunction: WindowFunction {
     private let call: AggregateCall
     private let arguments: Evaluator
@@ -62,14 +62,14 @@ final class RankingFunction: WindowFunction {
     }
 }
 
-/// A function that returns its argument in another row, such as `lag` and `first_value`.
+/// A window function that returns the value of its argument in another row, such as `lag` or `first_value`.
 ///
-/// With `IGNORE NULLS`, only the other values are stored, and positions are translated to their ranks among those.
+/// With `IGNORE NULLS`, only the non-NULL values are stored, and positions are translated to ranks among those values.
 final class ValueFunction: WindowFunction {
-    /// The target of a row whose result is NULL even if the call has a default.
+    /// The target position that marks a NULL result, even if the call has a default.
     private static let unknown = -2
 
-    /// The target of a row for which the wanted row does not exist.
+    /// The target position that marks a requested row that does not exist.
     private static let outside = -1
 
     private let call: AggregateCall
@@ -81,7 +81,8 @@ final class ValueFunction: WindowFunction {
     private let partitions: SegmentCursor
     private let values: RowCursor
 
-    /// The reader that is used instead of `values` if the offset is not constant, so that targets may descend.
+    /// The reader that is used instead of `values` if the offset is not constant, because the target positions may then
+    /// move backwards.
     private let buffer: RowBuffer?
 
     /// For `IGNORE NULLS`, cursors over the ranks for the lower limits, the upper limits and the current rows.
@@ -126,7 +127,7 @@ final class ValueFunction: WindowFunction {
         )
     }
 
-    /// Returns the wanted position for each row, which may be outside its limits.
+    /// Returns the target position for each row, which may be outside the row's partition or frame.
     private func targets(
         _ offsets: Column?,
         _ lower: [Int],

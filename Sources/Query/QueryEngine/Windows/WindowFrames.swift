@@ -1,7 +1,9 @@
 internal import Columns
 internal import Expressions
 
-/// The division of sorted rows into partitions, and into peer groups, whose rows also have equal sort keys.
+/// The boundaries of the partitions and peer groups in sorted rows.
+///
+/// The rows of a peer group also have equal sort keys.
 struct WindowBoundaries {
     let rowCount: Int
 
@@ -87,7 +89,7 @@ final class SegmentCursor {
 
 /// A reader of each row's frame, as a range of positions.
 ///
-/// Neither end of a frame is before that of the previous row's frame, even if one of them is empty.
+/// The start and the end never move backwards from one row to the next, even for empty frames.
 final class FrameCursor {
     private let partitions: SegmentCursor
     private let start: BoundCursor
@@ -95,7 +97,9 @@ final class FrameCursor {
     private let rowCount: Int
     private var position = 0
 
-    /// Creates a cursor, for which `encodedBounds` has the sort key followed by the bounds that are values.
+    /// Creates a cursor.
+    ///
+    /// `encodedBounds` contains the sort key, followed by the bounds that are given as values.
     init(_ window: WindowCall, _ boundaries: WindowBoundaries, encodedBounds: HeldRows) {
         self.partitions = boundaries.partitions()
         self.start = BoundCursor(window.start, window.unit, isEnd: false, boundaries, encodedBounds)
@@ -115,9 +119,10 @@ final class FrameCursor {
         }
     }
 
-    /// Returns the frames of the next rows, or none at the end.
+    /// Returns the frames of the next rows, or an empty array at the end.
     ///
-    /// There are at least half as many frames as rows that they span, so work for each spanned row is linear overall.
+    /// The frames span at most twice as many rows as there are frames, so processing each spanned row takes linear time
+    /// overall.
     func nextChunk() throws(QueryError) -> [Range<Int>] {
         var frames: [Range<Int>] = []
         while self.position < self.rowCount {
@@ -133,7 +138,7 @@ extension [Range<Int>] {
     var extent: Range<Int> { (self.first?.lowerBound ?? 0)..<(self.last?.upperBound ?? 0) }
 }
 
-/// A reader of one end of each row's frame, before that is limited to the partition.
+/// A reader of one end of each row's frame, before the frame is clipped to the partition.
 private final class BoundCursor {
     private enum Method {
         case unbounded
@@ -145,7 +150,7 @@ private final class BoundCursor {
     private let method: Method
     private let isEnd: Bool
 
-    /// The previous result of a bound that is a value.
+    /// The position that was last found for a bound that is given as a value.
     private var reached = 0
 
     init(
@@ -191,7 +196,8 @@ private final class BoundCursor {
         }
     }
 
-    /// Returns for each row the first position whose key is after its bound, or also equal to it for the start.
+    /// Returns for each row the first position whose key is greater than the row's bound, or greater than or equal to
+    /// it for the start of a frame.
     private func search(_ cursor: RowCursor, for bounds: Column, _ partitions: [Segment]) throws(QueryError) -> [Int] {
         var result = [Int](repeating: 0, count: partitions.count)
         let (limits, isEnd) = (bounds.texts, self.isEnd)
@@ -215,6 +221,7 @@ private final class BoundCursor {
 }
 
 extension Int64 {
-    /// The value, limited to a distance that exceeds any number of rows and can be added to a position.
+    /// The value, clamped to a range that exceeds any number of rows but cannot overflow when it is added to a
+    /// position.
     var clampedOffset: Int { Int(Swift.min(Swift.max(self, -(1 << 60)), 1 << 60)) }
 }

@@ -4,7 +4,7 @@ package import Expressions
 /// The operator that appends the results of window functions to the rows of one partition of an edge.
 ///
 /// It sorts the rows and reads them twice. The first pass stores the ends of the partitions and peer groups and each
-/// call's input, all of which can spill. In the second pass, each function reads those with cursors of its own, which may
+/// call's input, all of which can spill. In the second pass, each function reads those with its own cursors, which may
 /// run ahead of the output or behind it, so that no partition has to fit in memory.
 package final class WindowOperator {
     private let specification: WindowSpecification
@@ -42,7 +42,7 @@ package final class WindowOperator {
         }
     }
 
-    /// Makes the first pass.
+    /// Runs the first pass.
     private func prepare(_ sorted: SortedRows) throws(QueryError) -> [any WindowFunction] {
         let (keys, partitionKeyCount) = (self.sorter.keyPositions, self.specification.partition.count)
         let needed = Set(self.specification.calls.flatMap(\.expressions).flatMap(\.columnIDs)).union(keys).sorted()
@@ -83,7 +83,7 @@ extension WindowCall {
 
     var isRanking: Bool { !self.isAggregate && (self.call.arguments.isEmpty || self.call.function == "ntile") }
 
-    /// Refuses what is not supported, and removes the options that others can express.
+    /// Rejects unsupported options, and rewrites redundant options in terms of others.
     package mutating func normalise(order: [SortKey]) throws(QueryError) {
         let (name, range) = (self.call.function, self.call.arguments.first?.range)
         if ["min", "max", "bool_and", "bool_or", "bit_and", "bit_or"].contains(name) { self.call.isDistinct = false }
@@ -126,7 +126,8 @@ private final class WindowInput {
     private let order: [SortKey]
     private let rowStates: StateEvaluator?
 
-    /// The evaluator of the frame's bounds that are values, followed by the argument of a function such as `lag`.
+    /// The evaluator of the frame bounds that are given as values, followed by the argument of a function such as
+    /// `lag`.
     private let evaluator: Evaluator
     private let boundCount: Int
 

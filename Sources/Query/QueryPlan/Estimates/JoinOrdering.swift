@@ -34,7 +34,7 @@ final class JoinOrdering {
 
 /// The greedy search for the order of one region's joins.
 private struct JoinSearch {
-    /// Two partial results, each named by the lowest index of its relations.
+    /// Two partial results, each identified by the lowest index of its relations.
     private struct Pair: Hashable, Comparable {
         let first: Int
         let second: Int
@@ -181,7 +181,7 @@ private struct JoinSearch {
                 let other = members.firstIndex(where: { self.homes[$0.relation] == pair.second })
             else { continue }
             applied.append(.equal(members[one].column.expression, members[other].column.expression))
-            // The column of the larger input remains, because it is the one that passes through the join.
+            // The column of the larger input is kept, because that input is the probe side of the join.
             self.classes[index].remove(at: left.estimatedRows < right.estimatedRows ? one : other)
         }
         for index in self.homes.indices where self.homes[index] == pair.second { self.homes[index] = pair.first }

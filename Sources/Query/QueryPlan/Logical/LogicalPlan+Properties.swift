@@ -2,7 +2,7 @@ internal import Columns
 internal import Expressions
 
 extension LogicalPlan {
-    /// Whether the plan returns one row, whatever its tables contain.
+    /// Whether the plan always returns exactly one row, regardless of the contents of its tables.
     var hasExactlyOneRow: Bool {
         switch self.operation {
         case .values(let rows): rows.count == 1

@@ -56,7 +56,9 @@ extension LogicalPlan {
         return copy
     }
 
-    /// Returns the same operator over other inputs, whose columns it passes on if it passed on the old ones.
+    /// Returns the same operator with different inputs.
+    ///
+    /// If it passed its input columns through, it passes the new ones through.
     package func over(_ inputs: [LogicalPlan]) -> LogicalPlan {
         var copy = self
         copy.inputs = inputs
@@ -136,7 +138,8 @@ extension LogicalPlan {
 }
 
 extension PlanIdentifiers {
-    /// The number of columns beyond which the optimiser gives up, because deeply nested subqueries multiply a plan.
+    /// The number of columns beyond which the optimiser fails, because deeply nested subqueries can make a plan grow
+    /// exponentially.
     private static let columnLimit = 500_000
 
     var isExhausted: Bool { self.names.count > Self.columnLimit }

@@ -16,7 +16,8 @@ package final class PlanIdentifiers {
     package private(set) var names: [String] = []
     private var sharedCount = 0
 
-    /// The declaration of each external table, which is equal for the tables that several statements open from it.
+    /// The declaration of each external table, which identifies the tables that different statements open from the same
+    /// declaration.
     package var declarations: [ObjectIdentifier: (table: any Table, key: AnyHashable)] = [:]
 
     package init() {}
@@ -72,7 +73,7 @@ package struct LogicalPlan: Sendable {
         ///
         /// In a batch query, the first pass of the optimiser replaces it with other operators.
         case timeWindow(TimeWindowing)
-        /// An ordering, which lasts through the projections, filters and limits directly above it.
+        /// An ordering, which is preserved by the projections, filters and limits directly above it.
         case sort([SortKey])
         case limit(count: Int?, offset: Int)
         /// The rows of all inputs, whose columns match the output by position and type.
@@ -90,7 +91,9 @@ package struct LogicalPlan: Sendable {
     /// The bytes of the SQL text that the operator comes from, if they are known.
     package var range: Range<Int>?
 
-    /// The view that the operator is defined in, after which a streaming query names its state.
+    /// The view that defines the operator.
+    ///
+    /// A streaming query uses it to name the operator's state.
     package var view: String?
 
     /// The number of keys at the end of a `sort` or `window` ordering that were added only to break ties.

@@ -5,7 +5,9 @@ package import Expressions
 /// A row whose time is NULL is in no window.
 package struct TimeWindowing: Hashable, Sendable {
     package enum Kind: Hashable, Sendable {
-        /// Windows that start at `offset` plus each multiple of `slide`, where the offset is less than the slide.
+        /// Windows that start at `offset` plus each multiple of `slide`.
+        ///
+        /// The offset is less than the slide.
         case fixed(size: Int64, slide: Int64, offset: Int64)
         /// Windows that end `gap` after their last row, so that a row at that time starts the next one.
         case session(gap: Int64)
@@ -16,7 +18,9 @@ package struct TimeWindowing: Hashable, Sendable {
     package var kind: Kind
     package var time: Expression
 
-    /// The values whose rows form sessions of their own.
+    /// The partition keys.
+    ///
+    /// Sessions are formed separately for each key.
     package var partition: [Expression]
 
     package init(_ kind: Kind, time: Expression, partition: [Expression] = []) {

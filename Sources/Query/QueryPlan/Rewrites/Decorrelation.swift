@@ -54,7 +54,8 @@ struct Decorrelation {
         return self.superset(of: plan.input, without: ids).filtered(condition.conjuncts.filter { !$0.readsAny(ids) })
     }
 
-    /// Applies a subquery that reads no table, but only unnests, filters and computes, directly to the outer rows.
+    /// Applies a subquery directly to the outer rows, if it reads no table and only unnests, filters and computes
+    /// columns.
     private static func unnest(_ plan: LogicalPlan, over left: LogicalPlan) -> LogicalPlan? {
         switch plan.operation {
         case .unnest, .filter, .extend: self.unnest(plan.input, over: left).map { plan.over([$0]) }
@@ -75,7 +76,8 @@ private struct ConditionLifter {
     let outer: Set<Int>
     let identifiers: PlanIdentifiers
 
-    /// Returns a plan that is not correlated and the conditions that select the subquery's rows from it, if there is one.
+    /// Returns an uncorrelated plan and the conditions that select the subquery's rows from it, or nil if there is no
+    /// such plan.
     func lift(_ plan: LogicalPlan) -> (plan: LogicalPlan, conditions: [Expression])? {
         guard plan.reads(self.outer) else { return (plan, []) }
         guard let input = plan.inputs.first, let (first, below) = self.lift(input) else { return nil }
@@ -137,7 +139,8 @@ private struct ConditionLifter {
         case .extend: return self.joinOneRow(plan.input, to: left).map { plan.over([$0]) }
         case .values where plan.isSingleRow: return left
         case .aggregate(let keys, let calls) where keys.isEmpty:
-            // An outer row without a group has no match, but must get the results for no rows, such as a count of 0.
+            // An outer row without a group has no match, but must get the results for an empty input, such as a count
+            // of 0.
             let results = zip(plan.columns, calls).map {
                 $1.resultOfNoRows == .null ? $0 : self.identifiers.makeCopy(of: $0)
             }

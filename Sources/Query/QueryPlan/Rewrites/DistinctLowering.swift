@@ -3,12 +3,12 @@ internal import Expressions
 
 /// The pass that replaces `DISTINCT` in aggregate calls with a second aggregate, which can be partitioned and spilled.
 ///
-/// The lower aggregate also groups by the distinct arguments. If the calls need different sets of rows, each input row is
-/// repeated once for each set, with a number that tells the sets apart.
+/// The lower aggregate also groups by the distinct arguments. If the calls need different sets of rows, each input row
+/// is repeated once for each set, with a number that identifies the set.
 struct DistinctLowering {
     let identifiers: PlanIdentifiers
 
-    /// The values that a call needs distinct, and the filter of the rows that they come from.
+    /// The arguments whose distinct values a call needs, and the filter for the rows that they come from.
     private struct DistinctSet: Hashable {
         let values: [Expression]
         let filter: Expression?

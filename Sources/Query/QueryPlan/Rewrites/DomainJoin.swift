@@ -5,7 +5,7 @@ internal import Expressions
 ///
 /// Source: Neumann and Kemper, "Unnesting Arbitrary Queries", BTW 2015.
 struct DomainJoin {
-    /// A plan whose rows each belong to one combination of outer values, and the columns that hold those values.
+    /// A plan in which each row belongs to one combination of outer values, and the columns that hold those values.
     typealias Expanded = (plan: LogicalPlan, values: [PlanColumn])
 
     private let outer: [PlanColumn]

@@ -42,7 +42,8 @@ extension Expression {
             || self.contains { node in
                 switch node.kind {
                 case .call(let name) where Self.tolerantFunctions.contains(name): return false
-                // A value that contradicts its nested type is invalid input, for which a scan fails in any row.
+                // A value that does not match its nested type is invalid input, which fails a scan regardless of the
+                // row that contains it.
                 case .call where node.isNestedRead: return false
                 case .external: return true
                 case .cast, .call, .arithmetic(.divide), .arithmetic(.remainder):
@@ -158,7 +159,8 @@ extension Expression {
         return Expression(.inList, [subject] + branches.map { $0.arguments[1] }, type: .boolean, at: self.range)
     }
 
-    /// Returns a weaker condition that reads only the given columns, if this is an `OR` of which each branch has one.
+    /// Returns a weaker condition that reads only the given columns, if this is an `OR` and each of its branches
+    /// implies one.
     func weakened(to ids: Set<Int>) -> Expression? {
         guard self.kind == .or, self.readsAny(ids), !self.readsOnly(ids) else { return nil }
         var branches: [Expression] = []
@@ -184,7 +186,7 @@ extension Expression {
 }
 
 extension [Expression] {
-    /// The expressions in order, without later copies of those that are not volatile.
+    /// The expressions in order, with duplicates removed unless they are volatile.
     var withoutDuplicates: [Expression] {
         guard self.count > 1 else { return self }
         var seen: Set<Expression> = []
@@ -205,7 +207,7 @@ extension [Expression] {
 extension AggregateCall {
     static let countRows = AggregateCall("count", [], type: .bigint)
 
-    /// Returns the call's result, given a column that holds it but is NULL if the call had no input.
+    /// Returns the call's result from a column that contains it, or that is NULL if the call had no input.
     func result(from column: PlanColumn) -> Expression {
         guard self.resultOfNoRows != .null else { return column.expression }
         return Expression(.coalesce, [column.expression, .literal(self.resultOfNoRows, self.type)], type: self.type)

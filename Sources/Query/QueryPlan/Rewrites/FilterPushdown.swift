@@ -1,18 +1,19 @@
 internal import Columns
 internal import Expressions
 
-/// The pass that moves each condition as close to the scans as it may go.
+/// The pass that moves each condition as close to the scans as possible.
 ///
-/// On the way, it turns outer joins into inner joins and mark joins into semi and anti joins if a condition allows that.
+/// It also turns outer joins into inner joins and mark joins into semi and anti joins if a condition allows that.
 /// Conditions keep their order, and one that needs a guard never moves below a join.
 struct FilterPushdown {
     /// The number of times that expressions read each column.
     private var readCounts: [Int: Int] = [:]
 
-    /// Whether the plan is that of a stream, in which inner joins keep their nesting instead of becoming a chain.
+    /// Whether the plan is for a stream, in which inner joins keep their nesting instead of being flattened into a
+    /// chain.
     private var isStream = false
 
-    /// The size up to which a condition may grow when a computed column is replaced by its expression.
+    /// The maximum number of nodes in a condition after a computed column has been replaced by its expression.
     private static let substitutedNodeLimit = 256
 
     static func rewrite(_ plan: LogicalPlan) -> LogicalPlan { self.rewrite(plan, isStream: false) }
@@ -73,7 +74,7 @@ struct FilterPushdown {
         }
     }
 
-    /// Pushes the conditions that read only the columns that a unary operator defines by expressions or passes on.
+    /// Pushes conditions through a unary operator, if they read only columns that it computes or passes through.
     private func push(
         _ conditions: [Expression],
         through plan: LogicalPlan,
@@ -161,7 +162,8 @@ struct FilterPushdown {
         return derived
     }
 
-    /// Returns the only column of a condition that also holds for any column that is equal to it.
+    /// Returns the single column that a condition reads, if the condition also holds for any column that is equal to
+    /// it.
     private static func transferableColumn(of condition: Expression) -> Int? {
         let ids = condition.columnIDs
         // A boolean column may be a mark, which a derived condition must not read a second time.
@@ -200,7 +202,8 @@ struct FilterPushdown {
             .placed(like: plan).filtered(above)
     }
 
-    /// Returns a cheaper join that has the same result under the conditions, and removes any condition that it includes.
+    /// Returns a cheaper join that has the same result under the conditions, and removes any condition that the new
+    /// join implies.
     private func simplified(
         _ plan: LogicalPlan,
         _ kind: JoinKind,

@@ -36,7 +36,8 @@ struct JoinRegion {
         Set(expression.columnIDs.compactMap { self.owners[$0] }).sorted()
     }
 
-    /// The sets of the region's columns that the conditions make equal, in the order of their first mention.
+    /// The sets of the region's columns that are equal according to the conditions, in the order of their first
+    /// occurrence.
     var equalColumns: [[PlanColumn]] {
         var classes: [[PlanColumn]] = []
         var classIndexes: [Int: Int] = [:]

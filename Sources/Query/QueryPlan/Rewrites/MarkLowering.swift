@@ -43,7 +43,7 @@ struct MarkLowering {
             let matches = Expression.all(condition.conjuncts + [test.isNullTest]).replacing(columns)
             return (left.joined(.mark(isUnknown, test: .always), copy, on: matches), isUnknown.expression)
         }
-        // Two counts give the same answer as a comparison of every pair of rows.
+        // Two counts give the same result as a comparison of every pair of rows.
         let (all, known) = (identifiers.makeColumn("rows", .bigint), identifiers.makeColumn("values", .bigint))
         let countValues = AggregateCall("count", [test.arguments[1].replacing(columns)], type: .bigint)
         let counts = copy.aggregated(by: [], [(all, .countRows), (known, countValues)])

@@ -11,7 +11,7 @@ struct Normaliser {
     private let isStream: Bool
     private var referenceCounts: [Int: Int] = [:]
 
-    /// The column that each renamed column stands for.
+    /// The original column of each renamed column.
     private var aliases: [Int: PlanColumn] = [:]
 
     init(_ roots: [LogicalPlan], shared: SharedPlans, isStream: Bool = false) {
@@ -72,14 +72,14 @@ struct Normaliser {
         return input.extended(computed)
     }
 
-    /// Gives an `expand` its own columns, even if it passes on those of its input.
+    /// Gives an `expand` new column identifiers, even for the columns that it passes through from its input.
     private mutating func separating(_ plan: LogicalPlan, _ rows: [[Expression]]) -> LogicalPlan {
         let columns = plan.columns.map { self.shared.identifiers.makeCopy(of: $0) }
         for (old, new) in zip(plan.columns, columns) { self.aliases[old.id] = new }
         return LogicalPlan(.expand(rows), plan.inputs, columns: columns)
     }
 
-    /// Moves a limit below computed columns, so that it meets its sort.
+    /// Moves a limit below computed columns, so that it is directly above its sort.
     private static func limit(_ limit: LogicalPlan, over input: LogicalPlan) -> LogicalPlan {
         guard case .extend = input.operation else { return limit.over([input]) }
         return input.over([self.limit(limit, over: input.input)])
@@ -114,7 +114,8 @@ struct Normaliser {
         return plan
     }
 
-    /// Whether a stream can compute a plan only, or much better, together with the filter or aggregate that reads it.
+    /// Whether a stream must, or should for efficiency, compute a plan together with the filter or aggregate that reads
+    /// it.
     private static func needsConsumer(_ plan: LogicalPlan) -> Bool {
         switch plan.operation {
         case .project: self.needsConsumer(plan.input)
@@ -126,10 +127,11 @@ struct Normaliser {
         }
     }
 
-    /// The number of operators up to which a plan may be inlined several times.
+    /// The maximum number of operators in a plan that may be inlined several times.
     private static let cheapDepthLimit = 16
 
-    /// Whether a plan only scans, filters and sorts, so that each use is better served by a scan of its own.
+    /// Whether a plan only scans, filters and sorts, in which case a separate scan for each use is cheaper than sharing
+    /// it.
     private static func isCheap(_ plan: LogicalPlan, depth: Int = 0) -> Bool {
         guard depth < self.cheapDepthLimit, !plan.expressions.contains(where: \.isVolatile) else { return false }
         return switch plan.operation {

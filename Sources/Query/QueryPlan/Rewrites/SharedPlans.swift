@@ -18,7 +18,7 @@ final class SharedPlans {
         return LogicalPlan(.shared(shared), columns: plan.columns)
     }
 
-    /// Returns the identifiers of the plans that the roots use, each after those that it uses itself.
+    /// Returns the identifiers of the plans that the roots use, in dependency order.
     func order(below roots: [LogicalPlan]) -> [Int] {
         var (order, seen) = ([Int](), Set<Int>())
         func visit(_ root: LogicalPlan) {

@@ -31,7 +31,7 @@ extension LogicalPlan {
         DistinctLowering(identifiers: identifiers).lower(self)
     }
 
-    /// Returns the plan in which each operator that has no range or view gets the given one.
+    /// Returns the plan with the given source range and view assigned to each operator that has none.
     package func located(at range: Range<Int>?, in view: String? = nil) -> LogicalPlan {
         guard (self.range == nil && range != nil) || (self.view == nil && view != nil) else { return self }
         var copy = self
@@ -40,7 +40,7 @@ extension LogicalPlan {
         return copy
     }
 
-    /// Returns the plan whose top operator has the range and the view of another.
+    /// Returns the plan with the source range and the view of its top operator copied from another plan.
     func placed(like other: LogicalPlan) -> LogicalPlan {
         var copy = self
         (copy.range, copy.view) = (other.range, other.view)

@@ -1,7 +1,8 @@
 package import Columns
 internal import Expressions
 
-/// The pass that makes the result of each top-N query unique, by also ordering by the columns that are used later.
+/// The pass that makes the result of each top-N query deterministic, by also ordering by the columns that are used
+/// later.
 ///
 /// It runs on bound plans, so a stream and a batch query of the same statements get the same orderings.
 struct TieBreaking {
@@ -79,11 +80,11 @@ struct TieBreaking {
     }
 }
 
-/// The pass that gives the statements of a job one shared plan for a view, which each of them has bound separately.
+/// The pass that merges the separately bound copies of a view in the statements of a job into one shared plan.
 private struct ViewMerging {
     let identifiers: PlanIdentifiers
 
-    /// The resulting shared plans, each after those that it uses.
+    /// The resulting shared plans, in dependency order.
     private(set) var order: [SharedPlan] = []
     private var merged: [Int: SharedPlan] = [:]
     private var views: [[AnyHashable]: SharedPlan] = [:]

@@ -1,7 +1,7 @@
 internal import Columns
 internal import Expressions
 
-/// Stages that can still take more operators, and that together produce the rows of a logical operator.
+/// Unfinished stages, to which more operators can be appended, that together produce the rows of a logical operator.
 ///
 /// There is one stage for each branch of a union.
 struct Fragment {
@@ -62,10 +62,11 @@ struct ColumnPositions {
 }
 
 extension [QueryStage] {
-    /// Whether any lost output can be recomputed while the consumers of the old one keep their results.
+    /// Whether any lost output can be recomputed without discarding the results of the subtasks that consumed the
+    /// original output.
     ///
-    /// A stage that may produce other rows the second time is harmless only if a single subtask reads them, and the same
-    /// holds for that subtask.
+    /// A stage that may produce different rows the second time is harmless only if a single subtask reads them, and the
+    /// same holds for that subtask.
     var areRepeatable: Bool {
         var consumers = self.map { _ in [Int]() }
         for (index, stage) in self.enumerated() {

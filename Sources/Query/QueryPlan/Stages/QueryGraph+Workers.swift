@@ -1,7 +1,7 @@
 internal import Columns
 
 extension QueryGraph {
-    /// The graph with only those key filters that a job on several processes uses.
+    /// The graph with only those key filters that pay off in a job with several processes.
     ///
     /// A filter is free if the scan's stage receives its edge anyway, for a join table. Otherwise each subtask must be
     /// sent the edge, which has to cost less than the rows that the filter can drop.
