@@ -10,7 +10,8 @@ final class Binder {
     /// The text of the statement, or of the view that is being bound.
     var source: [UInt8]
 
-    /// The range that stands for all ranges in a view whose text is not that of the statement.
+    /// The range that is reported in place of any range in a view that was defined in a different text than the
+    /// statement.
     var substituteRange: Range<Int>?
 
     var commonTables: CommonTables?
@@ -21,7 +22,7 @@ final class Binder {
     var externalTables: [TableReference: any Table] = [:]
     var tableCount = 0
 
-    /// Whether the statement reads a table that does not end.
+    /// Whether the statement reads a table that is unbounded.
     var isUnbounded = false
 
     /// The known structure of JSON columns and of their parts.
@@ -30,7 +31,9 @@ final class Binder {
     /// The number of scopes so far, which is the serial number of the next one.
     private(set) var scopeCount = 0
 
-    /// The lowest serial number of a scope in which a name was resolved, which reveals correlated queries.
+    /// The lowest serial number of any scope in which a name was resolved.
+    ///
+    /// It is used to detect correlated queries.
     var oldestReferencedScope = Int.max
 
     /// The current depth of recursion.
@@ -60,7 +63,9 @@ final class Binder {
     /// Returns the range that run-time errors report for an expression.
     func range(of syntax: ExpressionSyntax) -> Range<Int> { self.substituteRange ?? syntax.range }
 
-    /// Counts one level of recursion, which the caller ends by decrementing ``depth``.
+    /// Enters one level of recursion and checks the depth limit.
+    ///
+    /// The caller must decrement ``depth`` afterwards.
     func descend(at range: Range<Int>) throws(QueryError) {
         guard self.depth < SQLLimits.nesting else { throw .nestedTooDeeply(at: range) }
         self.depth += 1
@@ -125,7 +130,7 @@ extension BoundQuery {
 }
 
 extension QueryError {
-    /// The number of names that a message lists.
+    /// The maximum number of names that an error message lists.
     private static let listedNameLimit = 12
 
     /// Returns a list of names for a message.
@@ -133,7 +138,7 @@ extension QueryError {
         names.prefix(Self.listedNameLimit).joined(separator: ", ") + (names.count > Self.listedNameLimit ? ", …" : "")
     }
 
-    /// Returns the error for a name that does not exist, with the nearest candidate or a list of all.
+    /// Returns the error for a name that does not exist, with the most similar candidate or a list of all candidates.
     static func unknown(_ kind: String, _ name: Name, among candidates: [String], otherwise: String = "") -> QueryError
     {
         let nearest = Spelling.nearest(to: name.text, among: candidates).map { "did you mean '\($0)'?" }

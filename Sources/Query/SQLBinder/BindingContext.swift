@@ -1,7 +1,7 @@
 package import Columns
 package import QueryPlan
 
-/// Everything outside a statement that its meaning depends on.
+/// The context that determines the meaning of a statement, such as the catalog and the parameters.
 package struct BindingContext {
     package var catalog: Catalog
     package var resolver: any TableResolver
@@ -15,7 +15,9 @@ package struct BindingContext {
     /// The value of `now()` in microseconds since 1970-01-01 00:00 UTC.
     package var nowMicroseconds: Int64
 
-    /// The current time in microseconds, which `now()` reads for each row in a statement whose input does not end.
+    /// A function that returns the current time in microseconds.
+    ///
+    /// `now()` calls it for each row if the statement's input is unbounded.
     package var clock: (@Sendable () -> Int64)?
 
     /// The plans that a statement can read like tables, by name in lower case.

@@ -4,16 +4,18 @@ package import QueryPlan
 /// A checked statement, which the caller executes.
 package enum BoundStatement: Sendable {
     case query(BoundQuery)
-    /// Adds or replaces a table, and fills it with the rows of the query, if any, which have the table's types.
+    /// Adds or replaces a table.
+    ///
+    /// If there is a query, its rows already have the table's types, and are inserted into the table.
     case createTable(TableDefinition, contents: BoundQuery?)
     /// Adds or replaces a view.
     case createView(ViewDefinition)
     /// Adds or replaces a function, whose body the caller compiles.
     case createFunction(FunctionDefinition, bodyRange: Range<Int>)
     case dropFunction(String)
-    /// Removes the tables or views with these names, which exist.
+    /// Removes the tables or views with these names, all of which are known to exist.
     case drop([String])
-    /// `INSERT` or `COPY … FROM`, whose query has the columns of the table in their order and with their types.
+    /// `INSERT` or `COPY … FROM`, with a query whose columns match those of the table in order and type.
     case insert(TableDefinition, BoundQuery)
     case copy(BoundQuery, to: TableReference)
     case describe([Field])

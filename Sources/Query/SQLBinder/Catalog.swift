@@ -41,7 +41,9 @@ package struct Catalog: Sendable {
 package struct TableDefinition: Sendable {
     package var name: String
 
-    /// The columns, which are empty for an external table whose columns are inferred.
+    /// The columns.
+    ///
+    /// The list is empty for an external table whose columns are inferred.
     ///
     /// `NOT NULL` and `PRIMARY KEY` columns are not nullable. The caller enforces this when it inserts rows.
     package var fields: [Field]
@@ -49,13 +51,13 @@ package struct TableDefinition: Sendable {
     /// The indexes of the fields that form the primary key, which the caller enforces.
     package var primaryKey: [Int]
 
-    /// The location of an external table, or nil for a table in memory.
+    /// The location of an external table, or nil for an in-memory table.
     package var external: TableReference?
 
     /// The computed columns with their positions among all columns, as expressions over the indexes of ``fields``.
     var computed: [(position: Int, field: Field, value: Expression)] = []
 
-    /// The indexes of the metadata fields that are only read.
+    /// The indexes of the read-only (`VIRTUAL`) metadata fields.
     var virtualFields: Set<Int> = []
 
     package var hasComputedColumns: Bool { !self.computed.isEmpty }

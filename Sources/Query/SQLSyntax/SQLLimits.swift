@@ -1,24 +1,26 @@
 package import Columns
 internal import CoreTypes
 
-/// The limits on the size of SQL text, each of which is an error to exceed.
+/// The limits on the size of SQL statements.
+///
+/// Exceeding any of them is an error.
 package enum SQLLimits {
-    /// The levels of nested expressions, queries and views, and the depth of a plan.
+    /// The maximum nesting depth of expressions, queries and views, and the maximum depth of a plan.
     package static let nesting = 256
     package static let textBytes = 16 << 20
     package static let nameBytes = 1_024
 
-    /// The references to tables, views and common table expressions in one statement.
+    /// The maximum number of references to tables, views and common table expressions in one statement.
     package static let tables = 1_000
     package static let groupingSets = 4_096
 
-    /// The distinct functions over one window.
+    /// The maximum number of distinct functions over one window.
     package static let windowCalls = 1_000
 
-    /// The columns of one query or `FROM` clause.
+    /// The maximum number of columns in one query or `FROM` clause.
     package static let columns = 65_536
 
-    /// The number of operators up to which a chain such as `a + b + c` is evaluated strictly from left to right.
+    /// The maximum number of operators in a chain such as `a + b + c` that is evaluated strictly from left to right.
     package static let chainLength = 64
 }
 

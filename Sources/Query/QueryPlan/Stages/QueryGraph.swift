@@ -5,7 +5,7 @@ package import Expressions
 ///
 /// In a stage, `Expression.Kind.column` is a position in the operator's input batch.
 package struct QueryGraph: Sendable {
-    /// The stages in an order in which each follows its inputs.
+    /// The stages in dependency order.
     package var stages: [QueryStage]
 
     /// Whether a stage that is recomputed produces rows that are consistent with what other stages have already read.
@@ -42,9 +42,11 @@ package struct QueryStage: Sendable {
         case values([ColumnBatch])
         /// The rows of an edge.
         ///
-        /// Within a partition, they are ordered by producing stage, then by split, then as they were produced.
+        /// Within a partition, they are ordered by producing stage, then by split, then in the order in which they were
+        /// produced.
         case rows(Edge)
-        /// The groups of an edge that ``Operator/partialAggregate(_:)`` produced and that is hashed by their keys.
+        /// The final aggregation of an edge that ``Operator/partialAggregate(_:)`` produced, and that is partitioned by
+        /// the group keys.
         case aggregate(Edge, AggregateStep)
         /// A join of two edges that are hashed by their keys into the same number of partitions.
         case join(probe: Edge, build: Edge, JoinStep)
@@ -52,21 +54,22 @@ package struct QueryStage: Sendable {
         ///
         /// Rows with equal keys keep their order.
         case sort(Edge, keys: [SortKey], limit: Int?)
-        /// The rows of an edge that is hashed by the window's partition keys, with one more column for each call.
+        /// The rows of an edge that is partitioned by the window's partition keys, with an additional column for each
+        /// call.
         case window(Edge, WindowSpecification)
     }
 
     package enum Operator: Sendable {
-        /// The columns `output` of the rows that meet all conditions, which are tested in order.
+        /// Keeps the rows that satisfy all conditions, which are tested in order, and selects the columns `output`.
         case filter([Expression], output: [Int])
-        /// The given columns for each element of a JSON array, followed by the element and its position.
+        /// Emits one row for each element of a JSON array, with the given columns, the element and its position.
         case unnest(Expression, keepsEmpty: Bool, output: [Int])
         case project([Expression])
         case expand([[Expression]])
         case transform(any RowTransform, [Expression])
         /// A join with all rows of an edge that has one partition.
         ///
-        /// The join's kind is one that needs no record of the matched build rows.
+        /// Only join kinds that do not track which build rows have matched are allowed.
         case probe(build: Edge, JoinStep)
         /// The keys followed by the partial states of the calls.
         ///
@@ -74,14 +77,14 @@ package struct QueryStage: Sendable {
         case partialAggregate(AggregateStep)
         /// A superset of the first `count` rows in the order of the keys.
         case top(keys: [SortKey], count: Int)
-        /// The rows of this subtask from `offset` on, but at most `count`.
+        /// Skips the first `offset` rows of this subtask, and passes on at most `count` rows.
         case limit(count: Int?, offset: Int)
     }
 
     package enum Output: Sendable {
         /// Partitions by the hash of the columns at `keys`.
         case hash(keys: [Int], partitionCount: Int)
-        /// Partitions of about equal size, chosen by batch.
+        /// Partitions of about equal size, to which whole batches are assigned.
         ///
         /// With one partition, this gathers or broadcasts the rows.
         case spread(partitionCount: Int)
@@ -109,7 +112,7 @@ package struct QueryStage: Sendable {
         self.parallelism = parallelism
     }
 
-    /// The edges of which each subtask reads its own partitions.
+    /// The input edges from which each subtask reads only its own partitions.
     package var partitionedInputs: [Edge] {
         switch self.source {
         case .scan, .values: []
@@ -118,7 +121,7 @@ package struct QueryStage: Sendable {
         }
     }
 
-    /// The edges of which each subtask reads all rows.
+    /// The input edges from which each subtask reads all rows.
     package var broadcastInputs: [Edge] {
         self.operators.compactMap { if case .probe(let build, _) = $0 { build } else { nil } }
     }
@@ -165,9 +168,9 @@ package struct KeyFilterStep: Hashable, Sendable {
 package struct JoinStep: Sendable {
     package enum Kind: Hashable, Sendable {
         case inner
-        /// The matches, and the probe rows without one.
+        /// The matching pairs, and the probe rows without a match.
         case probeOuter
-        /// The matches, and the build rows without one.
+        /// The matching pairs, and the build rows without a match.
         case buildOuter
         case full
         case probeSemi
@@ -176,7 +179,8 @@ package struct JoinStep: Sendable {
         case buildAnti
         /// Each probe row with a boolean that says whether it has a match.
         case mark
-        /// Like `probeOuter`, but a probe row with two matches is an error at this range of the query.
+        /// Like `probeOuter`, but a probe row with two matches is an error, which is reported at this range of the SQL
+        /// text.
         case single(Range<Int>?)
     }
 
@@ -198,13 +202,13 @@ package struct JoinStep: Sendable {
     package var kind: Kind
     package var keys: [Key]
 
-    /// A further condition of a match, over the probe columns followed by the build columns.
+    /// An additional join condition, evaluated over the probe columns followed by the build columns.
     package var residual: Expression?
 
     /// The types of the probe columns.
     package var probeTypes: [SQLType]
 
-    /// The output, as positions among the probe columns, the build columns and finally the mark.
+    /// The output columns, as positions in the concatenation of the probe columns, the build columns and the mark.
     package var output: [Int]
 
     package init(_ kind: Kind, keys: [Key], residual: Expression? = nil, probeTypes: [SQLType], output: [Int]) {

@@ -19,7 +19,7 @@ extension StagePlanner {
         var tracksBuildRows: Bool { [.buildOuter, .full, .buildSemi, .buildAnti].contains(self.kind) }
     }
 
-    /// The size up to which a build side is sent to every process.
+    /// The maximum size of a build side that is broadcast to every process.
     private static let broadcastBytesLimit = 64e6
 
     /// The factor by which the right side must be larger before an outer, semi or anti join builds on its left side.
@@ -136,7 +136,7 @@ extension StagePlanner {
             guard let column = key.probe.columnID, key.probe.type.storage == .int64, !key.matchesNull else {
                 return nil
             }
-            // A whole table usually contains every key that refers to it.
+            // An unfiltered table usually contains every foreign key that refers to it, so a hint would drop no rows.
             if case .scan = join.build.operation, !self.hasKeyFilter(edge),
                 self.estimator.profile(ofKey: key.build).isUnique,
                 self.estimator.profile(ofKey: key.probe).distinctCount < 5 * join.build.estimatedRows

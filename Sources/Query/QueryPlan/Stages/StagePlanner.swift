@@ -39,7 +39,7 @@ final class StagePlanner {
     func addRoot(_ plan: LogicalPlan, sink: Int, isSingleOutput: Bool) {
         var fragment = self.fragment(plan, needed: plan.columnIDs)
         if isSingleOutput, fragment.isPlainScan, self.keepsMostRows(fragment) {
-            // The single writer is the bottleneck, and its rows need not be held if it also reads them.
+            // The single writer is the bottleneck, and the rows need no buffering if the same subtask also reads them.
             fragment.stages[0].parallelism = 1
         } else if isSingleOutput {
             fragment = self.gathered(fragment)

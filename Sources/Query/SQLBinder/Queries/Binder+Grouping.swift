@@ -11,7 +11,7 @@ struct Grouping {
     /// The positions of the keys in each set.
     var sets: [Set<Int>] = [[]]
 
-    /// Returns the position of a key, which is added if it is new.
+    /// Returns the position of a key, adding the key if it is new.
     mutating func add(_ key: Expression) -> Int {
         if let position = self.positions[key] { return position }
         self.positions[key] = self.keys.count
@@ -21,7 +21,7 @@ struct Grouping {
 }
 
 extension Binder {
-    /// The number of values that the expansion of grouping sets may compute for each input row.
+    /// The maximum number of values that the expansion of grouping sets may compute for each input row.
     private static let expansionLimit = 1 << 20
 
     /// Binds `GROUP BY`, or returns nil if the query has none.
@@ -31,7 +31,7 @@ extension Binder {
         var grouping = Grouping()
         if syntax.groupsByAll {
             var keys = scope.items.filter { !$0.hasAggregate && !$0.hasWindow }.map(\.value)
-            // A constant beside an aggregate is no key, so that an empty input still gives a row.
+            // A constant next to an aggregate is not treated as a key, so that an empty input still produces a row.
             if scope.aggregateUses > 0 { keys.removeAll { !$0.readsColumns } }
             for key in keys { _ = grouping.add(key) }
             grouping.sets = [Set(grouping.keys.indices)]
@@ -173,7 +173,9 @@ extension Binder {
         return grouping.sets.map { set in .bigint(positions.reduce(0) { $0 << 1 | (set.contains($1) ? 0 : 1) }) }
     }
 
-    /// Aggregates one copy of each row for each grouping set, in which the keys of the other sets are NULL.
+    /// Aggregates one copy of each row per grouping set.
+    ///
+    /// In each copy, the keys that are not in the set are NULL.
     ///
     /// The result has the keys, the number of the set, the results of `grouping(…)` and the aggregates.
     private func aggregateSets(
@@ -227,7 +229,7 @@ extension Binder {
     }
 }
 
-/// The rewriter that makes expressions over the input of an aggregation read its keys.
+/// A rewriter that makes expressions refer to the keys of an aggregation instead of its input columns.
 private final class GroupRewriter {
     /// The values that replace the columns of aggregates and of `grouping(…)`.
     var substitutes: [Int: Expression] = [:]

@@ -70,7 +70,9 @@ extension Binder {
         list.append(columns)
     }
 
-    /// Binds joins, whose `LATERAL` subqueries also see the columns of `siblings`.
+    /// Binds joins.
+    ///
+    /// Their `LATERAL` subqueries can also refer to the columns of `siblings`.
     func joins(_ first: FromSyntax, _ rest: [JoinSyntax], outer: Scope?, siblings: Scope) throws(QueryError) -> Relation
     {
         try self.descend(at: first.range)
@@ -103,7 +105,7 @@ extension Binder {
         return Relation(plan: joins.plan, columns: list.columns)
     }
 
-    /// Binds the condition of a join, and changes the list of the left columns into that of the result.
+    /// Binds the condition of a join, and extends the list of left columns to the columns of the join's result.
     private func joinCondition(
         _ join: JoinSyntax,
         right: [ScopeColumn],
@@ -208,7 +210,7 @@ extension Binder {
         var (left, right) = (left, right)
         for attachment in attachments {
             let ids = attachment.referencedIDs
-            // A volatile value belongs to each pair of rows.
+            // A volatile value must be computed for each pair of rows.
             if case .value(_, let value) = attachment, value.isVolatile { return nil }
             if !left.columns.contains(where: { ids.contains($0.id) }) {
                 right = right.attaching([attachment])

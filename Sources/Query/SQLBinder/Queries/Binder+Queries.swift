@@ -54,7 +54,7 @@ extension Binder {
         }
     }
 
-    /// Gives other names to the first columns of a query.
+    /// Renames the first columns of a query.
     func renamed(_ query: BoundQuery, to names: [Name]) throws(QueryError) -> BoundQuery {
         try self.checkAliases(names, columnCount: query.fields.count)
         var query = query
@@ -135,7 +135,9 @@ extension Binder {
         value.type == type ? value : try .makeCast(value, to: type, isLenient: false, at: range)
     }
 
-    /// Returns a plan with other values for its columns, which keeps the columns whose value is unchanged.
+    /// Returns a plan that computes new values for its columns.
+    ///
+    /// A column whose value is unchanged keeps its identifier.
     func replacingColumns(of plan: LogicalPlan, with values: [Expression]) -> LogicalPlan {
         guard values != plan.columns.map(\.expression) else { return plan }
         let columns = zip(plan.columns, values).map { column, value in
@@ -152,7 +154,7 @@ extension Binder {
         outer: Scope?
     ) throws(QueryError) -> BoundQuery {
         let head = try self.query(first, outer: outer)
-        // Consecutive unions share one operator, and one removal of duplicates serves all that precede it.
+        // Consecutive unions share one operator, and a single deduplication covers all unions that precede it.
         var (operands, isDistinct) = ([head.plan], false)
         for operation in rest {
             let right = try self.query(operation.query, outer: outer).plan

@@ -17,7 +17,7 @@ struct LateClauses {
 }
 
 extension Binder {
-    /// The number of bytes of an expression's text that its column is named with.
+    /// The maximum number of bytes of an expression's text that are used as its column name.
     private static let labelBytes = 256
 
     func select(_ syntax: SelectSyntax, order: [OrderSyntax], outer: Scope?) throws(QueryError) -> BoundQuery {
@@ -154,7 +154,7 @@ extension Binder {
         }
     }
 
-    /// Returns the position of a key of `ORDER BY` or `DISTINCT ON` among the values, to which it may be added.
+    /// Returns the position of an `ORDER BY` or `DISTINCT ON` key among the values, adding the key if necessary.
     private func position(
         of syntax: ExpressionSyntax,
         in values: inout [Expression],
@@ -176,7 +176,7 @@ extension Binder {
         return values.count - 1
     }
 
-    /// Returns the position in the select list that a number stands for, or nil if the expression is no constant.
+    /// Returns the select-list position that a number refers to, or nil if the expression is not a constant.
     func ordinal(_ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Int? {
         switch syntax.kind {
         case .number(let digits):
@@ -190,7 +190,7 @@ extension Binder {
         }
     }
 
-    /// Returns the item that a name means among those that have this name, or nil if there is none.
+    /// Returns the select-list item that a name refers to, given the items with that name, or nil if there is none.
     func onlyItem(among positions: [Int], named name: Name, _ scope: Scope) throws(QueryError) -> Int? {
         let found = positions.preferring { scope.items[$0].name == name.text }
         guard let first = found.first else { return nil }
@@ -225,7 +225,8 @@ extension Binder {
         )
     }
 
-    /// Returns the name of an item without an alias: a column as its table spells it, or else the item's text.
+    /// Returns the output name of an item without an alias: the column name as declared in its table, or else the
+    /// item's text.
     private func outputName(_ syntax: ExpressionSyntax, _ scope: Scope) -> String {
         guard case .column(let names) = syntax.kind, let last = names.last else { return Self.label(syntax) }
         let found = names.count > 2 ? [] : scope.list.matches(last, of: names.count == 2 ? names[0] : nil)

@@ -4,10 +4,12 @@ internal import QueryPlan
 internal import SQLSyntax
 
 extension Binder {
-    /// The number of rows that a series may have.
+    /// The maximum number of rows in a series.
     private static let seriesLimit = 1 << 56
 
-    /// The number of rows in a series whose step includes months, which is stored in the plan.
+    /// The maximum number of rows in a series whose step includes months.
+    ///
+    /// Such a series is stored in the plan.
     private static let monthLimit = 120_000
 
     /// Binds `generate_series`, which includes its end, or `range`, which does not.
@@ -40,7 +42,9 @@ extension Binder {
         return self.scan(SeriesTable(name.key, type, start: start, step: step, count: Int64(count)))
     }
 
-    /// Lists a series whose step includes months, in which each value depends on the day of the previous one.
+    /// Returns the values of a series whose step includes months.
+    ///
+    /// Each value depends on the day of the previous value.
     private func months(
         from start: Int64,
         _ type: SQLType,

@@ -60,7 +60,9 @@ extension Attachment {
 }
 
 extension Expression {
-    /// Whether the expression is within the limits, for which it visits no more nodes than they allow.
+    /// Returns whether the expression is within the limits on nodes and levels.
+    ///
+    /// The check stops as soon as a limit is exceeded.
     func fits(nodes: Int, levels: Int) -> Bool {
         var remaining = nodes
         return self.fits(remaining: &remaining, levels: levels)

@@ -7,7 +7,7 @@ internal import SQLSyntax
 struct ScopeColumn {
     enum Visibility {
         case everywhere
-        /// An operand of a `USING` column, which needs the name of its table.
+        /// One side's copy of a `USING` column, which can be referenced only with its table name.
         case qualified
         /// A second name of a column, which `*` omits.
         case unlisted
@@ -43,7 +43,8 @@ final class ColumnList {
         }
     }
 
-    /// Returns the positions of the columns that a name can mean, preferring those with exactly its spelling.
+    /// Returns the positions of the columns that a name can refer to, preferring an exact match to one that ignores
+    /// case.
     func matches(_ name: Name, of table: Name? = nil) -> [Int] {
         var found = self.positions[name.key] ?? []
         if let table {
@@ -56,7 +57,7 @@ final class ColumnList {
         return found.preferring { self.columns[$0].name == name.text }
     }
 
-    /// Returns the position of the column that a name means, or nil if there is none.
+    /// Returns the position of the column that a name refers to, or nil if there is none.
     func position(of name: Name, in table: Name? = nil) throws(QueryError) -> Int? {
         let found = self.matches(name, of: table)
         guard found.count > 1 else { return found.first }
@@ -76,7 +77,7 @@ extension Array {
     }
 }
 
-/// The part of a query that an expression is in, which decides what it may contain.
+/// The clause of a query in which an expression occurs, which determines what the expression may contain.
 struct Clause {
     let name: String
     var allowsAggregates = false
@@ -98,7 +99,7 @@ struct Clause {
 enum Attachment {
     /// A subquery, which is the right input of a join.
     case subquery(JoinKind, LogicalPlan, condition: Expression = .always)
-    /// The elements of an array, each of which gets its own row.
+    /// The elements of an array, with one row for each element.
     case unnest(PlanColumn, position: PlanColumn, Expression)
     /// A value that is computed once because the expression uses it several times.
     case value(PlanColumn, Expression)
@@ -147,10 +148,12 @@ final class Scope {
     var groupingCalls: [(column: PlanColumn, arguments: [Expression])] = []
     var windows: [(columns: [PlanColumn], specification: WindowSpecification)] = []
 
-    /// The text of each window function, by the identifier of its column.
+    /// The source range of each window function, keyed by the identifier of its column.
     var windowRanges: [Int: Range<Int>] = [:]
 
-    /// The numbers of uses so far, whose change reveals whether an expression contains one.
+    /// The number of uses so far.
+    ///
+    /// Comparing the counts before and after binding an expression shows whether it contains a use.
     var aggregateUses = 0
     var windowUses = 0
 
@@ -164,7 +167,7 @@ final class Scope {
     /// This scope followed by those of the enclosing queries.
     var chain: some Sequence<Scope> { sequence(first: self, next: \.parent) }
 
-    /// Returns the attachments that the expressions need and the plan lacks, each after those that it depends on.
+    /// Returns, in dependency order, the attachments that the expressions need and that the plan does not have yet.
     func takeAttachments(for expressions: [Expression]) -> [Attachment] {
         guard self.attachedIDs.count < self.attachments.count else { return [] }
         var ids: Set<Int> = []

@@ -54,7 +54,9 @@ extension Binder {
         throw QueryError("column-count", message, help: "give both sides the same number of columns", at: range)
     }
 
-    /// Compares two rows of equal width, in which the first pair that differs decides an ordering.
+    /// Compares two rows of equal width.
+    ///
+    /// For an ordering comparison, the first pair of values that differ determines the result.
     private func compare(
         _ left: [Expression],
         _ comparison: Expression.Comparison,
@@ -79,7 +81,7 @@ extension Binder {
         return try .makeConditional(tests, at: range)
     }
 
-    /// Binds a subquery to the column of a join that the scope adds to the plan.
+    /// Binds a subquery as a reference to the result column of a join, which the scope adds to the plan.
     func subquery(_ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Expression {
         switch syntax.kind {
         case .quantified(let symbol, let query, let isAll):

@@ -4,10 +4,14 @@ internal import QueryPlan
 internal import SQLSyntax
 
 extension Binder {
-    /// The number of nodes in one expression, which only repeated operands can make larger than the text.
+    /// The maximum number of nodes in one expression.
+    ///
+    /// Only repeated operands can give an expression more nodes than its text has bytes.
     private static let nodeLimit = SQLLimits.textBytes
 
-    /// The number of nodes up to which an operand is copied, and beyond which it is computed once in a column.
+    /// The maximum number of nodes in an operand that is copied.
+    ///
+    /// A larger operand is computed once, in its own column.
     private static let copyLimit = 256
 
     /// Binds a whole expression of a clause, and checks its size.
@@ -32,7 +36,7 @@ extension Binder {
         do {
             if let type { value = try .makeImplicitCast(value, to: type) }
             value = value.folded()
-            // Folding leaves an expression that fails, and evaluating it gives the reason.
+            // Folding leaves a failing expression unchanged, so it is evaluated here to obtain the error.
             if value.literalValue == nil {
                 value = .literal(try Evaluator([value]).evaluate(ColumnBatch([], count: 1))[0][0], value.type)
             }
@@ -88,7 +92,7 @@ extension Binder {
         }
     }
 
-    /// Returns a number in the narrowest of INTEGER, BIGINT, DECIMAL and DOUBLE that holds it.
+    /// Returns a number in the narrowest of INTEGER, BIGINT, DECIMAL and DOUBLE that can represent it.
     private static func number(_ text: String, at range: Range<Int>) throws(QueryError) -> Expression {
         if let value = Int64(text) { return .literal(.int64(value), Int32(exactly: value) == nil ? .bigint : .integer) }
         let parts = text.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
@@ -308,7 +312,8 @@ extension Binder {
         return try Expression.makeCall(String(symbol.dropFirst()), [left, right], at: range).negated
     }
 
-    /// Returns the operands of an associative chain in types that allow any grouping, or nil for any other chain.
+    /// Returns the operands of an associative chain, converted to types that allow any grouping, or nil if the chain is
+    /// not associative.
     private func regroupable(_ operators: [String], _ operands: [Expression]) throws(QueryError) -> [Expression]? {
         let (symbols, types) = (Set(operators), Set(operands.map(\.type)).subtracting([.null]))
         let target: SQLType

@@ -31,7 +31,7 @@ extension Binder {
         return results
     }
 
-    /// Throws if a value is JSON, whose text does not sort as its value does: 10 would precede 9.
+    /// Throws if a value is JSON, because JSON text does not sort by value: 10 would precede 9.
     func checkOrderable(_ value: Expression, at range: Range<Int>) throws(QueryError) {
         guard value.type == .json else { return }
         throw QueryError(
@@ -42,7 +42,7 @@ extension Binder {
         )
     }
 
-    /// The functions that pass on a list or a structure, or join its text, without examining it.
+    /// The functions that accept a list or a structure because they only pass it through or concatenate its text.
     private static let containerFunctions: Set = ["coalesce", "nullif", "ifnull", "if", "concat", "concat_ws"]
 
     /// Returns the length of a list, and refuses any other function that would examine a list or structure as text.

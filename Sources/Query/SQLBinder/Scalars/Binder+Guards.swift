@@ -9,7 +9,7 @@ extension Binder {
     /// The maximum number of conditions that are copied for one subquery.
     private static let guardLimit = 32
 
-    /// Restricts the scalar subqueries in a `CASE` or `COALESCE` to the rows that reach them.
+    /// Restricts the scalar subqueries in a `CASE` or `COALESCE` to the rows for which their branch is evaluated.
     ///
     /// Otherwise a subquery that returns several rows would fail in a branch that is not taken. Only columns with an
     /// identifier of `firstID` or higher are affected, because earlier columns are also used outside the expression.
@@ -40,9 +40,9 @@ extension Binder {
         guard !conditions.isEmpty, case .subquery(.single(let range), var plan, let old) = scope.attachments[id],
             !plan.hasAtMostOneRow, old.fits(nodes: Self.guardLimit * Self.guardNodeLimit, levels: Self.guardNodeLimit)
         else { return }
-        // A row that does not reach the subquery is still compared with all of its rows, of which two suffice.
+        // A row that skips the subquery is still compared with all of the subquery's rows, so they are limited to two.
         if old == .always, plan.outerColumnIDs.isEmpty { plan = plan.limited(count: 2) }
-        // The conditions stay whole, because each may be a key of GROUP BY.
+        // The conditions are not split, because each may be a key of GROUP BY.
         let all = ((old == .always ? [] : [old]) + conditions)
         scope.attachments[id] = .subquery(.single(range), plan, condition: .all(all))
     }

@@ -3,7 +3,7 @@ internal import Expressions
 internal import SQLSyntax
 
 extension Binder {
-    /// Resolves `column`, `table.column` or an alias, any of which JSON fields may follow.
+    /// Resolves `column`, `table.column` or an alias, optionally followed by JSON fields.
     func column(_ names: [Name], _ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Expression {
         var value: Expression
         var fields = names.dropFirst()
@@ -47,7 +47,8 @@ extension Binder {
         return scope.items[position].value
     }
 
-    /// Whether the column with the name of an alias would be an error, as in `sum(x) AS x … HAVING x > 1`.
+    /// Returns whether an alias must be chosen because the column of the same name is not allowed, as in `sum(x) AS x …
+    /// HAVING x > 1`.
     private func prefersAlias(_ name: Name, _ scope: Scope) -> Bool {
         guard scope.clause.followsGrouping else { return false }
         let found = scope.list.matches(name)
@@ -62,7 +63,7 @@ extension Binder {
         return owner.list.columns[position].value
     }
 
-    /// Checks that the current clause allows what an item of the select list contains.
+    /// Checks that the contents of a select-list item are allowed in the current clause.
     func use(_ item: SelectItem, at range: Range<Int>, _ scope: Scope) throws(QueryError) {
         if item.hasWindow { try self.useWindow(at: range, scope) }
         if item.hasAggregate { try self.useAggregate(at: range, scope) }

@@ -25,7 +25,7 @@ extension Binder {
         return query
     }
 
-    /// Records the nested type of a value that is always one of the given ones.
+    /// Records the nested type of a value that always equals one of the given source values.
     func setNestedType(of value: Expression, toCommonOf sources: [Expression]) {
         guard value.type == .json else { return }
         let types = sources.filter { $0.type != .null && $0.literalValue != .null }.map {
@@ -52,7 +52,7 @@ extension Binder {
         return result
     }
 
-    /// Binds `value.field` or `value[key]`, which has the type that the nested type of the value gives it.
+    /// Binds `value.field` or `value[key]`, whose type is derived from the nested type of the value.
     func part(
         _ key: Expression,
         of value: Expression,
@@ -72,7 +72,7 @@ extension Binder {
             guard case .bytes(let bytes) = key.literalValue else { break }
             let name = Name(String(decoding: bytes, as: UTF8.self), at: range)
             guard let member = try self.member(name, among: members, isComplete: !nested.isInferred) else { break }
-            // The operator would take some names that start with a dollar sign for paths.
+            // The operator would interpret some names that start with a dollar sign as paths.
             let isPath = member.name == "$" || member.name.hasPrefix("$.") || member.name.hasPrefix("$[")
             (key, type) = (.literal(.text(isPath ? "$.\"\(member.name)\"" : member.name), .text), member.type)
         case .list:
@@ -86,13 +86,13 @@ extension Binder {
         return self.typed(try self.element(key, of: parent, at: range, scope), as: type, at: range)
     }
 
-    /// Returns the member that a name means, or nil if there is none but the values may have further members.
+    /// Returns the member that a name refers to, or nil if it is unknown but the values may have additional members.
     private func member(
         _ name: Name,
         among members: [NestedType.Member],
         isComplete: Bool
     ) throws(QueryError) -> NestedType.Member? {
-        // Of several members with one name, the operator reads the last.
+        // If several members have the same name, the operator reads the last one.
         if let exact = members.last(where: { $0.name == name.text }) { return exact }
         let key = name.key
         let found = members.filter { $0.name.lowercased() == key }
@@ -106,7 +106,7 @@ extension Binder {
 }
 
 extension Binder {
-    /// Binds `unnest` in `FROM`, which sees the tables before it.
+    /// Binds `unnest` in `FROM`, which can refer to the tables before it.
     func unnestedTable(
         _ argument: ExpressionSyntax,
         hasOrdinality: Bool,

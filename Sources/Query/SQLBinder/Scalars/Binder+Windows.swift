@@ -90,7 +90,7 @@ extension Binder {
         }
     }
 
-    /// Adds a call to the operator of its partitioning and ordering, and returns its column.
+    /// Adds a call to the window operator that has the same partitioning and ordering, and returns the call's column.
     private func add(
         _ call: WindowCall,
         partition: [Expression],

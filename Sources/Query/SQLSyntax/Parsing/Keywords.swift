@@ -1,6 +1,6 @@
 /// The words that have a special meaning, in lower case.
 enum Keywords {
-    /// The words that are a name only in quotes, after `AS` in a select list, or after a dot.
+    /// The reserved words, which can be used as names only in quotes, after `AS` in a select list, or after a dot.
     static let reserved = Self.set(
         """
         all and any as asc case cast create desc distinct else end except false fetch for from group having in
@@ -9,7 +9,7 @@ enum Keywords {
         """
     )
 
-    /// The words that can name a column or a function, but are an alias only after `AS`.
+    /// The words that can name a column or a function, but can be used as an alias only after `AS`.
     static let notAliases = Self.set(
         """
         anti asof between collate cross full ilike inner is isnull join left like match_recognize natural notnull

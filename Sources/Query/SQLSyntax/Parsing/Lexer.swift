@@ -29,7 +29,7 @@ struct Token {
 
 /// The scanner that splits SQL text into tokens.
 struct Lexer {
-    /// The code of the error for a string, quoted name or comment that the text ends in.
+    /// The error code for a string, quoted name or comment that is not closed before the end of the text.
     static let unterminatedCode = "unterminated"
 
     private static let longSymbols = [

@@ -1,6 +1,6 @@
 internal import Columns
 
-/// How tightly an operator binds, from the loosest to the tightest, as in PostgreSQL.
+/// The precedence of an operator, from lowest to highest, as in PostgreSQL.
 enum Precedence: Comparable {
     case lowest
     case or

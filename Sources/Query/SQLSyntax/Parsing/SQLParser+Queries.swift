@@ -37,7 +37,7 @@ extension SQLParser {
         return try self.modified(body, commonTables: commonTables, from: start)
     }
 
-    /// Parses the clauses that follow the body of a query.
+    /// Parses the clauses that follow the body of a query, such as `ORDER BY` and `LIMIT`.
     private func modified(
         _ body: QuerySyntax,
         commonTables: [CommonTableSyntax],
@@ -126,10 +126,10 @@ extension SQLParser {
 
     private func row() throws(QueryError) -> [ExpressionSyntax] { try self.parenthesised(self.expression) }
 
-    /// Parses a table, path or table function as the query of all its rows.
+    /// Parses a table, path or table function as a query that selects all of its rows.
     func wholeTable() throws(QueryError) -> QuerySyntax { self.selection(of: [], from: try self.tablePrimary()) }
 
-    /// Returns the query of some columns of a table, or of all if none is given.
+    /// Returns a query that selects the given columns of a table, or all columns if the list is empty.
     func selection(of columns: [Name], from table: FromSyntax) -> QuerySyntax {
         var select = SelectSyntax()
         select.from = [table]

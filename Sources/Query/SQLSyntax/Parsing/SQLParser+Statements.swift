@@ -1,7 +1,7 @@
 internal import Columns
 
 extension SQLParser {
-    /// What to write instead of each unsupported statement.
+    /// The suggested alternative to each unsupported statement.
     private static let alternatives: [(words: Set<String>, help: String)] = [
         (
             Keywords.set("update delete merge truncate alter"),

@@ -150,7 +150,9 @@ extension SQLParser {
         return name
     }
 
-    /// Parses `PARTITION BY`, whose keys without parentheses end before the time column unless it is the last argument.
+    /// Parses `PARTITION BY`.
+    ///
+    /// If the keys have no parentheses and this is not the last argument, they end before the time column.
     private func partition(isLast: Bool) throws(QueryError) -> [ExpressionSyntax] {
         self.index += 2
         if self.isAt("(") { return try self.parenthesised(self.expression) }

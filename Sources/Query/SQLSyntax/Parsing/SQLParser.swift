@@ -28,9 +28,10 @@ package final class SQLParser {
         return statements
     }
 
-    /// Returns whether a prompt should stop asking for more lines.
+    /// Returns whether an interactive prompt has received a complete input.
     ///
-    /// This is the case if the text ends with a semicolon, has no token, or has an error that no further text fixes.
+    /// This is the case if the text ends with a semicolon, has no token, or has an error that additional text cannot
+    /// fix.
     package static func isComplete(_ bytes: [UInt8]) -> Bool {
         do {
             let tokens = try Lexer.tokens(of: bytes).dropLast()
@@ -99,7 +100,9 @@ extension SQLParser {
         if self.isAt(keyword) { throw self.unsupported(feature, help) }
     }
 
-    /// Counts one level of recursion, which the caller ends by decrementing ``depth``.
+    /// Enters one level of recursion and checks the depth limit.
+    ///
+    /// The caller must decrement ``depth`` afterwards.
     func descend() throws(QueryError) {
         guard self.depth < SQLLimits.nesting else { throw .nestedTooDeeply(at: self.current.range) }
         self.depth += 1
@@ -165,7 +168,7 @@ extension SQLParser {
         .unsupportedSyntax(feature, help, at: self.current.range)
     }
 
-    /// Returns the error for the current token, or for a misspelt keyword before it that was taken for an alias.
+    /// Returns the error for the current token, or for a misspelt keyword before it that was parsed as an alias.
     func unexpected(_ expectation: String, canBeName: Bool = false) -> QueryError {
         let token = self.current
         let shown = String(decoding: self.bytes[token.range].prefix(40), as: UTF8.self)

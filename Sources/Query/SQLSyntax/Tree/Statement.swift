@@ -28,7 +28,7 @@ package struct Statement: Sendable {
     package let source: [UInt8]
 }
 
-/// The name in a `CREATE` statement, and what happens if it is taken.
+/// The name in a `CREATE` statement, and the action to take if the name already exists.
 package struct CreationSyntax: Sendable {
     package let name: Name
     package let replaces: Bool
@@ -56,7 +56,7 @@ package struct TableSyntax: Sendable {
     package var watermark: (column: Name, value: ExpressionSyntax)?
     package var primaryKey: [Name] = []
 
-    /// The options of an external table, or nil for a table in memory.
+    /// The options of an external table, or nil for an in-memory table.
     package var options: [OptionSyntax]?
     package var query: QuerySyntax?
 
@@ -73,6 +73,6 @@ package struct ColumnSyntax: Sendable {
     /// The key of a `METADATA` column.
     package var metadata: String?
 
-    /// Whether the column is only read.
+    /// Whether the column is read-only.
     package var isVirtual = false
 }

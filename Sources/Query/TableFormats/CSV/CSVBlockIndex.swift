@@ -9,7 +9,7 @@ internal import Engine
 struct CSVBlockIndex {
     /// The state that is carried from one window of 64 bytes to the next.
     private struct Carry {
-        /// All ones if the previous window ended inside quotes.
+        /// A mask with all bits set if the previous window ended inside quotes.
         var inQuotes: UInt64 = 0
         var mayOpen: UInt64 = 1
         var afterClose: UInt64 = 0
@@ -47,10 +47,14 @@ struct CSVBlockIndex {
         self.cellEnds = Buffer(byteCount: 4 * (self.capacity + Self.slack))
     }
 
-    /// Returns the index of the first byte of a record, which for `rowCount` is the end of the indexed bytes.
+    /// Returns the index of the first byte of a record.
+    ///
+    /// For `rowCount`, it returns the end of the indexed bytes.
     func start(ofRow row: Int) -> Int { Int(self.cellEnds.cells(Int32.self)[row * self.fieldCount]) + 1 }
 
-    /// Indexes the records that start in `starts`, the first of which starts at its lower bound.
+    /// Indexes the records that start within `starts`.
+    ///
+    /// The first record must start at the lower bound of that range.
     mutating func build(_ text: Columns.Bytes, starts: Range<Int>) {
         let (cellCount, lineCount, hasIrregularQuote) = self.findDelimiters(text, from: starts.lowerBound)
         let (ends, lines) = (self.cellEnds.cells(Int32.self), self.lineEnds.cells(Int32.self))
@@ -183,11 +187,11 @@ struct CSVBlockIndex {
     }
 }
 
-/// The texts that represent NULL in a cell without quotes.
+/// The strings that represent NULL in an unquoted cell.
 struct NullTexts: Sendable {
     private let texts: [[UInt8]]
 
-    /// A bit set of the lengths of the texts, modulo 64.
+    /// A bit set of the lengths of the strings, modulo 64.
     let lengths: UInt64
 
     init(_ texts: [String]) {

@@ -32,7 +32,7 @@ final class CSVCellReader: CellReader {
     private(set) var consumedBytes: Int64 = 0
     private(set) var rejectedCount: Int64 = 0
 
-    /// The weight of the splits before the current one, and the window's count of bytes when it was opened.
+    /// The total weight of the earlier splits, and the window's byte count when the current split was opened.
     private var progress: (done: Int64, base: Int64) = (0, 0)
 
     init(_ input: TableInput, settings: CSVSettings, keys: [String], request: CellRequest, starts: CSVSplitStarts) {
@@ -92,7 +92,7 @@ final class CSVCellReader: CellReader {
         separator == UInt8(ascii: "\t") ? "'\\t'" : "'\(Unicode.Scalar(separator))'"
     }
 
-    /// Returns the place of each column of the table in a file, and the number of fields in its records.
+    /// Returns the index of each table column in a file, and the number of fields in the file's records.
     private func match(_ file: CSVFile) throws(QueryError) -> ([Int?], Int) {
         let (names, start) = (file.names, "cannot read '\(file.resource)': ")
         guard file.hasHeader, !names.isEmpty else { return (Array(self.keys.indices), self.keys.count) }

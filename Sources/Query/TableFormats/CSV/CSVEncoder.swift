@@ -2,7 +2,9 @@ internal import CKernels
 internal import Columns
 internal import Engine
 
-/// An encoder for CSV, in which NULL has no quotes and text that looks like NULL has them.
+/// An encoder for CSV.
+///
+/// NULL is written without quotes, and text that looks like NULL is quoted.
 final class CSVEncoder: TableEncoder {
     struct Settings: Sendable {
         var hasHeader = true

@@ -82,17 +82,17 @@ struct CSVFile {
     /// The names in the header, or positional names if there is none.
     private(set) var names: [String] = []
 
-    /// The number of fields in the first record, without empty ones at its end.
+    /// The number of fields in the first record, excluding trailing empty fields.
     private(set) var usedFieldCount = 0
 
-    /// The header without its line terminator, or nothing if there is no header.
+    /// The header without its line terminator, or an empty array if there is no header.
     private(set) var headerBytes: [UInt8] = []
     private(set) var repetition = RepeatedHeader()
 
     /// The position of the first record after the header.
     private(set) var firstRecord = 0
 
-    /// Whether the first record was taken for data although it contains text.
+    /// Whether the first record was treated as data although it contains text.
     private(set) var isHeaderDoubtful = false
 
     /// Examines a window that was opened at the start of the file, and leaves its index unchanged.
@@ -197,7 +197,8 @@ struct CSVFile {
         for (index, kind) in kinds.enumerated() where kind == false {
             let below = lines.dropFirst().compactMap { index < $0.texts.count ? Self.isValue($0.texts[index]) : nil }
             guard 2 * below.count(where: { $0 }) > below.count else { continue }
-            // With declared columns, a record that has other values is more likely to be data with an invalid cell.
+            // With declared columns, a record that contains other typed values is more likely to be data with an
+            // invalid cell than a header.
             if declared == nil || !kinds.contains(true) { return true }
         }
         guard declared != nil || kinds.contains(true) else { return true }

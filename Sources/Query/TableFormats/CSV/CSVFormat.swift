@@ -113,7 +113,9 @@ struct CSVFormat: TableFormat {
         }
     }
 
-    /// Returns the names of the columns in the sampled files, of which the first decides whether they have a header.
+    /// Returns the names of the columns in the sampled files.
+    ///
+    /// The first file determines whether the files have a header.
     private static func names(
         in input: TableInput,
         _ settings: inout CSVSettings,

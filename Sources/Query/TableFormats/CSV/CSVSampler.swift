@@ -116,7 +116,7 @@ struct CSVSampler {
         case .bothSeparators(let point, let comma):
             return start + "it contains both '\(point.text)' and '\(comma.text)'; use one number format in the column"
         case .outliers(let first, let loss, _, _, let type):
-            // Codes with leading zeros are text by intention.
+            // Codes with leading zeros are meant to be text.
             guard loss != .prefix else { return nil }
             let reason = loss == .digits ? "has too many digits for DOUBLE" : "is not a number"
             return start + "'\(first.text)' \(reason); declare the type, as in types => {'\(name)': "

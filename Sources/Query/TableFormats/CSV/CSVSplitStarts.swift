@@ -3,7 +3,7 @@ internal import ConnectorKit
 internal import Engine
 internal import Synchronization
 
-/// A finder of the first record of each split, which takes line breaks in quoted fields into account.
+/// A search for the first record of each split that takes line breaks in quoted fields into account.
 ///
 /// After a line break, the scanner is either at the start of a record or inside quotes. If both assumptions lead to the
 /// same record, a short scan before the split gives the exact result. Otherwise the file is scanned for quotes from the
@@ -26,7 +26,7 @@ final class CSVSplitStarts: Sendable {
 
     /// Returns the position of the first record that starts at or after `edge`, or `Int64.max` if there is none.
     ///
-    /// If `mayGuess` is set, an inconclusive short scan is taken to start outside quotes.
+    /// If `mayGuess` is set, an inconclusive short scan is assumed to start outside quotes.
     func first(atOrAfter edge: Int64, in file: CSVFile, mayGuess: Bool) throws(QueryError) -> Int64 {
         let first = Int64(file.firstRecord)
         guard edge > first else { return first }

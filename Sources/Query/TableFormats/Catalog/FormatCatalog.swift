@@ -22,7 +22,7 @@ package struct FormatCatalog: TableResolver, Sendable {
     let warn: @Sendable (String) -> Void
     private let readsPipes: Bool
 
-    /// The size into which text files are divided.
+    /// The size of the splits into which text files are divided.
     package var splitBytes = TableInput.splitBytesDefault
 
     /// Creates a catalogue.
@@ -74,7 +74,7 @@ package struct FormatCatalog: TableResolver, Sendable {
             .table(stored, columns: columns, source: input.source)
     }
 
-    /// Returns the call of the connector that provides the files of a table, or nil if it does not read files.
+    /// Returns the settings of the connector that provides the files of a table, or nil if it does not read files.
     package static func filesCall(of reference: TableReference) -> ConnectorSettings? {
         guard reference.isOfFiles, !reference.isStandardInput else { return nil }
         var options: [String: SettingValue] = ["folders": .boolean(true)]
@@ -103,7 +103,10 @@ package struct FormatCatalog: TableResolver, Sendable {
         }
     }
 
-    /// Returns the format of the option, of the extensions of the paths or files, or else of the first file's content.
+    /// Returns the format of a table.
+    ///
+    /// It is taken from the `format` option, from the file extensions, or from the content of the first file, in that
+    /// order.
     private func formatName(of reference: TableReference) throws(QueryError) -> String {
         if let name = reference.format { return name }
         guard reference.isOfFiles else { return "json" }
@@ -159,7 +162,7 @@ package struct FormatCatalog: TableResolver, Sendable {
         options.formatName = formatName
         let source =
             reference.isOfFiles ? try self.source(of: reference) : try self.source(of: reference, format, known)
-        // Only files allow the first record of a CSV split to be found.
+        // The first record of a CSV split can be found only in a file.
         let isDivided = format.content == .json || format.content == .csv && reference.isOfFiles
         let input = TableInput(
             source,
@@ -233,12 +236,13 @@ extension TableReference {
         self.connector == "stdin" || self.paths == ["-"] || self.paths == ["/dev/stdin"]
     }
 
-    /// Returns the options that are among the known ones.
+    /// Returns the subset of the options that are in `known`.
     func options(in known: [FormatOption]) -> [String: TableOption] {
         self.options.filter { name, _ in known.contains { $0.names.contains(name) } }
     }
 
-    /// Returns the call of another connector, with the options that do not belong to the format.
+    /// Returns the settings of a connector other than the one for files, with the options that do not belong to the
+    /// format.
     func call(_ format: any TableFormat, without known: [FormatOption]) -> ConnectorSettings {
         var options = ["format": SettingValue.string(format.content.rawValue)]
         let own = self.options(in: known)

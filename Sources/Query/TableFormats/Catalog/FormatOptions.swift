@@ -8,7 +8,7 @@ struct FormatOption: Sendable {
         case flag
         case integer(ClosedRange<Int>)
         case text
-        /// One text or a list of texts.
+        /// A string or a list of strings.
         case texts
         /// One ASCII character other than a line ending, or the empty string if `mayBeEmpty` is set.
         case character(mayBeEmpty: Bool)
@@ -59,7 +59,7 @@ struct FormatOption: Sendable {
     }
 }
 
-/// The validated options of a table, by their canonical names.
+/// The validated options of a table, keyed by their canonical names.
 struct FormatOptions: Sendable {
     private var values: [String: [String]] = [:]
 

@@ -31,7 +31,7 @@ extension FormatCatalog {
         )()
     }
 
-    /// Returns the destination of rows with the given fields, without touching it.
+    /// Returns the destination of rows with the given fields, without opening or modifying it.
     ///
     /// A path with the extension of a format is one file, `-` is standard output, and any other path is a directory.
     package func destination(_ reference: TableReference, fields: [Field]) throws(QueryError) -> TableDestination {

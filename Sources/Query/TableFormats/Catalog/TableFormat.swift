@@ -6,13 +6,17 @@ internal import WireFormat
 ///
 /// A format is a folder of this target and an entry in ``FormatCatalog/formats``.
 protocol TableFormat: Sendable {
-    /// The values of the option `format`, of which the first is the canonical name.
+    /// The accepted values of the `format` option.
+    ///
+    /// The first is the canonical name.
     var names: [String] { get }
 
-    /// The file extensions without a point, of which the first is used for the parts of a directory.
+    /// The file extensions, without the dot.
+    ///
+    /// The first is used for the part files of a directory.
     var extensions: [String] { get }
 
-    /// The options in addition to those of all formats.
+    /// The format's own options for reading, in addition to those that all formats accept.
     var readOptions: [FormatOption] { get }
     var writeOptions: [FormatOption] { get }
 
@@ -47,7 +51,7 @@ protocol TableFormat: Sendable {
     ) throws(QueryError) -> @Sendable () throws(QueryError) -> any TableEncoder
 }
 
-/// The columns and types that a statement gives to a table.
+/// The columns and types that a statement declares for a table.
 struct DeclaredColumns {
     /// All columns that are stored in the files, or nil if they are inferred.
     var fields: [Field]?
@@ -67,7 +71,9 @@ struct DeclaredColumns {
 }
 
 extension [String] {
-    /// Returns the index of each name, preferring an exact match to one that ignores case, and using no index twice.
+    /// Returns the index of each name.
+    ///
+    /// An exact match is preferred to one that ignores case, and no index is used twice.
     func places(of names: [String]) -> [Int?] {
         let exact = Dictionary(zip(self, self.indices)) { first, _ in first }
         let places = names.map { exact[$0] }

@@ -11,7 +11,7 @@ enum FileCompression: String, Sendable {
 
 /// An encoder that compresses the output of another one as consecutive gzip members or zstd frames.
 final class CompressingEncoder: TableEncoder {
-    /// The size of the text from which a member or frame is made.
+    /// The amount of uncompressed text in each gzip member or zstd frame.
     private static let frameBytes = 1 << 20
 
     private let encoder: any TableEncoder

@@ -157,7 +157,7 @@ private final class ProjectedReader: TableReader {
 }
 
 extension ColumnBound {
-    /// Returns false if the value is certainly outside the bound.
+    /// Returns false if the value is known to be outside the bound.
     fileprivate func admits(_ value: Scalar) -> Bool {
         func isOrdered(_ low: Scalar?, _ high: Scalar?) -> Bool {
             switch (low, high) {

@@ -16,12 +16,14 @@ final class TableInput: Sendable {
         var isDivisible: Bool
         fileprivate let first: Split
 
-        /// The size after decompression, for which a typical ratio is assumed.
+        /// The estimated size after decompression, based on a typical compression ratio.
         var estimatedTextBytes: Double {
             Double(self.byteCount) * (FileName(self.resource).compression == nil ? 1 : 5)
         }
 
-        /// Returns one of `count` consecutive parts, of which the last is short so that a sample includes the end.
+        /// Returns one of `count` consecutive parts.
+        ///
+        /// The last part is short, so that a sample of it includes the end of the file.
         func part(_ index: Int, of count: Int) -> Split {
             guard self.isDivisible else { return self.first }
             let step = (self.byteCount - min(self.byteCount / Int64(count), 32 << 10)) / Int64(max(1, count - 1))
@@ -31,7 +33,7 @@ final class TableInput: Sendable {
         }
     }
 
-    /// The size into which files are divided, unless a test chooses another.
+    /// The default size of a split, which tests can override.
     static let splitBytesDefault: Int64 = 8 << 20
 
     let source: any Source
@@ -123,7 +125,9 @@ final class TableInput: Sendable {
         return try self.source.makeReader(for: split, framing: .stream)
     }
 
-    /// Returns a place such as `'orders.csv', line 7`, for which it reads the file up to the offset.
+    /// Returns a location such as `'orders.csv', line 7`.
+    ///
+    /// To count the lines, it reads the file up to the offset.
     func location(of offset: Int64, in resource: String) -> String {
         guard self.isFiles, let line = try? self.line(at: offset, in: resource) else { return "'\(resource)'" }
         return "'\(resource)', line \(line)"
@@ -143,7 +147,7 @@ final class TableInput: Sendable {
 }
 
 extension Split {
-    /// Returns the same split with another start.
+    /// Returns the same split with a different start offset.
     func moved(to start: Int64) -> Split {
         Split(id: self.id, resource: self.resource, start: start, end: self.end, weightBytes: self.weightBytes)
     }

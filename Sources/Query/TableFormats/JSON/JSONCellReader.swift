@@ -6,11 +6,11 @@ internal import JobPlan
 
 /// A reader of the top-level fields of JSON lines and of JSON documents.
 final class JSONCellReader: CellReader {
-    /// The way in which a value becomes the text of a cell.
+    /// The rule for converting a JSON value to the text of a cell.
     enum Form {
-        /// The JSON text is kept, so that a string contradicts an inferred type such as BIGINT.
+        /// The JSON text is kept, so that a string is rejected if the inferred type is, for example, BIGINT.
         case json
-        /// A string loses its quotes and escapes.
+        /// A string is unquoted and unescaped.
         case content
     }
 
@@ -27,7 +27,9 @@ final class JSONCellReader: CellReader {
     private var resource = ""
     private var unescaped = Arena(limitBytes: 4 * CellRequest.recordBytesLimit)
 
-    /// The keys of the table's columns, to which a sampling reader adds those that it finds.
+    /// The keys of the table's columns.
+    ///
+    /// A sampling reader appends the new keys that it finds.
     private(set) var keys: [String]
 
     /// The column of each key as it is written, or -1 for a key that is ignored.
@@ -36,7 +38,7 @@ final class JSONCellReader: CellReader {
     /// The key and column of each member of the previous record, which usually predict those of the next.
     private var expected: [(key: Buffer, column: Int)] = []
 
-    /// For each column, one more than the index of its member in each record, or nil if it is not requested.
+    /// For each column, the index of its member in each record plus one, or nil if the column is not requested.
     private var members: [Buffer?]
     private var rowCount = 0
     private(set) var rejectedCount: Int64 = 0

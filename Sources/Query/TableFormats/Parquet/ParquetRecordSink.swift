@@ -59,7 +59,7 @@ struct ParquetRecordSink: Sink {
     }
 }
 
-/// A writer that spreads the key and the value of each result over the columns.
+/// A writer that maps the key and the value of each result to the columns.
 private final class ParquetRecordWriter: SinkWriter {
     private let sink: ParquetRecordSink
     private let names: [[UInt8]]
@@ -150,7 +150,8 @@ private final class ParquetRecordWriter: SinkWriter {
     /// The first column that has no value yet.
     private var nextColumn: Int? { self.row.firstIndex { $0 == nil } }
 
-    /// Returns whether a value is a map whose fields are columns, which requires that one of them is.
+    /// Returns whether a value is a map whose fields should be written as columns, which requires at least one field to
+    /// match a column.
     private func isRecord(_ value: Columns.Bytes) -> Bool {
         guard value[0] == UInt8(ascii: "{") else { return false }
         self.object.build(value.engineBytes, from: 0, recordLimit: 1)
@@ -180,7 +181,9 @@ private final class ParquetRecordWriter: SinkWriter {
         }
     }
 
-    /// Puts a key or value that is no record, or each element of a list, into the next column without a value.
+    /// Writes a key or value that is not a record to the next empty column.
+    ///
+    /// Each element of a list gets its own column.
     private func place(_ value: Columns.Bytes, isLast: Bool) throws(QueryError) {
         guard !self.isRecord(value) else { return }
         guard let next = self.nextColumn else {
@@ -259,6 +262,6 @@ private final class ParquetRecordWriter: SinkWriter {
         return values
     }
 
-    /// The times of the years 1 to 9999.
+    /// The range of timestamps from the year 1 to the year 9999, in milliseconds.
     private static let millisecondRange: Range<Int64> = -62_135_596_800_000..<253_402_300_800_000
 }

@@ -126,7 +126,7 @@ private final class ParquetRecordReader: SourceReader {
     private let reader: any TableReader
     private let encoder: JSONRowEncoder
 
-    /// The runs of row groups that remain to be opened, last first.
+    /// The runs of row groups that remain to be opened, in reverse order.
     private var runs: [(split: TableSplit, rows: Range<Int64>)] = []
     private var isOpen = false
 

@@ -37,9 +37,9 @@ package struct RecordText {
         self.ends.append(end)
     }
 
-    /// Appends a JSON text as one line.
+    /// Appends a JSON value as one line.
     ///
-    /// A carriage return is valid in the same places as the newline that it replaces.
+    /// Each newline is replaced by a carriage return, which JSON allows in the same places.
     package mutating func append(json: Bytes) {
         var offset = self.byteCount
         self.append(json)
@@ -70,7 +70,7 @@ package struct MalformedRecord: Hashable, Sendable {
 
 /// A ``CellReader`` that can also read records whose boundaries are known.
 protocol RecordCellReader: CellReader {
-    /// Moves to the next rows of the text, starting at the record `next`, and returns the record of each.
+    /// Moves to the next rows of the text, starting at the record `next`, and returns the record index of each row.
     ///
     /// It advances `next` past at least one record.
     func read(_ text: RecordText, next: inout Int, malformed: inout [MalformedRecord]) throws(QueryError) -> Selection

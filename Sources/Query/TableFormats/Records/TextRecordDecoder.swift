@@ -21,7 +21,8 @@ package final class TextRecordDecoder {
     private let cells: any RecordCellReader
     private var converters: [CellConverter] = []
 
-    /// Creates a decoder for some fields, or returns nil unless the table has only columns of JSON or CSV text.
+    /// Creates a decoder for the given fields, or returns nil unless all columns of the table come from JSON or CSV
+    /// text.
     ///
     /// With `checksAllFields`, the set of malformed records does not depend on the fields that a query reads. With
     /// `hasEpochDates`, a date may be a number of days since 1970.
@@ -59,7 +60,9 @@ package final class TextRecordDecoder {
         self.converters = self.columns.map { CellConverter($0, options: self.options, separator: separator) }
     }
 
-    /// Decodes at most `ColumnBatch.rowLimit` records, of which a blank one has no row.
+    /// Decodes at most `ColumnBatch.rowLimit` records.
+    ///
+    /// A blank record produces no row.
     package func decode(_ text: RecordText) throws(QueryError) -> Result {
         var parts: [(rows: ColumnBatch, records: Selection)] = []
         var malformed: [MalformedRecord] = []

@@ -26,7 +26,7 @@ struct CellOptions: Sendable {
     var decimalSeparator: UInt8?
     var dateFormat: TimeFormat?
     var timestampFormat: TimeFormat?
-    /// Whether a date may be a number of days since 1970, as Debezium writes it.
+    /// Whether a date may be a number of days since 1970, as in Debezium's format.
     var hasEpochDates = false
 }
 
@@ -58,7 +58,9 @@ struct CellConverter {
         self.needsCleaning = self.format != nil || type.isNumeric && (self.style == .comma || self.style == .unclear)
     }
 
-    /// Converts cells, and returns the ascending rows whose cells are invalid, for which the values are undefined.
+    /// Converts cells, and returns the values together with the invalid rows in ascending order.
+    ///
+    /// The values of invalid rows are undefined.
     mutating func convert(_ cells: Column) throws(QueryError) -> (values: Column, invalidRows: [Int]) {
         let type = self.field.type
         let takesNumbers = type == .date ? self.options.hasEpochDates : type == .timestamp || type == .timestamptz
@@ -123,7 +125,7 @@ struct CellConverter {
         return rows
     }
 
-    /// Returns whether the parser can be trusted to reject each cell that contradicts the inferred type.
+    /// Returns whether the parser alone is guaranteed to reject every cell that does not match the inferred type.
     private func hasOnlyUsualCells(_ cells: Column) -> Bool {
         let texts = cells.texts
         let type = self.field.type
@@ -186,7 +188,7 @@ struct CellConverter {
         return !self.isInferred || self.hasInferredShape(text) ? .value(TextView(padded: text)) : .invalid
     }
 
-    /// Rewrites a number with a decimal point and without thousands separators.
+    /// Rewrites a number so that it has a decimal point and no thousands separators.
     private func cleanNumber(_ text: Columns.Bytes, in arena: inout TextArena) -> Cleaned {
         let type = self.field.type
         var number = text
@@ -230,7 +232,7 @@ extension Columns.Bytes {
             && self.isDigit(at: 9)
     }
 
-    /// Whether the text spells an infinity or NaN.
+    /// Whether the text represents an infinity or NaN.
     var isSpecialDouble: Bool {
         guard (3...9).contains(self.count), !self.isDigit(at: self.count - 1) else { return false }
         let word = self[0] == UInt8(ascii: "-") ? self[1..<self.count] : self

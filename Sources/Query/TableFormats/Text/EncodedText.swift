@@ -5,7 +5,9 @@ struct EncodedText {
     private var buffer = Buffer(byteCount: 0)
     private var count = 0
 
-    /// Makes space for `added` more bytes, which every append requires.
+    /// Reserves space for `added` more bytes.
+    ///
+    /// It must be called before each append.
     @inline(__always) mutating func reserve(_ added: Int) {
         if self.count + added > self.buffer.byteCount { self.grow(to: self.count + added) }
     }

@@ -2,10 +2,10 @@ internal import Columns
 
 /// The conversion of times that JSON producers write as whole numbers since 1970.
 enum EpochTimes {
-    /// The microseconds in the unit of a number with 10, 13 or 16 digits, and their reciprocal for 19 digits.
+    /// Converts a number with 10, 13, 16 or 19 digits to microseconds.
     ///
     /// These lengths cover the years 2001 to 2286 in seconds, milliseconds, microseconds and nanoseconds. The unit of
-    /// any other number would be a guess.
+    /// any other number cannot be determined reliably.
     private static func microseconds(_ number: Int64, digitCount: Int) -> Int64? {
         switch digitCount {
         case 10: number &* 1_000_000

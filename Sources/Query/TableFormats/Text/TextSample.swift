@@ -16,13 +16,13 @@ struct TextSample {
     /// The number of records from which statistics are estimated.
     static let statisticsRowCount = 4_096
 
-    /// The number of places at which a table is sampled.
+    /// The number of positions at which a table is sampled.
     static let placeCount = 8
 
     /// The maximum number of bytes that are read for each requested record, which limits the sample of a wide table.
     private static let bytesPerRowLimit: Int64 = 512
 
-    /// The first records at each place, from which the statistics are estimated.
+    /// The first records at each sampling position, from which the statistics are estimated.
     private var pieces: [Piece] = []
     private var rowCount = 0
     private var byteCount: Int64 = 0
@@ -30,7 +30,7 @@ struct TextSample {
     /// Whether the sample contains every record of the table.
     private var isComplete = true
 
-    /// Whether the sample comes from several places.
+    /// Whether the sample comes from several positions.
     private var isSpread = false
 
     /// Reads about `rowCount` records, or all if it is nil, and passes each batch to `visit`.

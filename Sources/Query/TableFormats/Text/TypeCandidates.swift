@@ -17,9 +17,9 @@ struct TypeCandidates {
     /// The preferred type, or nil if none fits or no cell had a value.
     var best: SQLType? { self.hasValues ? self.types.first : nil }
 
-    /// Removes the types that a cell contradicts.
+    /// Removes the candidate types to which a cell cannot be converted.
     mutating func add(_ cells: Column, options: CellOptions) throws(QueryError) {
-        // Most columns of other types fail in their first rows.
+        // Most columns that have a different type are rejected within their first few rows.
         let probeCount = 4
         if cells.count > probeCount { try self.add(cells[0..<probeCount], options: options) }
         var remaining: [SQLType] = []

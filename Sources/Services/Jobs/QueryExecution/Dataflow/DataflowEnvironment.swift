@@ -16,7 +16,7 @@ package protocol DataflowConnectors {
     func makeTables(_ calls: [ConnectorCall]) throws(EvaluationError) -> [TableSource]
 }
 
-/// Everything other than its definition that one process needs to plan and run a batch dataflow.
+/// The environment that one process needs, in addition to the definition, to plan and run a batch dataflow.
 package struct DataflowEnvironment {
     let program: SourceFile
     let connectors: any DataflowConnectors

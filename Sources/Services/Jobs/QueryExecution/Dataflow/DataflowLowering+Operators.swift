@@ -45,7 +45,7 @@ extension DataflowLowering {
 
     // MARK: Ordering
 
-    /// Returns a plan with the group keys first and the records last, and the keys that order its rows completely.
+    /// Returns a plan with the group keys first and the records last, and sort keys that give its rows a total order.
     private func ordered(
         _ records: Records,
         by keys: [DataflowDefinition.SortKey],
@@ -136,7 +136,7 @@ extension DataflowLowering {
         return Records(.rows(self.aggregate(plan, keyCount: keys.count, calls), .fields(fields)), at: range)
     }
 
-    /// Returns a plan whose only row has each distinct list of the records' field names.
+    /// Returns a plan with a single row that contains every distinct list of field names among the records.
     func fieldNames(of records: Records) throws(QueryError) -> Plan {
         let names = try self.plan(records, [RecordOutput(.whole(at: records.range), .fieldNames, for: "a CSV sink")])
         let lists = self.aggregate(names, keyCount: 1, [])

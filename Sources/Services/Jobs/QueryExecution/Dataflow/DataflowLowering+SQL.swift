@@ -11,7 +11,7 @@ internal import SQLSyntax
 struct EmbeddedQueries: Sendable {
     private var entries: [(offset: Int, text: [UInt8], literal: SourceRange)] = []
 
-    /// Records a query, and returns its text after enough spaces to put it at its offset.
+    /// Records a query, and returns its text padded with leading spaces so that it starts at its offset.
     mutating func add(_ query: DataflowDefinition.Query, in program: SourceFile) -> [UInt8] {
         let offset = (self.entries.last.map { $0.offset + $0.text.count } ?? program.bytes.count) + 1
         self.entries.append((offset, Array(query.text.utf8), query.range))

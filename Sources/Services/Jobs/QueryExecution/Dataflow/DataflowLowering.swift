@@ -11,7 +11,7 @@ internal import WorkerService
 final class DataflowLowering {
     typealias Plan = QueryPlan.LogicalPlan
 
-    /// Records that are described by their origin and the steps that have not been compiled yet.
+    /// A set of records, described by its origin and by the steps that have not been compiled yet.
     ///
     /// The steps are compiled together with the keys of the next operator, so that a record is decoded once for both.
     struct Records {
@@ -109,7 +109,7 @@ final class DataflowLowering {
         guard isIncomplete, case .csv = format else {
             return self.roots.append(Root(plan: try self.encoded(records), call: call, format: format))
         }
-        // Each part must have all columns from its first line on, so the field names are collected first.
+        // Each part file must have all columns starting with its first line, so the field names are collected first.
         let make = try self.sharing(records, as: "records for CSV")
         let plan = try self.encoded(make()).joined(.left, self.fieldNames(of: make()), on: .always)
         self.roots.append(Root(plan: plan, call: call, format: format))
@@ -313,7 +313,7 @@ extension DataflowDefinition.Head {
 }
 
 extension DataflowDefinition.Operation {
-    /// Whether all results have the same fields, whatever the input is.
+    /// Whether all results have the same fields, regardless of the input.
     fileprivate var determinesFields: Bool {
         switch self {
         case .group, .columns: true

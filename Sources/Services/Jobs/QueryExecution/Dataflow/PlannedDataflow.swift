@@ -19,7 +19,7 @@ package struct PlannedDataflow {
 
     /// Plans a dataflow in the process that manages it.
     ///
-    /// The files of its sources are listed, but not read, and its sinks are not touched.
+    /// The files of its sources are listed, but not read, and its sinks are not opened.
     package static func plan(
         _ definition: DataflowDefinition,
         in environment: DataflowEnvironment
@@ -165,7 +165,7 @@ package struct DataflowRefusal: Error {
     package let diagnostic: Diagnostic
 }
 
-/// The information with which an error of a query is shown in its program.
+/// The information that is needed to report a query error at its position in the program.
 private struct ErrorPlaces: Sendable {
     let program: SourceFile
 

@@ -3,7 +3,9 @@ internal import QueryEngine
 internal import QueryPlan
 internal import Synchronization
 
-/// The rows that stages have produced, each partition of which is kept until its last reader has taken it.
+/// A store for the rows that stages have produced.
+///
+/// Each partition is kept until its last reader has taken it.
 final class EdgeStore: Sendable {
     private struct Partition {
         var pieces: [(order: Int, rows: HeldRows)] = []
@@ -13,7 +15,9 @@ final class EdgeStore: Sendable {
     /// The partitions of each producing stage that has readers.
     private let stages: Mutex<[Int: [Partition]]>
 
-    /// Creates a store for edges that are listed once for each time that their partitions will be taken.
+    /// Creates a store.
+    ///
+    /// Each edge must be listed once for each time that its partitions will be taken.
     init(readers: [Edge]) {
         var stages: [Int: [Partition]] = [:]
         for edge in readers {
@@ -34,7 +38,7 @@ final class EdgeStore: Sendable {
         }
     }
 
-    /// Returns one partition of an edge, and gives up the store's reference to it if no other reader remains.
+    /// Returns one partition of an edge, and releases the store's reference to it if no other reader remains.
     func take(_ edge: Edge, partition: Int) -> HeldRows {
         var parts: [HeldRows] = []
         for stage in edge.stages {

@@ -46,14 +46,16 @@ struct EdgeSender {
         let target = UInt64(stage) << 32 | UInt64(partition)
         let space = unsafe record.append(target, UInt64(order), key: nil, keyBytes: 0, payloadBytes: payload.byteCount)
         unsafe space.copyMemory(from: payload.base, byteCount: payload.byteCount)
-        // The padding is written too, and must not reveal what the memory held before.
+        // The padding is sent too, so it must not expose earlier contents of the memory.
         let padding = -payload.byteCount & 7
         unsafe (space + payload.byteCount).initializeMemory(as: UInt8.self, repeating: 0, count: padding)
         return [record]
     }
 }
 
-/// The reader of the batches that one subtask receives from other processes, which holds them until it runs.
+/// The reader of the batches that a subtask receives from other processes.
+///
+/// It buffers them until the subtask runs.
 final class EdgeReceiver {
     private struct OpenWriter {
         let producer: Int
@@ -75,7 +77,7 @@ final class EdgeReceiver {
         self.context = context
     }
 
-    /// Holds the rows of the producing stages that are still needed, and returns their number.
+    /// Buffers the rows of the producing stages that are still needed, and returns their number.
     func receive(_ records: RecordBatch, isNeeded: (Int) -> Bool) throws(QueryError) -> Int {
         var (offset, rowCount) = (0, 0)
         while offset < records.count {

@@ -8,7 +8,7 @@ package import QueryPlan
 internal import Synchronization
 package import WorkerService
 
-/// The place to which a query writes one of its results.
+/// The destination of one result of a query.
 package enum QueryDestination: Sendable {
     /// A sink, to which each subtask writes one part with an encoder that is created for the part's number.
     case sink(any Sink, content: SinkContent, makeEncoder: @Sendable (Int) throws(QueryError) -> any TableEncoder)
@@ -100,14 +100,14 @@ package final class QueryJob: GraphJob {
         self.state = Mutex(State(metrics: metrics))
     }
 
-    /// The first error other than a cancellation that a task in this process has failed with.
+    /// The first error, other than a cancellation, that has caused a task in this process to fail.
     package var firstError: QueryError? { self.state.withLock { $0.firstError } }
 
-    /// What the finished subtasks of each stage have done in this process.
+    /// The measurements of each stage, from the subtasks that have finished in this process.
     package var metrics: [StageMeasurement] { self.state.withLock { $0.metrics } }
 
     package var isRepeatable: Bool {
-        // The partition of a spread row depends on the batches before it.
+        // With `spread` partitioning, the partition of a row depends on the preceding batches.
         self.graph.isRepeatable
             && !self.graph.stages.contains { if case .spread(let count) = $0.output { count > 1 } else { false } }
     }

@@ -17,7 +17,7 @@ final class QueryTask: StageTask {
     private let spill: JobSpillStore
     private let context: OperatorContext
 
-    /// The job's edges in one process, and otherwise the rows that this task has received.
+    /// The job's edge store if the job runs in one process, and otherwise the rows that this task has received.
     private let edges: EdgeStore
     private var shared: SharedStage?
     private var receiver: EdgeReceiver?
@@ -132,7 +132,7 @@ final class QueryTask: StageTask {
 
     /// Whether the rows of each split are kept apart, so that they can be put in the order of the splits.
     ///
-    /// The only reader of a stage already reads them in that order.
+    /// A stage with a single subtask already reads the splits in that order.
     private var ordersSplits: Bool { self.stage.partitionCount == 1 && self.stage.parallelism > 1 }
 
     private func isPartitioned(_ producer: Int) -> Bool {
@@ -176,7 +176,7 @@ final class QueryTask: StageTask {
         }
     }
 
-    /// Passes the rows of all subtasks to a callback, if this is the last of several to finish.
+    /// Passes the rows of all subtasks to a callback, if this subtask is the last one to finish.
     private func deliverHeldResult() throws(QueryError) {
         guard self.stage.parallelism > 1, let destination = self.stage.destination, let shared = self.shared,
             case .callback(let callback) = self.job.destinations[destination]

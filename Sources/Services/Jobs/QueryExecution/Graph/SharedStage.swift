@@ -8,7 +8,7 @@ final class SharedStage: Sendable {
     private let joins: [(edge: Edge, step: JoinStep, build: Once<BroadcastBuild>)]
     private let hints: [(step: KeyFilterStep, filter: Once<KeyFilter?>)]
 
-    /// The rows for a callback that several subtasks produce, and the number of those that have not finished.
+    /// The rows that several subtasks produce for a callback, and the number of subtasks that have not finished.
     private let result: Mutex<(pieces: [(order: Int, rows: HeldRows)], remaining: Int)>
 
     init(_ stage: QueryStage) {
@@ -68,7 +68,7 @@ final class SharedStage: Sendable {
     }
 }
 
-/// A value that the first thread to ask for it computes.
+/// A value that is computed lazily by the first thread that requests it.
 private final class Once<Value: Sendable>: Sendable {
     private let outcome = Mutex<Result<Value, QueryError>?>(nil)
     private let isComputed = Atomic<Bool>(false)

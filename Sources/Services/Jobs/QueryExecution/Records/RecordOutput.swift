@@ -3,26 +3,28 @@ internal import Engine
 internal import FluentSyntax
 internal import JobPlan
 
-/// A value of a record, and the form in which it is stored in columns for the next operator.
+/// A value that is computed from a record, and the encoding in which it is stored in columns for the next operator.
 struct RecordOutput: Sendable {
     enum Encoding: Hashable {
-        /// The bytes of `ValueCodec`.
+        /// The value encoded by `ValueCodec`.
         case value
-        /// Bytes that are equal if the values are.
+        /// A key encoding in which equal values have equal bytes.
         case key
         /// A key, or NULL for nil.
         case optionalKey
-        /// Bytes that compare as `sort` does.
+        /// An encoding whose bytes sort in the same order as `sort` sorts the values.
         case order
-        /// NULL if the value is nil, or also false if `isCondition` is set.
+        /// A flag that is NULL if the value is nil.
+        ///
+        /// If `isCondition` is set, it is also NULL if the value is false.
         case presence(isCondition: Bool)
-        /// An integer and a float, of which at most one is not NULL.
+        /// An integer column and a float column, at most one of which is non-NULL.
         case number
-        /// The order, the value and the value's length, so that the smallest or largest cell holds that value.
+        /// The sort key, the value and the value's length, so that the minimum or maximum cell also contains the value.
         case ranked
         /// A number or string as in `ranked`, or NULL for nil. NaN is both the minimum and the maximum.
         case extreme(isMinimum: Bool)
-        /// The length and the value, so that cells can be concatenated, or NULL for nil.
+        /// The value preceded by its length, so that cells can be concatenated, or NULL for nil.
         case element
         /// The names of a map's fields as ``RecordPadding`` reads them, or NULL for any other value.
         case fieldNames
@@ -121,18 +123,18 @@ struct RecordOutput: Sendable {
     }
 }
 
-/// The way in which a value is read from the columns that an operator has produced.
+/// The rule for decoding a value from the columns that an operator has produced.
 enum ValueDecoding: Sendable {
-    /// The bytes of `ValueCodec`, or NULL for nil.
+    /// A value encoded by `ValueCodec`, or NULL for nil.
     case value
     /// A cell that was encoded as `ranked` or `extreme`.
     case ranked
     case sql(SQLType)
-    /// The sum of the integers and that of the floats.
+    /// The sum of the integers and the sum of the floats.
     case sum
-    /// The two sums and the two numbers of terms.
+    /// The sums and the counts of the integers and of the floats.
     case mean
-    /// Concatenated elements, from which the function selects.
+    /// Concatenated elements, from which the given function computes its result.
     case elements(WindowAggregate.Function)
 
     var columnCount: Int {
@@ -143,7 +145,7 @@ enum ValueDecoding: Sendable {
         }
     }
 
-    /// Returns the value in a row of the columns from position `first` on.
+    /// Returns the value in one row of the columns that start at position `first`.
     func value(
         in columns: [Column],
         from first: Int,

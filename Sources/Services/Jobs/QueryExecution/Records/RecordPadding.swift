@@ -24,7 +24,9 @@ final class RecordPadding {
         buffer.replace(at: 0, littleEndian: UInt32(truncatingIfNeeded: buffer.count - 4))
     }
 
-    /// Creates a converter for concatenated lists of names, of which the longest decides the order of the columns.
+    /// Creates a converter from concatenated lists of names.
+    ///
+    /// The longest list determines the order of the columns.
     init(names lists: Engine.Bytes) throws(QueryError) {
         let lists = Self.parts(of: lists).map { Self.parts(of: $0).map(\.array) }.sorted { left, right in
             guard left.count == right.count else { return left.count > right.count }
@@ -41,7 +43,7 @@ final class RecordPadding {
         }
     }
 
-    /// Splits bytes into the parts that each follow their length.
+    /// Splits bytes into length-prefixed parts.
     private static func parts(of bytes: Engine.Bytes) -> [Engine.Bytes] {
         var parts: [Engine.Bytes] = []
         var offset = 0

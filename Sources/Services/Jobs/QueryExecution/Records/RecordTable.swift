@@ -117,7 +117,9 @@ private final class RecordTableReader: TableReader {
     /// Whether the decoder may have more records before it needs the next block.
     private var hasRecords = false
 
-    /// The rows that have been produced, of which those in `current` are being read.
+    /// The rows that have been produced.
+    ///
+    /// The rows in `current` are being read.
     private var batch = ColumnBatch([], count: 0)
     private var current = 0..<0
     private(set) var consumedBytes: Int64 = 0

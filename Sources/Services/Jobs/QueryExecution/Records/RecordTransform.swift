@@ -25,7 +25,7 @@ struct RecordCode: Sendable {
 
     var fields: [Field] { self.outputs.flatMap(\.fields) + (self.policy == .deadLetter ? [Field("error", .text)] : []) }
 
-    /// Returns whether a record that fails with an error is passed over.
+    /// Returns whether a record that fails with an error is skipped.
     func tolerates(_ code: EvaluationError.Code) -> Bool {
         self.policy != .fail && !code.isProgramFault && code != .cancelled
     }
@@ -61,12 +61,14 @@ final class OutputFailure {
     var startBytes = 0
 }
 
-/// The way in which a record is built from a row.
+/// The rule for building a record from a row.
 enum RecordInput: Sendable {
     case single(ValueDecoding)
     /// A map with one entry for each field.
     case fields([(name: String, decoding: ValueDecoding)])
-    /// The result of a function of two encoded records, which is dropped if it is nil.
+    /// The result of calling a function with two encoded records.
+    ///
+    /// The result is dropped if it is nil.
     case pair(Closure)
 
     /// Returns the record in a row, or the two records of a pair.

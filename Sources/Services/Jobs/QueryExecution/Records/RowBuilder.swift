@@ -12,7 +12,7 @@ final class RowBuilder {
     private var scratch = ByteBuffer()
     private(set) var count = 0
 
-    /// The size above which a batch is passed on although it has room for more rows.
+    /// The size above which a batch is passed on even if it has fewer than the maximum number of rows.
     private static let batchBytes = 512 << 10
 
     init(_ types: [SQLType]) { self.storages = types.map(\.storage) }

@@ -13,7 +13,7 @@ extension Columns.Bytes {
 }
 
 extension Arena {
-    /// The error for a value that does not fit.
+    /// The error for a value that exceeds the memory limit.
     var exhaustion: EvaluationError.Code { .memoryLimit(bytes: Int64(self.limitBytes)) }
 
     mutating func text(_ tag: Value.Tag, _ text: String) throws(EvaluationError.Code) -> Value {
@@ -74,10 +74,10 @@ extension RowBuilder {
     /// The range of instants that SQL can represent, in milliseconds: the years 1 to 9999.
     private static let instants: ClosedRange<Int64> = -62_135_596_800_000...253_402_300_799_999
 
-    /// Appends a value as a cell of a SQL type, or returns false if it is no value of that type.
+    /// Appends a value as a cell of a SQL type, or returns false if it is not a valid value of that type.
     ///
-    /// Strings are accepted for the types that Lisp lacks. If `parsesText` is set, they are accepted for all types,
-    /// and an empty one is NULL, as in a CSV file.
+    /// Strings are accepted for the types that Lisp lacks. If `parsesText` is set, they are accepted for all types, and
+    /// an empty one is NULL, as in a CSV file.
     func append(_ value: Value, as type: SQLType, parsesText: Bool) throws(ValueWalkError) -> Bool {
         switch (type, value.tag) {
         case (_, .nil): self.appendNull()

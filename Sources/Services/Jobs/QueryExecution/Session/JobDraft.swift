@@ -19,7 +19,7 @@ struct JobDraft {
         let views: [String: Statement]
         let query: BoundQuery
 
-        /// The place that the rows are written to, or nil if they are passed to the session.
+        /// The destination of the rows, or nil if they are passed to the session.
         var target: WriteTarget?
     }
 
@@ -57,7 +57,9 @@ struct JobDraft {
             || self.inputs.contains { $0.reference.overlaps(target.reference) }
     }
 
-    /// The query of each output of the job, in which insertions into the same table are united.
+    /// The query of each output of the job.
+    ///
+    /// Several insertions into the same table are combined into one union.
     var outputs: [(query: BoundQuery, target: WriteTarget?)] {
         var groups: [[Member]] = []
         for member in self.members {
@@ -99,7 +101,7 @@ struct WriteTarget {
             reference = try StreamFormats.batchReference(reference)
         }
         if reference.filePatterns != nil, reference.paths != ["-"], reference.paths != ["/dev/stdout"] {
-            // An insertion cannot append to a file, and must not silently discard the rows that it has.
+            // An insertion cannot append to a file, and must not silently discard the file's existing rows.
             if self.table != nil, reference.options["overwrite"] == nil {
                 reference.options["overwrite"] = TableOption(.text("false"))
             }

@@ -25,9 +25,9 @@ package struct QueryOptions: Sendable {
     /// The parent of the jobs' spans, or nil to record none.
     package var trace: SpanParent?
 
-    /// The mode until a statement sets another.
+    /// The initial mode, which applies until a statement changes it.
     package var mode = QueryMode.auto
-    /// The planner of streaming queries, without which they are refused.
+    /// The planner of streaming queries, or nil if streaming queries are rejected.
     package var streams: (any StreamBackend)?
     package var streaming = StreamingOptions()
     /// Whether this process runs the stream of a job for a node of a cluster.

@@ -16,7 +16,7 @@ package final class QuerySession {
     var catalog = Catalog()
     var settings = QuerySettings()
 
-    /// The rows of the tables in memory, by name in lower case.
+    /// The rows of the in-memory tables, keyed by name in lower case.
     var tables: [String: StoredTable] = [:]
 
     /// The statement that defined each view and each declared external table, by name in lower case.
@@ -91,7 +91,7 @@ package final class QuerySession {
     }
 }
 
-/// The way in which a sequence of statements ended.
+/// The outcome of running a sequence of statements.
 package enum QueryOutcome: Sendable {
     case finished
     case failed(QueryFailure)
@@ -112,11 +112,13 @@ package struct QueryFindings: Sendable {
     package internal(set) var inputs: [FilePatterns] = []
     package internal(set) var plans: [ExplainedJob] = []
     package internal(set) var streams: [ExplainedStream] = []
-    /// The states of the streams that can grow without bound.
+    /// The warnings about stream state that can grow without bound.
     package internal(set) var streamWarnings: [Diagnostic] = []
 }
 
-/// A thread for the recursive parser, binder and planner, whose stack does not depend on the limits of the process.
+/// A thread for the recursive parser, binder and planner.
+///
+/// Its stack size does not depend on the process's resource limits.
 enum DeepStack {
     // SAFETY: the calling thread waits until the other thread has ended, so they never access the call at the same time.
     private final class Call<Value>: @unchecked Sendable {

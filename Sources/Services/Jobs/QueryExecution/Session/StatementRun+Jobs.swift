@@ -23,7 +23,7 @@ struct FinishedJob {
 }
 
 extension StatementRun {
-    /// The maximum size of the tables in memory that are sent to each worker process of a job.
+    /// The maximum size of the in-memory tables that are sent to each worker process of a job.
     static let sentTableBytesLimit = 8 << 20
     private static let tablesReason =
         "the in-memory tables that it reads exceed \(Quantity.memory(Int64(sentTableBytesLimit)))"

@@ -14,7 +14,7 @@ internal import TableFormats
 
 /// The execution of the statements of one input of a ``QuerySession``.
 final class StatementRun {
-    /// The maximum size of all tables in memory on a node, which other jobs share.
+    /// The maximum total size of the in-memory tables on a node, whose memory is shared with other jobs.
     private static let nodeTableBytesLimit = 256 << 20
 
     /// The error with which binding stops if a statement reads a file that a deferred statement writes.
@@ -287,7 +287,7 @@ final class StatementRun {
         return needsJob ? job?.measuredPlan : nil
     }
 
-    /// The memory that is left for tables in memory, which cannot spill.
+    /// The memory that is left for in-memory tables, which cannot spill.
     private var freeTableBytes: Int {
         let options = self.session.options
         let local = Int(max(options.memoryBytes ?? 0, QueryOptions.memoryStandardBytes))
@@ -367,7 +367,7 @@ final class CollectedRows: Sendable {
         self.error = error
     }
 
-    /// Creates a collection for the rows that are about to be inserted into a table in memory.
+    /// Creates a collection for the rows that are about to be inserted into an in-memory table.
     convenience init(limitBytes: Int, table: String) {
         let free = Quantity.memory(Int64(max(0, limitBytes)))
         let error = QueryError(
@@ -379,7 +379,7 @@ final class CollectedRows: Sendable {
     }
 
     func add(_ batch: ColumnBatch) throws(QueryError) {
-        // The copy keeps no blocks of the input alive.
+        // The copy does not retain any input blocks.
         var builder = BatchBuilder(batch.columns.map(\.storage), capacity: batch.count)
         builder.append(batch)
         let (copy, size) = (builder.batch, builder.byteCount)

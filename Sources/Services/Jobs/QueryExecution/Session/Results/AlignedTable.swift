@@ -21,7 +21,7 @@ final class AlignedTable: TableEncoder {
     private let fields: [Field]
     private let rowLimit: Int?
     private let widthLimit: Int?
-    /// Whether each batch is written at once, because the next one may arrive much later.
+    /// Whether each batch is written immediately, because the next one may arrive much later.
     private let isLive: Bool
     private var rows: [[TableCell]] = []
     private var lastRows: [[TableCell]] = []
@@ -105,7 +105,7 @@ final class AlignedTable: TableEncoder {
 
     /// Narrows the widest text columns, and omits the last columns if that is not enough.
     ///
-    /// Numbers and times are never truncated, because a part of one would be misleading.
+    /// Numbers and times are never truncated, because a partial value would be misleading.
     private func fitted(_ widths: [Int], into limit: Int) -> [Int] {
         func narrowed(to cap: Int, count: Int) -> [Int] {
             (0..<count).map { self.isTruncatable($0) ? min(widths[$0], cap) : widths[$0] }

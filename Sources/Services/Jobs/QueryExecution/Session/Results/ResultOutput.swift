@@ -44,7 +44,7 @@ final class ResultPrinter: Sendable {
     private let encoder: Mutex<any TableEncoder>
     private let output: ResultOutput
 
-    /// Creates a printer, which writes each batch at once and in full if `isLive` is set.
+    /// Creates a printer, which writes each batch immediately and in full if `isLive` is set.
     init(_ fields: [Field], to output: ResultOutput, formats: FormatCatalog, isLive: Bool = false) throws(QueryError) {
         self.output = output
         self.encoder = Mutex(try Self.makeEncoder(fields, output, formats, isLive: isLive))

@@ -7,7 +7,7 @@ internal import TableFormats
 
 /// The choice between running a query as a batch job and as a stream.
 package enum QueryMode: String, CaseIterable, Sendable {
-    /// A query is a stream if one of its sources does not end.
+    /// A query is a stream if one of its sources is unbounded.
     case auto
     case batch
     /// Files are read as streams too.
@@ -90,6 +90,6 @@ extension JobDraft {
             || (self.settings.mode == .stream && self.inputs.contains { $0.table is StreamInputTable })
     }
 
-    /// Whether the job reads a source that does not end.
+    /// Whether the job reads an unbounded source.
     var isEndless: Bool { self.inputs.contains { ($0.table as? StreamInputTable)?.streaming.isBounded == false } }
 }

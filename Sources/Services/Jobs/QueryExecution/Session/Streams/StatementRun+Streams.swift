@@ -11,7 +11,7 @@ internal import Platform
 internal import SQLBinder
 internal import WorkerService
 
-/// The planning and running of jobs that are streams.
+/// The planning and running of streaming jobs.
 extension StatementRun {
     private var options: QueryOptions { self.session.options }
 
@@ -59,7 +59,7 @@ extension StatementRun {
             )
         }
         let fields = draft.members.first { $0.target == nil }?.query.fields
-        // A query that is watched runs for a short time, in which the growth of its state does not matter.
+        // An interactive query runs only for a short time, so the growth of its state does not matter.
         for warning in warnings where fields == nil { self.session.observer.log(.warning, warning.message) }
         let result = try fields.map { fields throws(QueryError) in
             try StreamResult(fields, updates: planned.updatesResult, to: output, formats: self.formats)

@@ -27,7 +27,7 @@ package protocol PlannedStream {
 
 /// The plan of a streaming query, as `weir check` and `weir explain` show it.
 package struct ExplainedStream: Sendable {
-    /// A source or a stage with the names of those that it reads.
+    /// A source or a stage, with the names of its inputs.
     package struct Operator: Sendable {
         let name: String
         let label: String
@@ -43,7 +43,7 @@ package struct ExplainedStream: Sendable {
     package let name: String
     let plan: String
     private let operators: [Operator]
-    /// The states that can grow without bound.
+    /// The warnings about state that can grow without bound.
     let warnings: [QueryError]
     /// The description of each state in checkpoints, by the name of its stage.
     package let shapes: [String: String]
@@ -58,7 +58,7 @@ package struct ExplainedStream: Sendable {
 
     package var text: String { "stream \(self.name)\n" + self.plan }
 
-    /// A text that differs between any two plans that cannot exchange rows or state.
+    /// A string that differs between any two plans that cannot exchange rows or state.
     var identity: String {
         let shapes = self.shapes.sorted { $0.key < $1.key }.map { "\($0.key) \($0.value)" }
         return ([self.plan] + shapes + self.operators.map { "\($0.name) \($0.inputs)" }).joined(separator: "\n")

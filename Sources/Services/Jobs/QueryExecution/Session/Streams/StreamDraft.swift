@@ -12,7 +12,7 @@ internal import JobsCore
 internal import Platform
 internal import Storage
 
-/// The bound statements of a job that is a stream, which the manager and its workers derive in the same way.
+/// The bound statements of a streaming job, which the manager and its workers derive in the same way.
 package struct StreamDraft {
     /// The query of one destination.
     package struct Output {
@@ -20,7 +20,7 @@ package struct StreamDraft {
         package let name: String
         package let plan: LogicalPlan
         package let fields: [Field]
-        /// The place that the rows are written to, or nil if they are passed to the session.
+        /// The destination of the rows, or nil if they are passed to the session.
         package let reference: TableReference?
         package let primaryKey: [Int]
         /// A function that enforces the constraints of the destination.
@@ -119,14 +119,14 @@ package struct StreamResources: Sendable {
     /// The memory limit of one process.
     package var processBytes: Int { Int(self.memoryBytes) / self.parallelism * self.threadCount }
 
-    /// Creates the place to which the batch code of operators spills.
+    /// Creates the store to which the batch operators inside the stream spill.
     package func makeSpillStore() -> any BatchSpillStore {
         JobSpillStore(DiskSpillStore(disk: LocalDisk(), directory: self.spillDirectory), counters: WorkerCounters())
     }
 }
 
 extension QueryText {
-    /// The name of the stream of these statements, which is that of their file without its extension.
+    /// The name of the stream, which is the name of the SQL file without its extension.
     var streamName: String {
         let file = self.source.name.split(separator: "/").last ?? ""
         return file.lowercased().hasSuffix(".sql") && file.count > 4 ? String(file.dropLast(4)) : "query"

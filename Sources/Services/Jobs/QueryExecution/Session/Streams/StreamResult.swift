@@ -3,7 +3,7 @@ internal import CoreTypes
 internal import Synchronization
 internal import TableFormats
 
-/// A printer of the result of a streaming query, which arrives for as long as the query runs.
+/// A printer that shows the result of a streaming query continuously while the query runs.
 ///
 /// Rows that are only appended are printed as they arrive. A result that updates is redrawn on a screen, or else
 /// printed as changes with a first column `op`.
@@ -23,7 +23,7 @@ package final class StreamResult: Sendable {
     private struct State {
         /// The number of copies of each row.
         var counts: [ResultRow: Int64] = [:]
-        /// The last drawing, unless the rows have changed since.
+        /// The most recently rendered lines, or nil if the rows have changed since.
         var drawing: (size: ResultScreen.Size, lines: [String])?
     }
 
@@ -37,7 +37,9 @@ package final class StreamResult: Sendable {
         if self.isRedrawn { output.screen?.show { [weak self] in self?.lines($0) ?? [] } }
     }
 
-    /// Accepts rows with the number of times that each is added, or nil if each is added once.
+    /// Accepts rows with their weights.
+    ///
+    /// If `weights` is nil, each row is added once.
     package func show(_ rows: ColumnBatch, weights: Column?) throws(QueryError) {
         guard self.updates else { return try self.printer.show(rows) }
         let counts = (0..<rows.count).map { weights?.int64s[$0] ?? 1 }
@@ -48,7 +50,9 @@ package final class StreamResult: Sendable {
         }
     }
 
-    /// Passes the indexes of rows to `body` in batches, each as often as the magnitude of its count.
+    /// Passes row indexes to `body` in batches.
+    ///
+    /// Each index is repeated as many times as the absolute value of its count.
     private static func repeating(_ counts: [Int64], _ body: ([Int]) throws(QueryError) -> Void) throws(QueryError) {
         var picked: [Int] = []
         for (row, count) in counts.enumerated() {
@@ -95,7 +99,7 @@ package final class StreamResult: Sendable {
             let footer =
                 "\(Quantity.exact(total)) \(total == 1 ? "row" : "rows")" + (total > limit ? ", \(limit) shown" : "")
             let lines = table.lines(of: self.batch(first)) + ["(\(footer))"]
-            // A line that wrapped would move the drawing.
+            // A line that wraps would shift the rest of the display.
             state.drawing = (
                 size,
                 lines.map { String(decoding: TableCell($0).truncated(to: size.columnCount - 1).bytes, as: UTF8.self) }
@@ -111,10 +115,12 @@ package final class StreamResult: Sendable {
         return ColumnBatch(columns, count: rows.count)
     }
 
-    /// Removes the drawing from the screen.
+    /// Removes the result from the screen.
     func hide() { if self.isRedrawn { self.output.screen?.show(nil) } }
 
-    /// Completes the output, in which the last state of a redrawn result replaces its drawing.
+    /// Completes the output.
+    ///
+    /// If the result was redrawn, its final state replaces the live display.
     func finish() throws(QueryError) {
         self.hide()
         let rows = self.state.withLock { $0.counts }.filter { $0.value > 0 }.sorted { $0.key < $1.key }
@@ -144,7 +150,9 @@ package struct ResultScreenSize: Hashable, Sendable {
     }
 }
 
-/// The values of a row, which equals itself even if it contains NaN.
+/// The values of a row.
+///
+/// Unlike a floating-point comparison, equality treats NaN as equal to itself.
 private struct ResultRow: Hashable, Comparable {
     let values: [Scalar]
 

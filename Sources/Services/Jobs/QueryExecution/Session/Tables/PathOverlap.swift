@@ -11,7 +11,8 @@ extension TableReference {
         return self.paths.map(Self.components).contains { own in others.contains { Self.overlap(own, $0) } }
     }
 
-    /// Returns whether two patterns can match the same file, or one a directory that contains a match of the other.
+    /// Returns whether two patterns can match the same file, or whether one can match a directory that contains a match
+    /// of the other.
     private static func overlap(_ left: [String], _ right: [String]) -> Bool {
         for (left, right) in zip(left, right) {
             // These patterns can match several components.

@@ -4,7 +4,7 @@ internal import QueryPlan
 internal import SQLBinder
 internal import Synchronization
 
-/// The rows of a table in memory, which grow by insertion.
+/// The rows of an in-memory table, which grow by insertion.
 final class StoredTable {
     let definition: TableDefinition
     private var batches: [ColumnBatch] = []
@@ -156,7 +156,7 @@ extension LogicalPlan {
         return try Evaluator([expression]).evaluate(ColumnBatch([], count: 1))[0][0]
     }
 
-    /// Returns the tables in memory that the plan reads.
+    /// Returns the in-memory tables that the plan reads.
     var snapshots: Set<ObjectIdentifier> {
         var (found, visited, waiting) = (Set<ObjectIdentifier>(), Set<Int>(), [self])
         while let plan = waiting.popLast() {

@@ -84,6 +84,6 @@ package struct QueryFailure: Error, Sendable {
     /// The same error as data, or nil if a worker process has rendered it.
     package let diagnostic: Diagnostic?
 
-    /// Whether the statement is invalid, as opposed to having failed on its data or its environment.
+    /// Whether the statement itself is invalid, rather than failing because of its data or its environment.
     package let isRefusal: Bool
 }

@@ -9,13 +9,15 @@ internal import Storage
 internal import TableFormats
 internal import WireFormat
 
-/// The content of `JobDescription.plan` for a SQL job: everything other than its text that its plan depends on.
+/// The content of `JobDescription.plan` for a SQL job: all inputs to planning except the SQL text.
 struct WorkerPlan {
     /// A statement of the job, with the catalog that it was bound against.
     struct Member {
         let offset: Int
 
-        /// The tables, of which those in memory have rows only if the statement reads them.
+        /// The tables.
+        ///
+        /// An in-memory table includes its rows only if the statement reads it.
         let tables: [Catalog.Entry]
 
         let views: [View]
@@ -29,7 +31,7 @@ struct WorkerPlan {
         let offset: Int
     }
 
-    /// The settings of a job that is a stream.
+    /// The settings of a streaming job.
     struct Stream {
         let settings: QuerySettings
         let hasCheckpoints: Bool
@@ -39,11 +41,13 @@ struct WorkerPlan {
 
     let nowMicroseconds: Int64
 
-    /// The statements, of which there is at least one.
+    /// The statements.
+    ///
+    /// There is at least one.
     let members: [Member]
     let descriptions: [TableReference: [UInt8]]
 
-    /// The place that the first statement writes to, which the manager chooses for a `SELECT` on a cluster.
+    /// The destination of the first statement, which the manager chooses for a `SELECT` on a cluster.
     let firstTarget: TableReference?
     let digest: String
     /// The settings of a stream, or nil for a batch job.
@@ -63,7 +67,7 @@ struct WorkerPlan {
         return hash.finish()
     }
 
-    /// Returns the size of the tables in memory that ``encoded(_:text:digest:stream:)`` would include.
+    /// Returns the size of the in-memory tables that ``encoded(_:text:digest:stream:)`` would include.
     static func tableBytes(of draft: JobDraft) -> Int {
         let batches = draft.members.flatMap { member in
             let used = member.query.plan.snapshots

@@ -210,7 +210,7 @@ private struct UndescribedTables: TableResolver {
     func table(_ reference: TableReference) throws(QueryError) -> any Table { throw Self.error }
 }
 
-/// A resolver that opens external tables as the manager has described them, each of them once.
+/// A resolver that opens each external table once, from the description that the manager has sent.
 private final class DescribedTables: TableResolver {
     let settings: QuerySettings
     private let descriptions: [TableReference: [UInt8]]
