@@ -37,7 +37,7 @@ package final class BlockCompressor {
         _ input: UnsafeRawBufferPointer,
         into output: UnsafeMutableRawBufferPointer
     ) throws(CompressionError) -> Int {
-        guard input.count <= Int32.max else { throw .tooLarge(reason: "the block has 2 GiB or more") }
+        guard input.count <= Int32.max else { throw .tooLarge(reason: "the block is 2 GiB or larger") }
         switch self.method {
         case .snappy:
             var count = output.count
@@ -71,7 +71,7 @@ package final class BlockCompressor {
         let size = unsafe Int32(MemoryLayout<z_stream>.size)
         let code = unsafe deflateInit2_(stream, level, Z_DEFLATED, 15 + 16, 8, Z_DEFAULT_STRATEGY, ZLIB_VERSION, size)
         guard code != Z_MEM_ERROR else { throw .outOfMemory }
-        guard code == Z_OK else { throw .unsupported(reason: "gzip has no level \(level); use 1 to 9") }
+        guard code == Z_OK else { throw .unsupported(reason: "gzip does not support level \(level); use 1 to 9") }
         defer { unsafe deflateEnd(stream) }
         unsafe stream.pointee.next_in = unsafe UnsafeMutablePointer(
             mutating: input.baseAddress?.assumingMemoryBound(to: UInt8.self)

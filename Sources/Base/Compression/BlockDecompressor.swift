@@ -88,7 +88,8 @@ package final class BlockDecompressor {
         let result = unsafe BrotliDecoderDecompressStream(state, &inputCount, &from, &outputCount, &to, nil)
         switch result {
         case BROTLI_DECODER_RESULT_SUCCESS: return output.count - outputCount
-        case BROTLI_DECODER_RESULT_NEEDS_MORE_OUTPUT: throw .tooLarge(reason: "the Brotli stream continues")
+        case BROTLI_DECODER_RESULT_NEEDS_MORE_OUTPUT:
+            throw .tooLarge(reason: "the Brotli stream has more data than expected")
         case BROTLI_DECODER_RESULT_NEEDS_MORE_INPUT: throw .truncated(offset: Int64(input.count))
         default: throw .corrupt(offset: Int64(input.count - inputCount), reason: "invalid Brotli stream")
         }

@@ -9,7 +9,7 @@ package struct ZstdBlockCompressor: ~Copyable {
     ///
     /// Negative levels leave out the entropy coding of literals.
     package init(level: Int = 1) throws(CompressionError) {
-        precondition((-20...19).contains(level) && level != 0, "the level is from -20 to 19, and not 0")
+        precondition((-20...19).contains(level) && level != 0, "the level must be from -20 to 19, and must not be 0")
         guard let context = unsafe ZSTD_createCCtx() else { throw .outOfMemory }
         unsafe ZSTD_CCtx_setParameter(context, ZSTD_c_compressionLevel, Int32(level))
         unsafe ZSTD_CCtx_setParameter(context, ZSTD_c_checksumFlag, 1)

@@ -138,7 +138,7 @@ package final class LocalProgram: RunnableProgram {
             for plan in plans {
                 switch plan {
                 case .stream(let stream): others.append("\(stream.definition.name) is a stream, so it is not simulated")
-                case .dataflow(let job): others.append("\(job.name) is a dataflow, so it is not simulated")
+                case .dataflow(let job): others.append("\(job.name) is a dataflow, and dataflows are not simulated")
                 case .job(let job):
                     let input = FilePatterns(job.definition.input.settings(overwriting: false))
                     guard input == nil || input?.without(directories: outputs) == input else {

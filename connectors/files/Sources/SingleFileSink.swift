@@ -51,7 +51,7 @@ final class SingleFileSink: Sink {
     func checkSpares(_ resources: [String]) throws(ConnectorError) {
         guard try OutputDirectory.status(self.target) != nil else { return }
         guard resources.contains(where: { OutputDirectory.realPath($0) == self.target }) else { return }
-        throw self.refusal("the job reads it; write to another file, and rename that afterwards")
+        throw self.refusal("it is also an input of the job; write to another file, and rename it afterwards")
     }
 
     func prepare() throws(ConnectorError) {
@@ -62,7 +62,9 @@ final class SingleFileSink: Sink {
             guard existing.kind == .file else {
                 throw self.refusal("it exists and is not a regular file; choose another path")
             }
-            guard self.options.replacesOutput else { throw self.refusal("it exists; remove it, or allow overwriting") }
+            guard self.options.replacesOutput else {
+                throw self.refusal("it already exists; remove it, or allow overwriting")
+            }
             guard PathCalls.access(self.target, W_OK) == 0 else {
                 throw SystemFailure.last.error("write '\(self.summary)'")
             }
@@ -96,7 +98,9 @@ final class SingleFileSink: Sink {
 
     func commit(_ parts: [SinkPart]) throws(ConnectorError) {
         guard parts.count == 1, let part = parts.first, part.token.hasPrefix(self.stageName + "/") else {
-            let message = "cannot write '\(self.summary)': a file needs one part, but the job wrote \(parts.count)"
+            let message =
+                "cannot write '\(self.summary)': a single file must be written as one part, but the job wrote "
+                + "\(parts.count)"
             throw ConnectorError(.internal, retry: .never, message)
         }
         try self.state.withLock { state throws(ConnectorError) in

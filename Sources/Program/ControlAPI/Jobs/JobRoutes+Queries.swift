@@ -13,7 +13,7 @@ extension JobRoutes {
             ("untilIdle", body.settings.untilIdle != nil),
         ]
         guard body.job == nil else {
-            throw Problem(.badRequest, "cannot use 'job': a SQL file is one job; remove the option")
+            throw Problem(.badRequest, "cannot use 'job': a SQL file always runs as a single job; remove the option")
         }
         if !isStream, let name = options.first(where: \.1)?.0 {
             throw Problem(.badRequest, "cannot use '\(name)': this SQL job is a batch job; remove the option")

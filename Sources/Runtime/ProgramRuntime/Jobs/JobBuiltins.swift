@@ -102,7 +102,7 @@ struct JobBuiltins {
         let job = try self.job(value, .jobGetResults, at: range)
         try self.wait(for: job, at: range)
         guard case .job(let definition) = job.definition else {
-            let reason = job.isBatch ? "a dataflow has no single result" : "a stream has no final results"
+            let reason = job.isBatch ? "a dataflow does not have a single result" : "a stream has no final results"
             throw EvaluationError(.host(message: "\(reason); read its output instead"), at: range)
         }
         self.results.append(try ResultReader(definition, connectors: self.context.connectors, at: range))

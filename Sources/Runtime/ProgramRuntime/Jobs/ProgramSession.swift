@@ -119,7 +119,7 @@ package final class ProgramSession: Sendable {
     private func run(_ description: ProgramDescription, _ security: NodeTLS?) -> (JobState, failure: String?) {
         let source = SourceFile(name: description.sourceName, bytes: description.source)
         guard let program = self.prepare(source, self.options(description, security)) else {
-            return (.failed, "the program fails validation on this node; use the same version of weir everywhere")
+            return (.failed, "the program fails validation on this node; use the same version of weir on all nodes")
         }
         let isStopRequested = self.state.withLock { state in
             state.program = program

@@ -39,7 +39,7 @@ package struct WorkerProgram: Sendable {
         let source = SourceFile(name: description.sourceName, bytes: description.source)
         guard let program = Frontend.check(source, connectors: self.checking).program else {
             throw WorkerRefusal(
-                reason: "the program fails validation on this worker; use the same version of weir everywhere"
+                reason: "the program fails validation on this worker; use the same version of weir on all nodes"
             )
         }
         let job = SubmittedJob(description.jobName, optionValues: description.optionValues)

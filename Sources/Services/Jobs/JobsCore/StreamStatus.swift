@@ -101,7 +101,7 @@ package struct StreamStatus: Hashable, Sendable {
     package var retractionProblem: String? {
         guard let count = self.unknownRetractions, count > 0 else { return nil }
         return "\(count) \(count == 1 ? "retraction was" : "retractions were") dropped because the row was not stored: "
-            + "the changes were not read from their beginning, or the row had expired"
+            + "the change log was not read from its beginning, or the row had expired"
     }
 
     // MARK: Fields

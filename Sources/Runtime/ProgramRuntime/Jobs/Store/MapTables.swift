@@ -21,7 +21,7 @@ package struct MapTables: ConnectorResolver {
     package init(_ base: any ConnectorResolver, nodeDirectory: String?) {
         self.init(base) {
             guard nodeDirectory != nil else {
-                throw StoreFailure("only the workers of a cluster can access maps; omit --workers", isTransient: false)
+                throw StoreFailure("maps can be accessed only by cluster workers; omit --workers", isTransient: false)
             }
             return StoreRelay.parentStore(nodeDirectory: nodeDirectory, parameters: [:])
         }
@@ -33,7 +33,7 @@ package struct MapTables: ConnectorResolver {
 
     package func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> any Sink {
         guard try Self.isMap(call) else { return try self.base.makeSink(call) }
-        throw ConnectorError(.user, retry: .never, "a batch query cannot write a map; run it with --mode stream")
+        throw ConnectorError(.user, retry: .never, "a batch query cannot write to a map; run it with --mode stream")
     }
 
     package func makeStreamSink(_ call: ConnectorSettings) throws(ConnectorError) -> any StreamSink {
@@ -44,11 +44,11 @@ package struct MapTables: ConnectorResolver {
     private static func isMap(_ call: ConnectorSettings) throws(ConnectorError) -> Bool {
         guard call.name == StoreConnector.map.rawValue else { return false }
         if let unknown = call.options.keys.sorted().first(where: { $0 != "format" && $0 != "timeout" }) {
-            let message = "there is no option \(unknown) for a map; the options are name and timeout"
+            let message = "a map table has no option \(unknown); the valid options are 'name' and 'timeout'"
             throw ConnectorError(.user, retry: .never, message)
         }
         guard call.arguments.count == 1 else {
-            throw ConnectorError(.user, retry: .never, "a map needs the option name")
+            throw ConnectorError(.user, retry: .never, "a map table needs the option 'name'")
         }
         return true
     }

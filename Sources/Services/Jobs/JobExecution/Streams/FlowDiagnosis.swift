@@ -30,7 +30,7 @@ struct FlowDiagnosis {
             self.rejectedCount >= first.received
         {
             let option = self.graph.sources[0].isExternal ? "on_error" : ":on-error"
-            return "every record has failed, and \(option) has skipped \(Self.records(self.rejectedCount))"
+            return "all records have failed, and \(option) has skipped \(Self.records(self.rejectedCount))"
         }
         for (index, (probe, found)) in zip(self.probes, self.findings).enumerated() {
             if index > 0, found.takenCount > 0, found.steps.received == 0 {
