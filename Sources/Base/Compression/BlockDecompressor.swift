@@ -11,7 +11,9 @@ package enum BlockCodec: Hashable, Sendable {
     case brotli
     /// One LZ4 block without a header.
     case lz4Raw
-    /// LZ4 in Hadoop's frames, in the LZ4 frame format or without a header, which writers label alike.
+    /// LZ4 in Hadoop framing, in the LZ4 frame format, or without a header.
+    ///
+    /// Writers use the same codec name for all three.
     case lz4
 }
 
@@ -126,9 +128,9 @@ package final class BlockDecompressor {
         return count < 0 ? nil : Int(count)
     }
 
-    /// Decompresses Hadoop's frames, or returns nil if the input has another form.
+    /// Decompresses Hadoop's frames, or returns nil if the input has a different format.
     ///
-    /// A frame has its uncompressed length, and then blocks that each start with their compressed length.
+    /// A frame consists of its uncompressed length, followed by blocks that each start with their compressed length.
     private static func decompressHadoopFrames(
         _ input: UnsafeRawBufferPointer,
         into output: UnsafeMutableRawBufferPointer

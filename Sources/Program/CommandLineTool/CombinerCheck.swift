@@ -34,7 +34,8 @@ struct CombinerCheck: Sendable {
 
     /// Plans the dataflows of a valid program, and returns the errors in them, such as those of their queries.
     ///
-    /// A program whose definitions need a parameter or a running cluster cannot be planned, and gets no error.
+    /// A program whose definitions need a parameter or a running cluster cannot be planned, so no errors are reported
+    /// for it.
     func dataflowProblems(of program: Program, console: Console) -> [Diagnostic] {
         let ranges = program.forms.compactMap { form -> SourceRange? in
             if case .defineJob(let job) = form.kind, job.kind == .dataflow { form.range } else { nil }

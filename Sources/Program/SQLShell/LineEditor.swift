@@ -6,7 +6,7 @@ internal import Platform
 protocol LineInput {
     func read(prompt: String) -> TypedLine
 
-    /// Makes an entry available to the keys that recall earlier input.
+    /// Adds an entry to the history that the user can recall with the keyboard.
     func remember(_ entry: String)
 }
 

@@ -19,7 +19,7 @@ final class QueryProgress: RunObserver, ResultScreen {
     /// The function that returns the lines of a result that is redrawn above the bar.
     private let result = Mutex<(@Sendable (ResultScreenSize) -> [String])?>(nil)
 
-    /// The height of a terminal that does not report one.
+    /// The height that is assumed if the terminal does not report its height.
     private static let lineCountStandard = 24
 
     init(_ console: any ShellConsole) { self.console = console }

@@ -9,14 +9,16 @@ internal import Synchronization
 ///
 /// Isolation: one thread.
 package final class SQLShell {
-    /// The way in which statements ended, from which the command derives its exit code.
+    /// The outcome of the statements, from which the command derives its exit code.
     package enum Status: Hashable, Sendable {
         case finished
         /// A statement failed while it ran.
         case failed
         /// A statement is invalid.
         case refused
-        /// A signal stopped the statements, and this is the exit code that a shell would report.
+        /// A signal stopped the statements.
+        ///
+        /// `code` is the exit code that a shell would report.
         case stopped(code: Int32)
         /// Standard output cannot be written.
         case outputFailed

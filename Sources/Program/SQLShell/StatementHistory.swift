@@ -4,10 +4,10 @@ internal import PathCalls
 internal import Platform
 internal import QueryExecution
 
-/// The input of earlier prompts, in a file that only its owner can read.
+/// The history of the prompt, stored in a file that only its owner can read.
 ///
-/// The file has one entry per line, with `\n` for a line break and `\\` for a backslash. Entries are appended as they are
-/// typed, so concurrent prompts do not overwrite each other and a killed one loses nothing.
+/// The file has one entry per line, with `\n` for a line break and `\\` for a backslash. Entries are appended as they
+/// are typed, so concurrent prompts do not overwrite each other and no entry is lost if a prompt is killed.
 struct StatementHistory {
     /// The number of entries that are loaded.
     ///

@@ -39,7 +39,7 @@ extension RuntimeConfiguration {
         return Self.incompatibility(of: streams, before, after)
     }
 
-    /// Compares the states of two jobs of which at least one is SQL.
+    /// Compares the stored state of two jobs, at least one of which is a SQL job.
     private func objection(
         toReplacingQuery job: JobCatalog.Job,
         with submission: JobSubmission,

@@ -52,7 +52,7 @@ extension RuntimeConfiguration {
         return review
     }
 
-    /// Checks the statements of a SQL job against the files that this node sees.
+    /// Checks the statements of a SQL job against the files that this node can access.
     func findings(of submission: JobSubmission, isWanted: @escaping @Sendable () -> Bool) -> QueryFindings {
         var options = QueryOptions()
         (options.parameters, options.streams) = (submission.runParameters, QueryStreams())

@@ -90,7 +90,7 @@ final class Console: Sendable {
         }
     }
 
-    /// Writes results as they are and without buffering, and returns false if standard output has failed.
+    /// Writes results unchanged and without buffering, and returns false if standard output has failed.
     func writeResults(_ bytes: [UInt8]) -> Bool {
         self.state.withLock { state in
             guard state.outputFailure == nil else { return false }

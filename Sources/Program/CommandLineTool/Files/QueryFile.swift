@@ -23,7 +23,7 @@ enum QueryFile {
         }
     }
 
-    /// Returns whether the statements read all of the given parameters, and prints an error for each other one.
+    /// Returns whether the statements read all of the given parameters, and prints an error for each unused parameter.
     static func uses(_ names: some Sequence<String>, in source: SourceFile, console: Console) -> Bool {
         let problems = self.problems(with: names, in: source)
         for problem in problems { console.note("error: \(problem)") }
@@ -38,7 +38,7 @@ enum QueryFile {
         ProgramParameters(names: QueryText(source).parameterNames, isComplete: true)
     }
 
-    /// Returns the connectors of SQL statements, which reach maps through a node.
+    /// Returns the connectors of SQL statements, which access maps through a node.
     static func connectors(_ parameters: [String: String], server: String? = nil) -> MapTables {
         MapTables(ConnectorCatalog(defaults: ConnectorDefaults.values(parameters))) {
             RemoteCluster(try ServerAddress.parse(server.map { ["--server=\($0)"] } ?? []).client())
@@ -62,7 +62,7 @@ extension QueryOptions {
         (self.mode, self.streams) = (mode ?? .auto, QueryStreams())
     }
 
-    /// Takes the options that apply to SQL from those of a run.
+    /// Creates the SQL options from the options of a run.
     init(_ run: RunOptions, mode: QueryMode?) {
         self.init(mode: mode)
         self.streaming = run.streaming

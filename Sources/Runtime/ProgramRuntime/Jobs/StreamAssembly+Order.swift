@@ -22,7 +22,7 @@ extension StreamAssembly {
 
     /// Returns the time order of each source of a dataflow, or nil for the other forms.
     ///
-    /// Files without a `:watermark` have no late records, whatever the other sources specify.
+    /// Files without a `:watermark` have no late records, regardless of the other sources.
     static func sourceOrders(of plan: StreamPlan, _ sources: StreamSources) -> [TimeOrder]? {
         plan.definition.dataflow?.sources.map { source in
             if let bound = source.settings.outOfOrdernessBound { return .bounded(bound) }

@@ -160,11 +160,11 @@ package struct TickPolicy: Sendable {
         self.samples[node] = Sample(clock: clock, askedAt: askedAt, respondedAt: respondedAt)
     }
 
-    /// Returns the interval in which a voter's clock is now, given its last sample.
+    /// Returns the range of possible current readings of a voter's clock, given its last sample.
     ///
-    /// The interval allows either clock to run up to 1.5 times as fast as the other. If it assumed equal rates, the next
-    /// sample of a faster clock would add time that had passed before this tick, and the deadlines that this tick starts
-    /// would expire early.
+    /// The interval allows either clock to run up to 1.5 times as fast as the other. If it assumed equal rates, the
+    /// next sample of a faster clock would add time that had passed before this tick, and the deadlines that this tick
+    /// starts would expire early.
     private func reading(of node: UInt32, at now: Int64) -> ClockReading? {
         guard let sample = self.samples[node], now - sample.askedAt <= Self.sampleAgeLimit else { return nil }
         // The margins cover the truncation of both clocks to whole milliseconds.

@@ -10,7 +10,7 @@ struct BatchMetrics {
 
     /// Creates the metrics.
     ///
-    /// `reused` holds, by stage, those of outputs that were found on disk and belong to no subtask.
+    /// `reused` contains, for each stage, the metrics of outputs that were found on disk and belong to no subtask.
     init(subtasks: [[WorkMetrics]], reused: [Int: [WorkMetrics]] = [:]) {
         self.subtasks = subtasks
         self.stages = subtasks.enumerated().map { WorkMetrics.sum(of: $1 + (reused[$0] ?? [])) }
@@ -59,7 +59,7 @@ struct BatchMeter {
 extension WorkMetrics {
     var busyNanoseconds: Int64 { self.mapNanoseconds &+ self.reduceNanoseconds }
 
-    /// The input from splits and from earlier stages together.
+    /// The total number of records read from splits and received from earlier stages.
     var consumedRecords: Int64 { self.inputRecords &+ self.receivedRows }
     var consumedBytes: Int64 { self.inputBytes &+ self.receivedBytes }
 }

@@ -13,7 +13,7 @@ struct ListedSplits {
 
     /// Creates the list.
     ///
-    /// `placeholders` are assigned like splits, but stand for no input.
+    /// `placeholders` are assigned like splits, but contain no input.
     init(_ splits: [Split] = [], placeholders: [Split] = []) {
         self.splits = Dictionary(uniqueKeysWithValues: (splits + placeholders).map { ($0.id, $0) })
         self.resources = splits.sorted { $0.id.rawValue < $1.id.rawValue }.reduce(into: []) { resources, split in

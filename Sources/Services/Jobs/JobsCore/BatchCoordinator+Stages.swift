@@ -64,7 +64,7 @@ extension BatchCoordinator {
         }
     }
 
-    /// Returns whether a new attempt of a subtask would have anything to do.
+    /// Returns whether a new attempt of a subtask would have any work.
     private func hasWork(at position: Int) -> Bool {
         self.stages[self.subtasks[position].stage].storesSplits
             ? self.hasSplits(for: position) : self.subtasks[position].state != .finished

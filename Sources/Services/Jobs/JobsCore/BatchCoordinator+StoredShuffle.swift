@@ -165,7 +165,9 @@ extension BatchCoordinator {
         self.advance(&effects)
     }
 
-    /// Marks the work of a found output as done and returns its stage, or returns nil if that work is not waiting.
+    /// Adopts an output that was found on disk: marks its work as done and returns its stage.
+    ///
+    /// Returns nil if that work is not pending.
     private mutating func adopt(_ output: ShuffleOutput) -> Int? {
         guard let producer = output.producer else {
             let stage = self.stages.firstIndex { $0.storesOutput && $0.splits.areWaiting(output.splits) }

@@ -41,7 +41,7 @@ extension BatchCoordinator {
             && Set(execution.readSplits) == Set(output.splits)
     }
 
-    /// Returns whether an attempt has done everything that must precede its end.
+    /// Returns whether an attempt has completed all work that is required before it can finish.
     private func isDone(_ execution: SubtaskExecution) -> Bool {
         guard execution.readsSplits else {
             return !self.stages[execution.stage].storesOutput || execution.result != nil

@@ -57,7 +57,7 @@ package struct CoordinationConfiguration: Hashable, Sendable {
 
     package init() {}
 
-    /// The way in which records are transferred from a stage to its consumers.
+    /// The method by which records are transferred from a stage to its consumers.
     package enum Shuffle: String, Hashable, Sendable {
         /// Records are sent as they are produced.
         ///

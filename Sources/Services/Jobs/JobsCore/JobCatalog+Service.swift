@@ -14,7 +14,7 @@ extension JobSubmission {
     /// Whether the source is SQL instead of a FluentAI program.
     package var isSQL: Bool { Self.isSQL(name: self.name) }
 
-    /// Whether the node that accepted a SQL job found that it has a stream.
+    /// Whether the node that accepted a SQL job determined that it is a streaming job.
     ///
     /// It is stored in ``optionValues``, which a SQL job does not otherwise use, and requires
     /// ``JobCatalog/streamingSQLVersion``.

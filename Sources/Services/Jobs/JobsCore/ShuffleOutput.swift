@@ -25,7 +25,7 @@ package struct ShuffleOutput: Hashable, Sendable {
     /// Each has been read completely.
     package let splits: [SplitID]
 
-    /// The subtask whose whole result this is, or nil if the output covers splits.
+    /// The subtask whose complete result this output contains, or nil if the output covers splits.
     package let producer: SubtaskID?
 
     package init(id: ID, splits: [SplitID]) {

@@ -11,7 +11,9 @@ struct StageExecution: Sendable {
     /// Whether the stage has one reader, which gets the splits in enumeration order and stores a single output.
     let isSequential: Bool
 
-    /// The splits, which are empty if the stage reads none.
+    /// The splits of the stage.
+    ///
+    /// The pool is empty if the stage reads no splits.
     var splits = SplitPool([], order: .enumeration)
 
     /// Whether the subtasks have been started since the job started or last restarted completely.

@@ -71,9 +71,10 @@ package struct StreamStatus: Hashable, Sendable {
     package var windowPressure: Int64?
     package var lateRecords: Int64?
     package var rejectedRecords: Int64?
-    /// The retractions that a query dropped because their row was not stored, and the keys whose state expired.
+    /// The number of retractions that a query dropped because their row was not stored, and the number of keys whose
+    /// state expired.
     ///
-    /// Only streaming SQL has them.
+    /// They are reported only for streaming SQL.
     package var unknownRetractions: Int64?
     package var expiredKeys: Int64?
 

@@ -29,7 +29,7 @@ package struct JobsClient: Sendable {
         get async { await self.node.version(of: .jobs) >= JobCatalog.sqlVersion }
     }
 
-    /// Whether all nodes can run SQL jobs that are streams.
+    /// Whether all nodes can run streaming SQL jobs.
     package var supportsStreamingSQL: Bool {
         get async { await self.node.version(of: .jobs) >= JobCatalog.streamingSQLVersion }
     }

@@ -13,7 +13,7 @@ struct SharedInput: Sendable {
     let survey: FileSurvey
     let ownNode: ReplicaID
 
-    /// The advice of all errors about files that only some nodes have.
+    /// The advice in all errors about files that exist on only some nodes.
     static let advice =
         "a SQL job needs the same files on every node, so put them on a shared file system or copy them to all nodes"
 
