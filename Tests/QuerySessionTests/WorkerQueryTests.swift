@@ -59,7 +59,7 @@ struct WorkerQueryTests {
         changed.source = Array("SELECT a, now() FROM v WHERE a < 2".utf8)
 
         #expect(Self.refusal(of: original) == nil)
-        #expect(Self.refusal(of: changed)?.contains("derives another plan") == true)
+        #expect(Self.refusal(of: changed)?.contains("computed a different plan") == true)
     }
 
     @Test func `a truncated plan is an error`() throws {
