@@ -193,8 +193,8 @@ let query: [Target] = [
     target(
         "Query/TableFormats",
         [
-            "CKernels", "Columns", "Compression", "ConnectorKit", "CoreTypes", "Engine", "Expressions",
-            "JobPlan", "Parquet", "SQLBinder", "WireFormat",
+            "CKernels", "Columns", "Compression", "ConnectorKit", "CoreTypes", "Engine", "Environment", "Expressions",
+            "JobPlan", "Parquet", "Platform", "QueryEngine", "SQLBinder", "WireFormat",
         ]
     ),
 ]
