@@ -152,7 +152,7 @@ enum JSONFunctions {
 enum JSONValues {
     /// Calls `body` with each element of an array until `body` returns false, and returns whether the value is an
     /// array.
-    private static func forEachElement(_ array: Bytes, _ body: (Bytes) -> Bool) -> Bool {
+    static func forEachElement(_ array: Bytes, _ body: (Bytes) -> Bool) -> Bool {
         var cursor = TextCursor(array)
         cursor.skipJSONSpaces()
         guard cursor.take("[") else { return false }

@@ -10,9 +10,9 @@ package enum ScalarFunctions {
 
     /// The built-in functions that a user-defined function of the same name overrides, because existing programs may
     /// define one.
-    package static let replaceableNames: Set = [
+    package static let replaceableNames: Set<String> = Set(ListFunctions.all.map(\.name)).union([
         "date_format", "split_index", "timestampadd", "timestampdiff", "to_timestamp_ltz",
-    ]
+    ])
 
     /// The signatures of each canonical name.
     ///
@@ -21,6 +21,7 @@ package enum ScalarFunctions {
         grouping: [
             NumberFunctions.all, TextFunctions.all, PatternFunctions.all, DateParts.all, DateFunctions.all,
             DateFormatFunctions.all, JSONFunctions.all, ChoiceFunctions.all, NestedFunctions.all, FlinkFunctions.all,
+            ListFunctions.all,
         ].joined(),
         by: \.name
     )

@@ -65,6 +65,7 @@ extension Binder {
             return try self.call(function, arguments, at: range)
         }
         if name.key == "proctime", arguments.isEmpty { return self.runningClock(at: range) }
+        if let result = try self.listCall(name, arguments, syntax, scope) { return result }
         if !name.key.split(separator: "_").contains("json"), name.key != "typeof" {
             if let length = try self.containerCall(name, arguments, at: range) { return length }
             arguments = try self.readingFields(arguments, syntax.operands, as: .text)
@@ -142,14 +143,22 @@ extension Binder {
         }
         let owner = self.owner(of: bound.expressions, scope)
         try self.useAggregate(at: syntax.range, owner)
-        if let column = owner.aggregateColumns[bound] { return column.expression }
+        if let column = owner.aggregateColumns[bound] { return self.aggregated(column.expression, by: call, bound) }
         let column = self.makeColumn(Self.label(syntax), bound.type)
         if Self.selectingAggregates.contains(bound.function) {
             self.setNestedType(of: column.expression, to: self.nestedType(of: bound.arguments[0]))
         }
         owner.aggregateColumns[bound] = column
         owner.aggregates.append((column, bound))
-        return column.expression
+        return self.aggregated(column.expression, by: call, bound)
+    }
+
+    /// Returns the result of an aggregate function, after recording its type if it is a list.
+    func aggregated(_ result: Expression, by call: CallSyntax, _ bound: AggregateCall) -> Expression {
+        if ["list", "array_agg"].contains(call.name.key) {
+            self.setNestedType(of: result, toListOf: bound.arguments.first)
+        }
+        return result
     }
 
     /// Returns the query that an aggregate belongs to, which is the innermost one whose columns it reads.

@@ -8,9 +8,12 @@ extension Binder {
     /// This makes `address.city = 'Paris'` and `item.price > 5` work although a field has the type JSON.
     func adaptingFields(_ operands: [Expression], _ syntaxes: [ExpressionSyntax]) throws(QueryError) -> [Expression] {
         guard let other = operands.first(where: { $0.type != .json && $0.type != .null })?.type else { return operands }
+        return try self.readingFields(operands, syntaxes, as: Self.fieldType(comparedWith: other))
+    }
+
+    static func fieldType(comparedWith other: SQLType) -> SQLType {
         // A JSON number may have a fraction, and a DOUBLE cannot hold every BIGINT.
-        let type = other == .bigint ? .decimal(precision: 38, scale: 18) : other.isNumeric ? .double : other
-        return try self.readingFields(operands, syntaxes, as: type)
+        other == .bigint ? .decimal(precision: 38, scale: 18) : other.isNumeric ? .double : other
     }
 
     /// Converts each operand that is written as `value.field` or `value[index]`, without the quotes of a JSON string.
@@ -52,7 +55,7 @@ extension Binder {
         else {
             return nil
         }
-        if case .list = nested.shape, ["length", "len", "array_length", "cardinality"].contains(name.key) {
+        if case .list = nested.shape, ["length", "len"].contains(name.key) {
             return try .makeCall("json_array_length", arguments, at: range)
         }
         let help = "use unnest for the elements of a list, or cast the value to TEXT"

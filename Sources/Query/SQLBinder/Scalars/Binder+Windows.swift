@@ -68,7 +68,8 @@ extension Binder {
         for key in window.partition { partition.append(try self.clauseExpression(key, scope)) }
         var order = try self.sortKeys(window.order, at: syntax.range, scope)
         if let frame = window.frame { try self.setFrame(frame, of: &bound, order: &order, scope) }
-        return try self.add(bound, partition: partition, order: order, syntax, scope)
+        let result = try self.add(bound, partition: partition, order: order, syntax, scope)
+        return self.aggregated(result, by: call, bound.call)
     }
 
     private func checkModifiers(of bound: WindowCall, _ call: CallSyntax, at range: Range<Int>) throws(QueryError) {

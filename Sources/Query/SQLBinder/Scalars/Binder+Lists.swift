@@ -1,0 +1,113 @@
+internal import Columns
+internal import Expressions
+internal import SQLSyntax
+
+extension Binder {
+    /// The canonical name of each list function and its synonyms.
+    private static let listFunctions: [String: String] = Dictionary(
+        uniqueKeysWithValues: [
+            "list_value", "list_extract list_element array_extract", "list_contains list_has array_contains array_has",
+            "list_position list_indexof array_position", "list_slice array_slice", "string_split str_split",
+            "list_concat list_cat array_concat array_cat", "array_to_string array_join", "array_length cardinality",
+        ].flatMap { (line: String) -> [(String, String)] in
+            let names = line.split(separator: " ").map(String.init)
+            return names.map { ($0, names[0]) }
+        }
+    )
+
+    /// Records that a value is a list of the given element, which is converted to JSON.
+    func setNestedType(of list: Expression, toListOf element: Expression?) {
+        var type = element.flatMap(self.nestedType) ?? .unknown
+        if let leaf = element?.type,
+            leaf.isNumeric || [.boolean, .text, .date, .timestamp, .timestamptz].contains(leaf)
+        {
+            type = NestedType(.leaf(leaf), isInferred: false)
+        }
+        self.setNestedType(of: list, to: NestedType(.list(type), isInferred: false))
+    }
+
+    /// Binds a call of a list function, and returns nil for any other function.
+    func listCall(
+        _ name: Name,
+        _ arguments: [Expression],
+        _ syntax: ExpressionSyntax,
+        _ scope: Scope
+    ) throws(QueryError) -> Expression? {
+        let range = self.range(of: syntax)
+        guard let function = Self.listFunctions[name.key] else {
+            guard name.key.hasPrefix("list_") || name.key.hasPrefix("array_") else { return nil }
+            let help = "use a subquery over the elements, as in (SELECT sum(x) FROM unnest(prices) AS u(x))"
+            throw QueryError("unknown-function", "there is no function named \(name.text)", help: help, at: name.range)
+        }
+        if function == "list_value" {
+            let values = arguments.isEmpty ? [] : try Expression.unify(arguments, at: range)
+            let list = try Expression.makeCall("json_array", values, at: range)
+            self.setNestedType(of: list, toListOf: values.first?.type == .json ? nil : values.first)
+            return list
+        }
+        if function == "string_split" {
+            let texts = try self.readingFields(arguments, syntax.operands, as: .text)
+            _ = try self.containerCall(name, texts, at: range)
+            let list = try Expression.makeCall(function, texts, at: range)
+            self.setNestedType(of: list, toListOf: list.arguments[0])
+            return list
+        }
+        let lists = function == "list_concat" ? arguments : Array(arguments.prefix(1))
+        guard !lists.isEmpty, lists.allSatisfy({ $0.type == .null || self.elementType(of: $0) != nil }) else {
+            throw Self.mismatch(name, "a list as its first argument", at: range)
+        }
+        switch function {
+        case "list_extract":
+            guard arguments.count == 2, arguments[1].type.isInteger, arguments[0].type == .json else {
+                throw Self.mismatch(name, "a list and an integer", at: range)
+            }
+            return try self.part(arguments[1], of: arguments[0], at: range, scope)
+        case "list_contains", "list_position": return try self.search(function, name, arguments, at: range)
+        case "array_length":
+            // PostgreSQL requires the dimension.
+            guard arguments.count == 1 || arguments.count == 2 && arguments[1].literalValue == .int64(1) else {
+                throw Self.mismatch(name, "a list, and optionally the dimension 1", at: range)
+            }
+            return try .makeCall("json_array_length", lists, at: range)
+        default:
+            let result = try Expression.makeCall(function, arguments, at: range)
+            self.setNestedType(of: result, toCommonOf: lists)
+            if result.type == .json, self.nestedType(of: result) == nil {
+                self.setNestedType(of: result, toListOf: nil)
+            }
+            return result
+        }
+    }
+
+    /// Returns the type of a list's elements, or nil if the value cannot be a list.
+    private func elementType(of list: Expression) -> NestedType? {
+        switch self.nestedType(of: list)?.shape {
+        case .list(let element): element
+        case nil where list.type == .json: .unknown
+        default: nil
+        }
+    }
+
+    private func search(
+        _ function: String,
+        _ name: Name,
+        _ arguments: [Expression],
+        at range: Range<Int>
+    ) throws(QueryError) -> Expression {
+        let element = self.elementType(of: arguments[0]) ?? .unknown
+        guard arguments.count == 2, !element.isContainer, ![.json, .interval].contains(arguments[1].type) else {
+            throw Self.mismatch(name, "a list of scalars and a value that is neither JSON nor an interval", at: range)
+        }
+        var value = arguments[1]
+        if element.type != .json { value = try Expression.unify([.literal(.null, element.type), value], at: range)[1] }
+        guard value.type != .null else { return .literal(.null, function == "list_contains" ? .boolean : .bigint) }
+        if element.isInferred {
+            value = try self.converted(value, to: Self.fieldType(comparedWith: value.type), at: range)
+        }
+        return try .makeCall(function, [arguments[0], value], at: range)
+    }
+
+    private static func mismatch(_ name: Name, _ parameters: String, at range: Range<Int>) -> QueryError {
+        QueryError("type-mismatch", "\(name.text) takes \(parameters)", help: "a list is a JSON array", at: range)
+    }
+}
