@@ -315,6 +315,16 @@ class Cluster(WithCluster):
         self.assertEqual(self.weir("results", job["id"]).stdout.splitlines(), self.revenue)
         self.assertRegex(self.weir("job", job["id"]).stdout, r"STAGE +READS +ROWS IN")
 
+    def test_partitioned_output_is_gathered_on_the_managing_node(self):
+        text = f"COPY '{self.directory}/orders/*.csv' TO 'by_user' (FORMAT parquet, PARTITION_BY user_id)"
+
+        self.weir("submit", self.write("partitioned.sql", text), "--wait")
+
+        (output,) = self.directory.glob("[123]/by_user")
+        check = f"SELECT count(*), count(DISTINCT user_id) FROM '{output}'"
+        done = subprocess.run([WEIR, "sql", check, "--format", "csv"], capture_output=True, text=True, timeout=60)
+        self.assertEqual(done.stdout.splitlines()[1:], ["3000,31"], done.stderr)
+
     def test_invalid_statements_are_refused(self):
         status, problem = self.post(source=f"SELECT nothing FROM '{self.directory}/users.jsonl'", name="wrong.sql")
 

@@ -25,6 +25,51 @@ package protocol FileSink: Sink {
 
     /// Returns a sink for the same directory whose parts have an extension, such as `.parquet`.
     func namingParts(suffix: String) -> any Sink
+
+    /// Returns a sink like ``namingParts(suffix:)`` whose writers take ``FolderFrame``s, and divide each part among
+    /// folders such as `day=2024-03-05`.
+    func partitioned(suffix: String) -> any Sink
+}
+
+/// The encoding of a part that consists of one file in each of several folders.
+///
+/// The part is still one sequence of bytes, so a worker can relay it to the job's manager. A frame is a header of 8
+/// bytes, followed by the path of the next file's folder or by some content of the current file.
+package enum FolderFrame {
+    package static let headerBytes = 8
+
+    /// The maximum number of nested folders.
+    package static let depthLimit = 16
+
+    /// The maximum length of a folder's name, which leaves space for a prefix within the limit of 255 bytes.
+    package static let nameBytesLimit = 250
+
+    package static func header(byteCount: Int, isFolder: Bool) -> [UInt8] {
+        (0..<Self.headerBytes).map { UInt8(truncatingIfNeeded: (byteCount << 1 | (isFolder ? 1 : 0)) >> (8 * $0)) }
+    }
+
+    package static func parse(header: some BidirectionalCollection<UInt8>) -> (byteCount: Int, isFolder: Bool) {
+        let word = header.reversed().reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
+        return (Int(word >> 1), word & 1 == 1)
+    }
+}
+
+/// A stream sink for a path, whose files can have a binary format.
+package protocol FileStreamSink: StreamSink {
+    /// Returns a sink for the same directory that passes the records of each file through an encoding.
+    func encoding(with encoding: any PartEncoding) -> any StreamSink
+}
+
+/// A binary format for the files of a stream, which cannot be extended once they are finished.
+package protocol PartEncoding: Sendable {
+    /// The extension of the files, such as `.parquet`.
+    var suffix: String { get }
+
+    /// Returns a writer that takes records, and writes one file.
+    func makeWriter(to file: any SinkWriter) throws(ConnectorError) -> any SinkWriter
+
+    /// Writes the rows of finished files, in order, as one file, and leaves it to the caller to finish that writer.
+    func merge(_ paths: [String], of source: any FileSource, to file: any SinkWriter) throws(ConnectorError)
 }
 
 /// A source that decodes a binary format itself, and delivers each record as a JSON object on its own line.
@@ -34,4 +79,7 @@ package protocol DecodingSource: Source {
 
     /// Returns the record at a position of this source's blocks, and the number of its row, starting at 1.
     func record(at position: Int64, in resource: String) throws(ConnectorError) -> (row: Int64, text: [UInt8])?
+
+    /// The same records as the input of a stream, which stores its positions in checkpoints.
+    var streamed: any Source { get }
 }

@@ -95,7 +95,7 @@ public indirect enum SettingRule: Sendable {
             help = "did you mean '\(nearest)?"
         }
         if case .format = self, value == .string("parquet") {
-            help = "Parquet is supported only for the files of batch jobs and tables, and not for streams or pipes"
+            help = "Parquet is supported only for files"
         }
         return Refusal(predicate: predicate, help: help, isOfType: !self.isOfType(value))
     }

@@ -90,7 +90,9 @@ package struct ConnectorCatalog: ConnectorResolver {
     /// - Throws: The errors of ``makeSink(_:)``, or an error if the sink does not support streams.
     package func makeStreamSink(_ call: ConnectorSettings) throws(ConnectorError) -> any StreamSink {
         for factory in try self.factories(of: call, as: "sink") {
-            if let sink = try factory.makeStreamSink(call) { return sink }
+            if let sink = try factory.makeStreamSink(call) {
+                return try ParquetRecords.wrapping(stream: sink, of: call)
+            }
         }
         throw call.error("this sink does not support streams")
     }

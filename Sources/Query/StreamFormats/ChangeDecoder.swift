@@ -40,7 +40,9 @@ package final class ChangeDecoder {
     /// The size in bytes at which a batch of records is closed even if it has fewer than the maximum number of rows.
     private static let batchBytes = 1 << 20
 
-    private let decoding: RecordDecoding
+    /// The decoding of text, or nil if the blocks are those of a ``TableBatchSource``, whose offsets are rows.
+    private let decoding: RecordDecoding?
+    private let storages: [Storage]
     private let table: StreamInputTable
     private var input: Input?
     private var consumed = 0
@@ -51,8 +53,9 @@ package final class ChangeDecoder {
     /// The CSV header in use, which is empty if the messages have no header.
     private var header: [UInt8]?
 
-    init(_ decoding: RecordDecoding, of table: StreamInputTable) {
+    init(_ decoding: RecordDecoding?, of table: StreamInputTable, fields: [Int]) {
         self.decoding = decoding
+        self.storages = fields.map { table.fields[$0].type.storage }
         self.table = table
     }
 
@@ -66,22 +69,35 @@ package final class ChangeDecoder {
 
     /// Decodes the next records of the block, or returns nil if none is left.
     package func next() throws(QueryError) -> DecodedChanges? {
+        guard let decoding = self.decoding else { return try self.nextBatch() }
         switch self.input {
-        case .lines(let block) where self.consumed < block.count: return try self.nextLines(of: block)
-        case .messages(let block) where self.consumed < block.count: return try self.nextMessages(of: block)
+        case .lines(let block) where self.consumed < block.count: return try self.nextLines(of: block, decoding)
+        case .messages(let block) where self.consumed < block.count: return try self.nextMessages(of: block, decoding)
         default: return nil
         }
     }
 
-    private func nextLines(of block: SourceBlock) throws(QueryError) -> DecodedChanges {
+    private func nextBatch() throws(QueryError) -> DecodedChanges? {
+        guard case .lines(let block)? = self.input.take() else { return nil }
+        let rows = unsafe try BatchCodec.decode(Bytes(block.base, count: block.count), as: self.storages)
+        return DecodedChanges(
+            changes: ChangeBatch(rows),
+            records: Selection(range: 0..<rows.count),
+            consumed: rows.count,
+            recordCount: rows.count,
+            rejected: []
+        )
+    }
+
+    private func nextLines(of block: SourceBlock, _ decoding: RecordDecoding) throws(QueryError) -> DecodedChanges {
         if let split = self.unopened.take(), self.file?.resource != split.resource {
-            self.file = (split.resource, try self.decoding.values.adoptLayout(of: split))
+            self.file = (split.resource, try decoding.values.adoptLayout(of: split))
         }
         let bytes = unsafe Bytes(block.base, count: block.count)
         var start = max(self.consumed, Int(min((self.file?.firstRecord ?? 0) - block.position, Int64(block.count))))
         var batch = RecordBatch(expectedBytes: min(block.count - start + 1, Self.batchBytes))
-        var offsets = Selection(capacity: self.decoding.recordLimit)
-        while start < bytes.count, batch.count < self.decoding.recordLimit,
+        var offsets = Selection(capacity: decoding.recordLimit)
+        while start < bytes.count, batch.count < decoding.recordLimit,
             start - self.consumed < Self.batchBytes || batch.count == 0
         {
             let end = bytes.firstNewline(from: start) ?? bytes.count
@@ -92,14 +108,14 @@ package final class ChangeDecoder {
         offsets.count = batch.count
         if block.exceededLimit != nil { batch.malformed = (0..<batch.count).map { MalformedRecord($0, Self.tooLong) } }
         self.consumed = min(start, bytes.count)
-        return self.result(try self.decoding.decode(batch), numbers: offsets) { batch.values[$0].array }
+        return self.result(try decoding.decode(batch), numbers: offsets) { batch.values[$0].array }
     }
 
     private static let tooLong = "the record is longer than \(StreamInputTable.recordBytesLimit >> 20) MiB"
 
-    private func nextMessages(of block: MessageBlock) throws(QueryError) -> DecodedChanges {
+    private func nextMessages(of block: MessageBlock, _ decoding: RecordDecoding) throws(QueryError) -> DecodedChanges {
         let first = self.consumed
-        let limit = min(block.count, first + self.decoding.recordLimit)
+        let limit = min(block.count, first + decoding.recordLimit)
         var (end, byteCount) = (first, 0)
         while end < limit, byteCount < Self.batchBytes {
             byteCount &+= unsafe (block[end].value?.count ?? 0) &+ 1
@@ -107,7 +123,7 @@ package final class ChangeDecoder {
         }
         var batch = RecordBatch(expectedBytes: byteCount)
         batch.messages = (block, first)
-        let isCSV = self.decoding.values.isCSV
+        let isCSV = decoding.values.isCSV
         for index in first..<end {
             let message = block[index]
             guard let value = unsafe message.value.map(Bytes.init), value.count > 0 else {
@@ -124,19 +140,23 @@ package final class ChangeDecoder {
                 batch.values.append(.empty)
             } else if !isCSV {
                 batch.values.append(json: value)
-            } else if try !self.append(csv: value, to: &batch) {
+            } else if try !self.append(csv: value, to: &batch, decoding) {
                 break
             }
         }
         self.consumed = first + batch.count
-        return self.result(try self.decoding.decode(batch), numbers: Selection(range: first..<self.consumed)) {
+        return self.result(try decoding.decode(batch), numbers: Selection(range: first..<self.consumed)) {
             record in
             unsafe block[first + record].value.map { unsafe Array($0) } ?? []
         }
     }
 
     /// Appends a CSV message, or returns false if its header differs from that of the earlier messages in the batch.
-    private func append(csv value: Bytes, to batch: inout RecordBatch) throws(QueryError) -> Bool {
+    private func append(
+        csv value: Bytes,
+        to batch: inout RecordBatch,
+        _ decoding: RecordDecoding
+    ) throws(QueryError) -> Bool {
         let headerEnd = self.table.layout.hasHeader ? value.firstNewline(from: 0) ?? value.count : 0
         let header = value[0..<headerEnd]
         let isKnown = unsafe self.header?.withUnsafeBytes { unsafe Bytes($0).equals(header) } ?? false
@@ -144,11 +164,11 @@ package final class ChangeDecoder {
             guard batch.count == 0 else { return false }
             self.header = nil
             do {
-                try self.decoding.values.adoptHeader(headerEnd == 0 ? nil : header, of: self.table.summary)
+                try decoding.values.adoptHeader(headerEnd == 0 ? nil : header, of: self.table.summary)
             } catch {
                 batch.malformed.append(MalformedRecord(0, error.message))
                 batch.values.append(.empty)
-                try self.decoding.values.adoptHeader(nil, of: self.table.summary)
+                try decoding.values.adoptHeader(nil, of: self.table.summary)
                 return false
             }
             self.header = header.array

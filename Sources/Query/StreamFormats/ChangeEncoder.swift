@@ -58,9 +58,10 @@ package final class ChangeEncoder {
         switch self.destination.encoding {
         case .nothing: return
         case .mapEntries: rows.columns = try MapEntries.stored(rows.columns, self.destination.fields)
-        case .rows, .debezium: break
+        case .rows, .debezium, .parquet: break
         }
         try self.checkNulls(in: batch)
+        if case .parquet = self.destination.encoding { return try Self.appendBatches(batch, to: block) }
         let keyRows = rows.selecting(columns: self.keys)
         if self.marksChanges {
             let signs = (0..<batch.count).map { (batch.weights?.int64s[$0] ?? 1) > 0 ? 0 : 1 }
@@ -76,6 +77,32 @@ package final class ChangeEncoder {
                 try self.append(batch, values, keys: Records(text, lengths: lengths), to: block)
             }
         }
+    }
+
+    /// Appends the rows of a result that only appends, each as often as its weight says.
+    private static func appendBatches(_ batch: ChangeBatch, to block: OutputBlock) throws(QueryError) {
+        guard let weights = batch.weights?.int64s else { return ParquetParts.append(batch.rows, to: block) }
+        var rows = Selection(capacity: ColumnBatch.rowLimit)
+        rows.count = 0
+        for row in 0..<batch.count {
+            try Self.checkRepetitions(weights[row])
+            precondition(weights[row] >= 0, "a file must not be planned as the sink of a result that updates")
+            for _ in 0..<weights[row] {
+                if rows.count == ColumnBatch.rowLimit {
+                    ParquetParts.append(batch.rows.gathered(rows), to: block)
+                    rows.count = 0
+                }
+                rows.rows[rows.count] = UInt32(row)
+                rows.count += 1
+            }
+        }
+        if rows.count > 0 { ParquetParts.append(batch.rows.gathered(rows), to: block) }
+    }
+
+    private static func checkRepetitions(_ weight: Int64) throws(QueryError) {
+        guard weight.magnitude > Self.repetitionLimit else { return }
+        let message = "cannot write a row that is repeated \(weight.magnitude) times in a single change"
+        throw QueryError("too-many-rows", message, help: "group the result, and write the count of each row")
     }
 
     private func checkNulls(in batch: ChangeBatch) throws(QueryError) {
@@ -107,10 +134,7 @@ package final class ChangeEncoder {
         var row = 0
         while row < batch.count {
             let (weight, key) = (weights?[row] ?? 1, raw?.texts.bytes(at: row) ?? keys?[row])
-            guard weight.magnitude <= Self.repetitionLimit else {
-                let message = "cannot write a row that is repeated \(weight.magnitude) times in a single change"
-                throw QueryError("too-many-rows", message, help: "group the result, and write the count of each row")
-            }
+            try Self.checkRepetitions(weight)
             switch self.destination.encoding {
             case .rows:
                 let value = weight > 0 || self.marksChanges ? values[row] : nil
@@ -126,7 +150,7 @@ package final class ChangeEncoder {
                 for _ in 0..<weight.magnitude { self.appendEnvelope(key: key, before: before, after: after, to: block) }
                 if isUpdate { row = next }
             case .mapEntries: try entries.append(key: key ?? .empty, value: weight > 0 ? values[row] : nil, to: block)
-            case .nothing: break
+            case .nothing, .parquet: break
             }
             row += 1
         }

@@ -49,8 +49,8 @@ struct RecordDecoding {
             if let decoder { return decoder }
             throw QueryError(
                 "unsupported",
-                "cannot read '\(table.summary)' as a stream: only JSON and CSV are supported, without columns that are "
-                    + "derived from folder names",
+                "cannot read '\(table.summary)' as a stream: on_error is supported only for JSON and CSV without "
+                    + "columns that are derived from folder names",
                 help: "convert the files with COPY, or use the table as the lookup side of a join"
             )
         }

@@ -26,6 +26,7 @@ package struct StreamDestination: Sendable {
         case debezium
         case mapEntries
         case nothing
+        case parquet(ParquetParts)
     }
 
     /// The name and options of the sink's connector.
@@ -38,6 +39,13 @@ package struct StreamDestination: Sendable {
     let primaryKey: [Int]
     /// Creates an encoder of the given fields, in the table's format or else in JSON.
     let makeRecordEncoder: @Sendable (_ fields: [Field], _ isOfValues: Bool) throws(QueryError) -> TextRecordEncoder
+
+    /// Returns the sink that was created from ``sinkSettings``, with the encoder of a binary format if there is one.
+    package func adapted(_ sink: any StreamSink) throws(ConnectorError) -> any StreamSink {
+        guard case .parquet(let parts) = self.encoding else { return sink }
+        guard let files = sink as? any FileStreamSink else { throw self.sinkSettings.error("it cannot write Parquet") }
+        return files.encoding(with: parts)
+    }
 
     /// Creates the encoder of one subtask, for a sink that takes records in the given form.
     package func makeEncoder(mode: SinkMode, form: OutputForm) throws(QueryError) -> ChangeEncoder {
@@ -62,7 +70,7 @@ extension StreamFormats {
         let formatOptions = try options.takeOptions(ofFormat: format)
         let makeEncoder: @Sendable ([Field], Bool) throws(QueryError) -> TextRecordEncoder = {
             [formats] fields, isOfValues throws(QueryError) in
-            let (name, given) = isOfValues ? (format, formatOptions) : ("json", [:])
+            let (name, given) = isOfValues && format != "parquet" ? (format, formatOptions) : ("json", [:])
             return try formats.recordEncoders(format: name, fields: fields, options: given)()
         }
         _ = try makeEncoder(fields, true)
@@ -71,6 +79,14 @@ extension StreamFormats {
         var added: [String: SettingValue] = [:]
         let name: String
         switch options.connector {
+        case .files where format == "parquet":
+            (name, encoding) = ("distributed-path", .parquet(try ParquetParts(fields: fields, options: formatOptions)))
+        case _ where format == "parquet":
+            throw QueryError(
+                "unsupported",
+                "a stream can write Parquet only to files",
+                help: "use format = 'json' or 'csv'"
+            )
         case .files:
             name = "distributed-path"
             added["compression"] = formatOptions["compression"]?.value.setting
@@ -84,7 +100,7 @@ extension StreamFormats {
         return StreamDestination(
             sinkSettings: options.call(name, without: ["from", "group", "pattern", "recursive"], adding: added),
             accepts: accepts,
-            content: format == "json" ? .json : .csv,
+            content: format == "json" ? .json : format == "parquet" ? .bytes : .csv,
             encoding: encoding,
             fields: fields,
             primaryKey: primaryKey,

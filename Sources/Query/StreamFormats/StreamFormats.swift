@@ -25,7 +25,7 @@ package struct StreamFormats: Sendable {
         let options = try StreamOptions(reference)
         var plain = reference
         plain.format = options.format
-        plain.options = options.rest
+        plain.options = options.rest.filter { $0.key != "roll_after" }
         if options.connector == .standardOutput { plain.connector = "stdout" }
         if options.connector == .map { (plain.connector, plain.paths) = ("distributed-map", options.paths) }
         if options.onError != .fail { plain.options["on_error"] = TableOption(.text("skip")) }
@@ -56,6 +56,10 @@ package struct StreamFormats: Sendable {
         }
         try Self.checkMetadata(of: reference, isKafka: options.connector == .kafka)
         let format = options.format ?? Self.format(ofPath: options.follows ? options.paths.first : nil)
+        guard format != "parquet" else {
+            let message = "cannot read '\(options.paths.first ?? "")' as an endless stream of Parquet"
+            throw QueryError("unsupported", message, help: "Parquet can be read only from files that are not followed")
+        }
         let formatOptions = try options.takeOptions(ofFormat: format)
         let hasHeader =
             formatOptions["header"]?.text.flatMap { StreamOptions.flags[$0.lowercased()] } ?? options.follows
@@ -133,7 +137,7 @@ package struct StreamFormats: Sendable {
         _ formatOptions: [String: TableOption],
         hasHeader: Bool
     ) -> ConnectorSettings {
-        let sinkOnly = ["exactly_once", "headers", "overwrite", "durable", "directories"]
+        let sinkOnly = ["exactly_once", "headers", "overwrite", "durable", "directories", "partition_by", "roll_after"]
         guard options.connector != .kafka else { return options.call("kafka-topic", without: sinkOnly, adding: [:]) }
         var added: [String: SettingValue] = ["format": .string(format == "json" ? "json" : "csv")]
         added["encoding"] = formatOptions["encoding"]?.text.map { .string($0) }

@@ -2,6 +2,7 @@ package import Columns
 package import ConnectorKit
 internal import SQLBinder
 package import StreamQuery
+internal import TableFormats
 
 /// Files or a topic that a streaming query reads.
 package final class StreamInputTable: StreamTable {
@@ -47,7 +48,27 @@ package final class StreamInputTable: StreamTable {
 
     /// Creates the decoder of one subtask, or throws if the table's format cannot be read as a stream.
     package func makeDecoder(fields: [Int]) throws(QueryError) -> ChangeDecoder {
-        ChangeDecoder(try RecordDecoding(self, fields: fields), of: self)
+        ChangeDecoder(self.batchInput == nil ? try RecordDecoding(self, fields: fields) : nil, of: self, fields: fields)
+    }
+
+    /// Creates the source whose blocks a decoder of the same fields takes.
+    package func makeSource(
+        _ call: ConnectorSettings,
+        fields: [Int],
+        connectors: any ConnectorResolver
+    ) throws(ConnectorError) -> any Source {
+        guard let table = self.batchInput else { return try connectors.makeSource(call) }
+        do { return try TableBatchSource(table, fields: fields) } catch { throw ConnectorError(error) }
+    }
+
+    /// The table whose batches are the input, if it consists of files that cannot be decoded line by line.
+    ///
+    /// Its readers cannot report the records that they skip.
+    private var batchInput: (any Table)? {
+        guard let stored = self.stored, self.sourceSettings.name == "distributed-files", self.onError == .fail else {
+            return nil
+        }
+        return TextRecordDecoder(stored, fields: [], checksAllFields: false) == nil ? stored : nil
     }
 
     package var statistics: TableStatistics { self.stored?.statistics ?? TableStatistics(rowCount: 1_000_000) }

@@ -54,6 +54,7 @@ struct StreamOptions {
         "csv.null-literal": "nullstr", "json.ignore-parse-errors": "ignore_errors",
         "csv.ignore-parse-errors": "ignore_errors", "debezium-json.ignore-parse-errors": "ignore_errors",
         "value.json.ignore-parse-errors": "ignore_errors", "topic-pattern": "topic_pattern",
+        "sink.rolling-policy.rollover-interval": "roll_after",
     ]
 
     /// Flink's options that have no effect, because Weir accepts every variant or chooses the setting itself.
@@ -173,10 +174,6 @@ struct StreamOptions {
 
     /// Removes the options of a format and returns them.
     mutating func takeOptions(ofFormat format: String) throws(QueryError) -> [String: TableOption] {
-        guard format != "parquet" else {
-            let help = "use format = 'json' or 'csv', and convert the files with a batch query"
-            throw QueryError("unsupported", "a stream cannot read or write Parquet", help: help)
-        }
         let names = try FormatCatalog.optionNames(ofFormat: format)
         defer { self.rest = self.rest.filter { !names.contains($0.key) } }
         return self.rest.filter { names.contains($0.key) }

@@ -91,7 +91,7 @@ final class DatedStreamWriter: StreamWriter {
         let path: String
         let directory: Int64
         /// The writer, or nil once the part is finished.
-        var part: PartWriter?
+        var part: (any SinkWriter)?
         var usedAt: Int
     }
 
@@ -135,7 +135,7 @@ final class DatedStreamWriter: StreamWriter {
         return records.count - first
     }
 
-    private func part(_ directory: Int64) throws(ConnectorError) -> PartWriter {
+    private func part(_ directory: Int64) throws(ConnectorError) -> any SinkWriter {
         self.useCount += 1
         if let number = self.open[directory], let part = self.drafts[number].part {
             self.drafts[number].usedAt = self.useCount
@@ -145,13 +145,7 @@ final class DatedStreamWriter: StreamWriter {
         let draft = "\(self.stageName)/draft-\(self.subtask)-\(self.draftCount)"
         self.draftCount += 1
         let path = FileFinder.join(self.root, draft)
-        let part = try PartWriter(
-            path: path,
-            token: draft,
-            partition: self.subtask,
-            attempt: 0,
-            options: PathSinkOptions(compresses: self.options.compresses, isDurable: true)
-        )
+        let part = try self.options.openStreamPart(at: path)
         self.open[directory] = self.drafts.count
         self.drafts.append(Draft(path: path, directory: directory, part: part, usedAt: self.useCount))
         return part
@@ -176,7 +170,7 @@ final class DatedStreamWriter: StreamWriter {
             _ = try draft.part?.finish()
             counts[draft.directory, default: 0] += 1
             let count = counts[draft.directory] ?? 1
-            let suffix = (count == 1 ? "" : ".\(count)") + (self.options.compresses ? ".zst" : "")
+            let suffix = (count == 1 ? "" : ".\(count)") + self.options.stagedSuffix
             let name = OutputDirectory.streamPartName(subtask: self.subtask, epoch: checkpoint) + suffix
             let staged = OutputDirectory.stagedName(name, in: self.directories.name(draft.directory))
             let token = "\(self.stageName)/\(staged)"

@@ -122,6 +122,7 @@ struct FileFinder {
     /// Checks that no part file belongs to an incomplete output.
     private static func checkAreWhole(_ files: [File]) throws(ConnectorError) {
         var checked: String?
+        var roots: Set<String> = []
         for file in files {
             let slash = file.path.lastIndex(of: "/")
             let name = slash.map { file.path[file.path.index(after: $0)...] } ?? file.path[...]
@@ -130,7 +131,10 @@ struct FileFinder {
             // The files of one directory are consecutive.
             guard directory != checked else { continue }
             checked = directory
-            try OutputDirectory(path: directory).checkIsNoOpenCommit()
+            // The partitioned output that a file belongs to may start at any of its partition folders.
+            for path in OutputDirectory.possibleRoots(of: directory) where roots.insert(path).inserted {
+                try OutputDirectory(path: path).checkIsNoOpenCommit()
+            }
         }
     }
 

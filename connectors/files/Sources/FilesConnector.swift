@@ -19,7 +19,8 @@ public struct FilesConnector: ConnectorFactory {
         Self.path(
             as: .batchSink,
             options: [
-                OptionDeclaration.sorted,
+                OptionDeclaration("roll-after", .refused("it applies only to streams; remove the option")),
+                OptionDeclaration.sorted, OptionDeclaration("partition-by", .texts("the name of a column")),
                 OptionDeclaration(
                     "directories",
                     .refused("it applies only to streams, whose records have event times; remove the option")
@@ -30,6 +31,17 @@ public struct FilesConnector: ConnectorFactory {
             as: .streamSink,
             options: [
                 OptionDeclaration("directories", .word(DatedDirectories.allCases.map(\.rawValue))),
+                OptionDeclaration(
+                    "partition-by",
+                    .refused("only batch output can be partitioned by columns; remove the option")
+                ),
+                OptionDeclaration(
+                    "roll-after",
+                    .meaningful("a duration such as \"10 min\"") { text in
+                        Self.duration(text) == nil
+                            ? "must be a positive whole number and a unit, such as \"10 min\"" : nil
+                    }
+                ),
                 OptionDeclaration("sorted", .refused("only a batch job can sort its output; remove the option")),
             ]
         ),
@@ -42,19 +54,13 @@ public struct FilesConnector: ConnectorFactory {
         .meaningful("the name of an encoding, such as \"windows-1252\"", check: TextEncoding.problem)
     )
 
-    private static let batchFormats = OptionDeclaration.formats + ["parquet"]
+    private static let fileFormats = OptionDeclaration.formats + ["parquet"]
 
-    /// The format options of a batch source, which include those of Parquet.
-    private static let batchFormat =
-        OptionDeclaration.readFormat(Self.batchFormats) + [
+    /// The format options of a file source, which include those of Parquet.
+    private static let readFormat =
+        OptionDeclaration.readFormat(Self.fileFormats) + [
             OptionDeclaration("decimals", .word(["text", "scaled", "rounded"])),
             OptionDeclaration("times", .word(["millis", "micros", "text"])),
-        ]
-
-    private static let batchSinkFormat =
-        OptionDeclaration.writtenFormat.filter { $0.name != "format" } + [
-            OptionDeclaration("columns", OutputColumn.rule), OptionDeclaration("format", .format(Self.batchFormats)),
-            OptionDeclaration("compression", .word(["none", "zstd", "snappy", "gzip"])),
         ]
 
     private static func files(as role: ConnectorRole, follow: SettingRule) -> ConnectorDeclaration {
@@ -62,7 +68,7 @@ public struct FilesConnector: ConnectorFactory {
             "distributed-files",
             as: [role],
             arguments: .paths("a path or a pattern", count: 1...Int.max),
-            options: (role == .batchSource ? Self.batchFormat : OptionDeclaration.readFormat()) + [
+            options: Self.readFormat + [
                 Self.encoding, OptionDeclaration("folders", .boolean), OptionDeclaration("follow", follow),
                 OptionDeclaration("from", role == .streamSource ? .word(["earliest", "latest"]) : follow),
                 OptionDeclaration("recursive", .boolean),
@@ -71,9 +77,12 @@ public struct FilesConnector: ConnectorFactory {
     }
 
     private static func path(as role: ConnectorRole, options: [OptionDeclaration]) -> ConnectorDeclaration {
-        let streamed =
-            OptionDeclaration.writtenStreamFormat + [OptionDeclaration("compression", .word(["none", "zstd"]))]
-        let format = role == .streamSink ? streamed : Self.batchSinkFormat
+        let written = role == .streamSink ? OptionDeclaration.writtenStreamFormat : OptionDeclaration.writtenFormat
+        let format =
+            written.filter { $0.name != "format" } + [
+                OptionDeclaration("columns", OutputColumn.rule), OptionDeclaration("format", .format(Self.fileFormats)),
+                OptionDeclaration("compression", .word(["none", "zstd", "snappy", "gzip"])),
+            ]
         return ConnectorDeclaration(
             "distributed-path",
             as: [role],
@@ -107,6 +116,9 @@ public struct FilesConnector: ConnectorFactory {
                 ends: ends
             )
         }
+        guard call.text("format") != "parquet" else {
+            throw call.error("Parquet files cannot be followed; remove :follow to read the files that exist")
+        }
         guard call.text("format") != "bytes" else {
             throw call.error(
                 "with :format 'bytes each file is one record, so a growing file is never complete; read lines instead"
@@ -136,15 +148,12 @@ public struct FilesConnector: ConnectorFactory {
 
     public func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any Sink)? {
         guard try self.accepts(call, as: .batchSink), let path = call.paths.first else { return nil }
-        if case .list = call.options["columns"] { try Self.refuseUnlessParquet(":columns", of: call) }
-        let codec = call.text("compression").flatMap { ["snappy", "gzip"].contains($0) ? $0 : nil }
-        try Self.refuseUnlessParquet(codec.map { ":compression '\($0)" }, of: call)
-        return PathSink(path: FileFinder.normalised(path), options: Self.options(of: call))
+        return PathSink(path: FileFinder.normalised(path), options: try Self.options(of: call))
     }
 
     public func makeStreamSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any StreamSink)? {
         guard try self.accepts(call, as: .streamSink), let path = call.paths.first else { return nil }
-        return PathStreamSink(path: FileFinder.normalised(path), options: Self.options(of: call))
+        return PathStreamSink(path: FileFinder.normalised(path), options: try Self.options(of: call))
     }
 
     /// Throws if a setting that applies only to Parquet was given for another format.
@@ -156,13 +165,32 @@ public struct FilesConnector: ConnectorFactory {
     /// Returns the options of the sink.
     ///
     /// The engine handles sorting and formatting.
-    private static func options(of call: ConnectorSettings) -> PathSinkOptions {
-        PathSinkOptions(
+    private static func options(of call: ConnectorSettings) throws(ConnectorError) -> PathSinkOptions {
+        if case .list = call.options["columns"] { try Self.refuseUnlessParquet(":columns", of: call) }
+        try Self.refuseUnlessParquet(call.texts("partition-by").map { _ in ":partition-by" }, of: call)
+        let codec = call.text("compression").flatMap { ["snappy", "gzip"].contains($0) ? $0 : nil }
+        try Self.refuseUnlessParquet(codec.map { ":compression '\($0)" }, of: call)
+        return PathSinkOptions(
             replacesOutput: call.boolean("overwrite") ?? false,
             // Parquet compresses its pages and not the file.
             compresses: call.text("compression") == "zstd" && call.text("format") != "parquet",
             isDurable: call.boolean("durable") ?? false,
-            directories: call.text("directories").flatMap(DatedDirectories.init)
+            directories: call.text("directories").flatMap(DatedDirectories.init),
+            rollAfter: call.text("roll-after").flatMap(Self.duration)
         )
+    }
+
+    private static let units: [(names: [String], milliseconds: Int64)] = [
+        (["ms", "millisecond", "milliseconds"], 1), (["s", "sec", "second", "seconds"], 1_000),
+        (["m", "min", "minute", "minutes"], 60_000), (["h", "hour", "hours"], 3_600_000),
+        (["d", "day", "days"], 86_400_000),
+    ]
+
+    private static func duration(_ text: String) -> Duration? {
+        let digits = text.prefix(while: \.isNumber)
+        let name = String(text.dropFirst(digits.count).drop { $0 == " " })
+        guard let count = Int32(digits), count > 0, let unit = Self.units.first(where: { $0.names.contains(name) })
+        else { return nil }
+        return .milliseconds(Int64(count) * unit.milliseconds)
     }
 }

@@ -9,16 +9,17 @@ enum FolderFields {
     ///
     /// If several fields have the same name, the innermost is used.
     static func place(of path: String) -> SplitPlace {
-        var fields: [SplitPlace.Field] = []
+        var fields: [(name: String, value: String?)] = []
         for folder in path.utf8.split(separator: UInt8(ascii: "/")).dropLast() {
             guard let sign = folder.firstIndex(of: UInt8(ascii: "=")), sign > folder.startIndex else { continue }
             let name = Self.unescaped(folder[..<sign])
-            let value = Self.unescaped(folder[folder.index(after: sign)...])
+            let value = folder[folder.index(after: sign)...]
             fields.removeAll { $0.name == name }
-            fields.append(SplitPlace.Field(name, value))
+            // A text that equals the placeholder is written with an escape.
+            fields.append((name, value.elementsEqual(Self.nothing.utf8) ? nil : Self.unescaped(value)))
         }
-        var place = SplitPlace(file: path, fields: fields.filter { $0.value != Self.nothing })
-        place.emptyFields = fields.filter { $0.value == Self.nothing }.map(\.name)
+        var place = SplitPlace(file: path, fields: fields.compactMap { name, value in value.map { .init(name, $0) } })
+        place.emptyFields = fields.filter { $0.value == nil }.map(\.name)
         return place
     }
 

@@ -10,6 +10,7 @@ enum IncompleteOutput {
     /// lists.
     static func warnings(about paths: some Sequence<String>) -> [String] {
         var checked: Set<String> = []
+        var roots: Set<String> = []
         var warnings: [String] = []
         for path in paths {
             let (parent, name) = self.split(path)
@@ -17,34 +18,38 @@ enum IncompleteOutput {
             // A stream with :directories writes its parts one level below the directory that gets `_SUCCESS`.
             let (outer, folder) = self.split(parent)
             let isDated = OutputDirectory.streamPartEpoch(name) != nil && DatedDirectories.isName(folder)
-            let candidates = isDated ? [parent, outer] : [parent]
-            guard checked.insert(parent).inserted, let warning = self.warning(about: candidates) else { continue }
-            if !warnings.contains(warning) { warnings.append(warning) }
+            guard checked.insert(parent).inserted else { continue }
+            let candidates = isDated ? [parent, outer] : OutputDirectory.possibleRoots(of: parent)
+            let root = candidates.first { self.summary(of: $0) != nil } ?? (isDated ? outer : parent)
+            guard roots.insert(root).inserted, let warning = self.warning(about: root) else { continue }
+            warnings.append(warning)
             if warnings.count == self.warningLimit { break }
         }
         return warnings
     }
 
-    private static func warning(about candidates: [String]) -> String? {
-        for path in candidates {
-            let directory = OutputDirectory(path: path)
-            guard let summary = self.summary(at: directory.file(OutputDirectory.successName)) else { continue }
-            guard let expected = self.partCount(in: summary), let names = try? directory.names() else { return nil }
-            let found = names.count(where: self.isPart)
-            guard found < expected else { return nil }
-            return "'\(path)' has \(found) of the \(expected) part files that its _SUCCESS lists, so the input is "
-                + "incomplete; run the job that wrote it again"
-        }
-        return candidates.last.map { path in
-            "'\(path)' has part files but no _SUCCESS, so the input may be incomplete: the job that writes to it is "
+    private static func warning(about path: String) -> String? {
+        guard let summary = self.summary(of: path) else {
+            return
+                "'\(path)' has part files but no _SUCCESS, so the input may be incomplete: the job that writes to it is "
                 + "still running or did not finish; wait for that job, or run it again"
         }
+        let directory = OutputDirectory(path: path)
+        guard let expected = self.partCount(in: summary), let names = try? directory.names() else { return nil }
+        var found = names.count(where: self.isPart)
+        for name in names where found < expected && OutputDirectory.isPartitionFolder(name) {
+            guard let count = try? directory.partCount(inFolder: name) else { return nil }
+            found += count
+        }
+        guard found < expected else { return nil }
+        return "'\(path)' has \(found) of the \(expected) part files that its _SUCCESS lists, so the input is "
+            + "incomplete; run the job that wrote it again"
     }
 
-    /// Returns the first bytes of the file, or nil if the file does not exist.
-    private static func summary(at path: String) -> Substring? {
+    /// Returns the first bytes of a directory's `_SUCCESS` file, or nil if the file does not exist.
+    private static func summary(of directory: String) -> Substring? {
         do throws(SystemFailure) {
-            let file = try OpenFile(reading: path)
+            let file = try OpenFile(reading: FileFinder.join(directory, OutputDirectory.successName))
             let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: self.summaryBytes, alignment: 1)
             defer { unsafe buffer.deallocate() }
             let count = try unsafe file.read(at: 0, into: buffer)

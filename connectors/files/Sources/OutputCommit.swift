@@ -5,6 +5,15 @@ private import Glibc
 ///
 /// Every step is idempotent, so an interrupted commit is completed by running it again.
 struct OutputCommit {
+    /// A file of the output.
+    struct File {
+        /// The final path, relative to the output directory.
+        let name: String
+        /// The path at which the file was written.
+        let draft: String
+        let bytes: Int64
+    }
+
     let directory: OutputDirectory
     let parts: [SinkPart]
 
@@ -14,8 +23,9 @@ struct OutputCommit {
 
     /// Runs the commit.
     ///
-    /// Returns the name of the staging directory for the caller to remove, or nil if it has already been removed.
-    func run() throws(ConnectorError) -> String? {
+    /// Returns the name of the staging directory for the caller to remove and the names that were published, or nil if
+    /// the directory has already been removed.
+    func run() throws(ConnectorError) -> (stageName: String, names: [String])? {
         guard let stageName = self.parts.first?.token.split(separator: "/").first.map(String.init) else { return nil }
         let stage = self.directory.file(stageName)
         let success = self.directory.file(OutputDirectory.successName)
@@ -23,28 +33,38 @@ struct OutputCommit {
 
         let list = FileFinder.join(stage, OutputDirectory.commitName)
         let isResumed = try OutputDirectory.status(list) != nil
-        if isResumed, try OutputDirectory.status(success) != nil, try self.hasNamedAll() {
-            return stageName
+        var entries = try CommitList.read(list)
+        // If everything has been renamed, an existing `_SUCCESS` file belongs to this commit.
+        if isResumed, try OutputDirectory.status(success) != nil, try self.unpublished(entries, in: stage).isEmpty {
+            return (stageName, entries.map(\.name))
         }
+        let files = try self.files()
         if !isResumed {
-            if !self.options.replacesOutput { try self.checkNamesAreFree() }
-            try self.write(CommitList.text(self.parts.map(self.entry)), to: list)
+            entries = self.options.isPartitioned ? try self.assemble(files, in: stage) : self.parts.map(self.entry)
+            if !self.options.replacesOutput { try self.checkNamesAreFree(entries) }
+            try self.write(CommitList.text(entries), to: list)
         }
-        if self.options.replacesOutput { try self.moveOldOutputAside(in: stageName, isResumed: isResumed) }
-        for part in self.parts {
-            try self.publish(part)
+        let unpublished = isResumed ? try self.unpublished(entries, in: stage) : entries
+        if self.options.replacesOutput {
+            try self.moveOldOutputAside(
+                to: stage,
+                keeping: Set(entries.map(\.name)).subtracting(unpublished.map(\.name))
+            )
+        }
+        for entry in unpublished {
+            try self.directory.move(FileFinder.join(stage, entry.draft ?? ""), to: self.directory.file(entry.name))
         }
         try self.synchronize()
-        try self.write(self.summaryText(stageName), to: FileFinder.join(stage, OutputDirectory.successName))
+        try self.write(Self.summaryText(stageName, files), to: FileFinder.join(stage, OutputDirectory.successName))
         try self.directory.move(FileFinder.join(stage, OutputDirectory.successName), to: success)
         try self.synchronize()
-        return stageName
+        return (stageName, entries.map(\.name))
     }
 
     /// Checks that none of the final file names has been taken since the run started, because renaming would overwrite
     /// that file.
-    private func checkNamesAreFree() throws(ConnectorError) {
-        for name in self.parts.map(self.finalName) where try OutputDirectory.status(self.directory.file(name)) != nil {
+    private func checkNamesAreFree(_ entries: [CommitList.Entry]) throws(ConnectorError) {
+        for name in entries.map(\.name) where try OutputDirectory.status(self.directory.file(name)) != nil {
             let message =
                 "cannot write to '\(self.directory.path)': '\(name)' was created there after the run started; run the "
                 + "job again with a separate output directory"
@@ -52,11 +72,18 @@ struct OutputCommit {
         }
     }
 
-    /// Returns whether every part file has been renamed, in which case an existing `_SUCCESS` file belongs to this
-    /// commit.
-    private func hasNamedAll() throws(ConnectorError) -> Bool {
-        for part in self.parts where try OutputDirectory.status(self.directory.file(part.token)) != nil { return false }
-        return true
+    /// Returns the entries that have not been renamed yet.
+    private func unpublished(
+        _ entries: [CommitList.Entry],
+        in stage: String
+    ) throws(ConnectorError) -> [CommitList.Entry] {
+        var left: [CommitList.Entry] = []
+        for entry in entries {
+            let isStaged = try OutputDirectory.status(FileFinder.join(stage, entry.draft ?? "")) != nil
+            let isTaken = try OutputDirectory.status(self.directory.file(entry.name)) != nil
+            if isStaged || !isTaken { left.append(entry) }
+        }
+        return left
     }
 
     func finalName(_ part: SinkPart) -> String {
@@ -67,38 +94,65 @@ struct OutputCommit {
         CommitList.Entry(name: self.finalName(part), draft: part.token.split(separator: "/").last.map(String.init))
     }
 
+    private func files() throws(ConnectorError) -> [File] {
+        guard self.options.isPartitioned else {
+            return self.parts.map {
+                File(name: self.finalName($0), draft: self.directory.file($0.token), bytes: $0.bytes)
+            }
+        }
+        var files: [File] = []
+        for part in self.parts {
+            files += try PartitionedPartWriter.files(
+                listedAt: self.directory.file(part.token),
+                named: self.finalName(part)
+            )
+        }
+        return files
+    }
+
+    /// Moves the files of partitioned output into their folders in the staging directory, and returns the outermost
+    /// folders, each of which is then published by one rename.
+    private func assemble(_ files: [File], in stage: String) throws(ConnectorError) -> [CommitList.Entry] {
+        let (staging, prefix) = (OutputDirectory(path: stage), "new.")
+        var folders: Set<String> = []
+        for file in files {
+            for slash in file.name.indices where file.name[slash] == "/" {
+                let folder = String(file.name[..<slash])
+                if folders.insert(folder).inserted { try staging.makeDirectory(prefix + folder) }
+            }
+            let target = staging.file(prefix + file.name)
+            if try OutputDirectory.status(target) == nil { try self.directory.move(file.draft, to: target) }
+        }
+        for folder in folders where self.options.isDurable {
+            try OutputDirectory.synchronize(staging.file(prefix + folder))
+        }
+        return folders.filter { !$0.contains("/") }.sorted().map { CommitList.Entry(name: $0, draft: prefix + $0) }
+    }
+
     /// Moves the files to be replaced into the staging directory, starting with the success marker.
     ///
     /// They are restored if the commit does not complete.
-    private func moveOldOutputAside(in stageName: String, isResumed: Bool) throws(ConnectorError) {
-        var kept: Set<String> = []
-        for part in self.parts where isResumed {
-            // A part that is no longer in the staging directory has already been renamed.
-            if try OutputDirectory.status(self.directory.file(part.token)) == nil { kept.insert(self.finalName(part)) }
+    private func moveOldOutputAside(to stage: String, keeping kept: Set<String>) throws(ConnectorError) {
+        let folders = self.options.isPartitioned ? try self.directory.partitionFolders() : []
+        let names = try (self.directory.names().filter(OutputDirectory.isOutput) + folders).filter {
+            !kept.contains($0)
         }
-        let names = try self.directory.names().filter { OutputDirectory.isOutput($0) && !kept.contains($0) }
         let success = OutputDirectory.successName
         for name in names.filter({ $0 == success }) + names.filter({ $0 != success }) {
-            let aside = "\(stageName)/\(OutputDirectory.oldPrefix)\(name)"
-            try self.directory.move(self.directory.file(name), to: self.directory.file(aside))
+            try self.directory.move(
+                self.directory.file(name),
+                to: FileFinder.join(stage, OutputDirectory.oldPrefix + name)
+            )
         }
-    }
-
-    private func publish(_ part: SinkPart) throws(ConnectorError) {
-        let from = self.directory.file(part.token)
-        let to = self.directory.file(self.finalName(part))
-        if try OutputDirectory.status(from) == nil, try OutputDirectory.status(to) != nil { return }
-        try self.directory.move(from, to: to)
     }
 
     /// Returns the content of the `_SUCCESS` file.
     ///
     /// It starts with the run's name, which the job manager uses to identify the file.
-    private func summaryText(_ stageName: String) -> String {
-        let files = self.parts.map { #"{"name":"\#(self.finalName($0))","bytes":\#($0.bytes)}"# }
-        let bytes = self.parts.reduce(0) { $0 + $1.bytes }
-        let sizes = #""parts":\#(self.parts.count),"bytes":\#(bytes),"files":[\#(files.joined(separator: ","))]"#
-        return #"{"run":"\#(stageName)",\#(sizes)}"# + "\n"
+    private static func summaryText(_ stageName: String, _ files: [File]) -> String {
+        let list = files.map { #"{"name":"\#($0.name)","bytes":\#($0.bytes)}"# }.joined(separator: ",")
+        let bytes = files.reduce(0) { $0 + $1.bytes }
+        return #"{"run":"\#(stageName)","parts":\#(files.count),"bytes":\#(bytes),"files":[\#(list)]}"# + "\n"
     }
 
     /// Writes a small file atomically.
@@ -131,11 +185,13 @@ enum CommitList {
         let draft: String?
     }
 
-    /// The maximum size of a commit manifest, which lists one file per partition.
-    private static let bytesLimit = 64 * 1_024 * 1_024
+    /// The maximum size of a commit manifest, which lists one file per partition or each outermost folder.
+    static let bytesLimit = 64 * 1_024 * 1_024
 
-    static func text(_ entries: [Entry]) -> String {
-        entries.map { "\($0.name)\($0.draft.map { "\t\($0)" } ?? "")\n" }.joined()
+    static func text(_ entries: [Entry]) throws(ConnectorError) -> String {
+        let text = entries.map { "\($0.name)\($0.draft.map { "\t\($0)" } ?? "")\n" }.joined()
+        guard text.utf8.count <= self.bytesLimit else { throw PartitionedPartWriter.tooManyFolders }
+        return text
     }
 
     static func write(_ text: String, to file: borrowing OpenFile) throws(SystemFailure) {
@@ -148,8 +204,19 @@ enum CommitList {
     /// Reads a commit manifest and returns its part file entries, or an empty array if the manifest does not exist.
     static func read(_ path: String) throws(ConnectorError) -> [Entry] {
         guard let status = try OutputDirectory.status(path) else { return [] }
+        return try self.lines(of: path, size: status.size).compactMap { words in
+            guard let name = words.first, !name.contains("/") else { return nil }
+            guard name.hasPrefix(OutputDirectory.partPrefix) || OutputDirectory.isPartitionFolder(name) else {
+                return nil
+            }
+            return Entry(name: name, draft: words.count > 1 ? words[1] : nil)
+        }
+    }
+
+    /// Reads a file whose lines have one or two fields, separated by a tab.
+    static func lines(of path: String, size: Int64) throws(ConnectorError) -> [[String]] {
         let buffer = UnsafeMutableRawBufferPointer.allocate(
-            byteCount: Int(min(status.size, Int64(self.bytesLimit))),
+            byteCount: Int(min(size, Int64(self.bytesLimit))),
             alignment: 1
         )
         defer { unsafe buffer.deallocate() }
@@ -160,9 +227,6 @@ enum CommitList {
             throw error.error("read '\(path)'")
         }
         let lines = unsafe String(decoding: buffer[0..<count], as: UTF8.self).split(separator: "\n")
-        return lines.filter { $0.hasPrefix(OutputDirectory.partPrefix) && !$0.contains("/") }.map { line in
-            let words = line.split(separator: "\t", maxSplits: 1).map(String.init)
-            return Entry(name: words[0], draft: words.count > 1 ? words[1] : nil)
-        }
+        return lines.map { $0.split(separator: "\t", maxSplits: 1).map(String.init) }
     }
 }

@@ -232,7 +232,7 @@ struct OutputDirectory {
             // A part that is still in the staging directory was never renamed, so a file with its final name is a
             // different file.
             if let draft = entry.draft, try Self.status(FileFinder.join(stage, draft)) != nil { continue }
-            try self.remove(self.file(entry.name))
+            try self.removeTree(self.file(entry.name))
         }
         try self.move(list, to: FileFinder.join(stage, Self.undoneName))
     }
@@ -253,7 +253,7 @@ struct OutputDirectory {
     /// Removes the files that a commit published, starting with the success marker.
     func unpublish(_ names: [String]) throws(ConnectorError) {
         guard !names.isEmpty else { return }
-        for name in [Self.successName] + names { try self.remove(self.file(name)) }
+        for name in [Self.successName] + names { try self.removeTree(self.file(name)) }
     }
 
     /// Removes a staging directory.
@@ -265,7 +265,7 @@ struct OutputDirectory {
         // Remove the commit list late, because it identifies the part files that may still have to be removed.
         let last = [Self.commitName, RunLock.fileName]
         for name in try Self.names(stage).filter({ !last.contains($0) }) + last {
-            try self.remove(FileFinder.join(stage, name))
+            try self.removeTree(FileFinder.join(stage, name))
         }
         try self.beforeChange?()
         guard PathCalls.removeDirectory(stage) == 0 || errno == ENOENT else {
@@ -278,9 +278,9 @@ struct OutputDirectory {
     /// - Parameters:
     ///   - replacesOutput: Whether the output of earlier jobs may be present.
     ///   - isOurs: Whether another sink of this process is known to have written here.
-    ///   - dated: The dated directories that may also be replaced.
+    ///   - folders: The subdirectories that may also be replaced.
     /// - Throws: An error that names the conflicting files.
-    func checkIsFree(replacesOutput: Bool, isOurs: Bool = false, dated: [String] = []) throws(ConnectorError) {
+    func checkIsFree(replacesOutput: Bool, isOurs: Bool = false, folders: [String] = []) throws(ConnectorError) {
         let names = try self.names().filter { $0 != Self.preparationName }
         guard !names.isEmpty else { return }
         let shown = names.prefix(3).map { "'\($0)'" }.joined(separator: ", ") + (names.count > 3 ? ", …" : "")
@@ -294,7 +294,8 @@ struct OutputDirectory {
                     + "it, set :overwrite true, or pass --overwrite"
             throw ConnectorError(.user, retry: .never, message)
         }
-        for name in names where !name.hasPrefix(".") && !dated.contains(name) {
+        let replaced = Set(folders)
+        for name in names where !name.hasPrefix(".") && !replaced.contains(name) {
             let isDirectory = try Self.status(self.file(name), followsLinks: false)?.kind == .directory
             guard isDirectory || !Self.isOutput(name) else { continue }
             let message =

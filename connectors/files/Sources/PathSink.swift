@@ -3,7 +3,7 @@ private import Glibc
 private import Synchronization
 
 /// The options for writing an output directory.
-struct PathSinkOptions: Hashable, Sendable {
+struct PathSinkOptions: Sendable {
     /// Whether existing files are replaced when the job commits.
     var replacesOutput = false
 
@@ -13,6 +13,9 @@ struct PathSinkOptions: Hashable, Sendable {
     /// The extension of the part files, such as `.parquet`.
     var partSuffix = ""
 
+    /// Whether each part is divided among folders such as `day=2024-03-05`.
+    var isPartitioned = false
+
     /// Whether each file is synced to disk before the output is complete, so that it survives a power failure.
     ///
     /// This is not needed to survive a killed process.
@@ -20,6 +23,12 @@ struct PathSinkOptions: Hashable, Sendable {
 
     /// The scheme for partitioning a stream's output into directories by event time, or nil if it is not partitioned.
     var directories: DatedDirectories?
+
+    /// The binary format of a stream's files, or nil if they contain the records as they are.
+    var encoding: (any PartEncoding)?
+
+    /// The time for which a stream collects the output of its checkpoints in one file, or nil if each has its own.
+    var rollAfter: Duration?
 }
 
 /// The `distributed-path` sink, which writes a directory of part files and commits it atomically.
@@ -29,6 +38,8 @@ struct PathSinkOptions: Hashable, Sendable {
 /// | `.weir-tmp-RUN/`            | the staging directory of run RUN, locked (`flock`) while its process runs   |
 /// | `.weir-tmp-RUN/lock`        | the lock file, whose lock is visible to other machines                      |
 /// | `.weir-tmp-RUN/part-N.aM`   | partition N as written by attempt M                                         |
+/// | `.weir-tmp-RUN/part-N.aM.K` | file K of a partitioned part, whose folders are listed in `part-N.aM`       |
+/// | `.weir-tmp-RUN/new.KEY=V`   | a complete folder of partitioned output, which the commit renames           |
 /// | `.weir-tmp-RUN/commit`      | the names that the commit assigns, one per line; a commit has started       |
 /// | `.weir-tmp-RUN/undone`      | the same list, after the commit's files with these names were removed       |
 /// | `.weir-tmp-RUN/old.NAME`    | a file that the commit replaces                                             |
@@ -122,7 +133,11 @@ public final class PathSink: Sink {
                 // If two runs start concurrently, one must see the staging directory of the other.
                 state.lock = try output.prepare { () throws(ConnectorError) in
                     try output.removeLeftovers()
-                    try output.checkIsFree(replacesOutput: self.options.replacesOutput, isOurs: isOurs)
+                    try output.checkIsFree(
+                        replacesOutput: self.options.replacesOutput,
+                        isOurs: isOurs,
+                        folders: self.options.isPartitioned ? output.partitionFolders() : []
+                    )
                     return try output.makeStage(self.stageName, isDurable: self.options.isDurable)
                 }
             } catch {
@@ -147,13 +162,15 @@ public final class PathSink: Sink {
         contentType: SinkContent
     ) throws(ConnectorError) -> any SinkWriter {
         let token = "\(self.stageName)/\(OutputDirectory.partName(partition)).a\(attempt)"
-        return try PartWriter(
-            path: FileFinder.join(self.path, token),
+        let path = FileFinder.join(self.path, token)
+        let part = try PartWriter(
+            path: path,
             token: token,
             partition: partition,
             attempt: attempt,
             options: self.options
         )
+        return self.options.isPartitioned ? PartitionedPartWriter(index: part, at: path, options: self.options) : part
     }
 
     public func commit(_ parts: [SinkPart]) throws(ConnectorError) {
@@ -165,8 +182,9 @@ public final class PathSink: Sink {
         )
         let served = try commit.run()
         self.state.withLock { $0.lock = nil }
-        if let served { try self.directory.removeStage(served) }
-        self.state.withLock { $0.committedNames = parts.map(commit.finalName) }
+        if let served { try self.directory.removeStage(served.stageName) }
+        guard let names = self.options.isPartitioned ? served?.names : parts.map(commit.finalName) else { return }
+        self.state.withLock { $0.committedNames = names }
     }
 
     public func abort() {

@@ -12,6 +12,7 @@ private import Synchronization
 /// | `.weir-tmp-RUN/part-S-E`      | the output of subtask S in the epoch that ends with checkpoint E               |
 /// | `part-S-E`                    | the same file once that checkpoint is stored; it never changes afterwards      |
 /// | `DATE/part-S-E`               | the same with `:directories`, per hour or day; staged as `DATE@part-S-E`       |
+/// | `.weir-pending/`              | with `:roll-after`, committed parts that ``PendingParts`` has yet to merge     |
 /// | `_SUCCESS`                    | the marker that the stream has ended                                           |
 ///
 /// A file is renamed after its checkpoint is stored. The rename is retried after a crash. If the final name already
@@ -26,6 +27,7 @@ public final class PathStreamSink: StreamSink {
     let options: PathSinkOptions
     private let stageName: String
     private let state = Mutex(State())
+    private let pending: PendingParts
 
     /// Creates a sink.
     ///
@@ -36,6 +38,7 @@ public final class PathStreamSink: StreamSink {
         self.path = path
         self.options = options
         self.stageName = OutputDirectory.newStageName()
+        self.pending = PendingParts(output: OutputDirectory(path: path), options: options)
     }
 
     public var summary: String { self.path }
@@ -53,9 +56,10 @@ public final class PathStreamSink: StreamSink {
                 // files that it needs.
                 if try output.names().contains(where: { !$0.hasPrefix(OutputDirectory.stagePrefix) }) {
                     let dated = try output.datedDirectories()
-                    try output.checkIsFree(replacesOutput: self.options.replacesOutput, dated: dated)
+                    try output.checkIsFree(replacesOutput: self.options.replacesOutput, folders: dated)
                 }
                 try output.removeLeftovers()
+                try self.pending.removeAll()
                 try output.removeDated()
                 for name in try output.names() where OutputDirectory.isOutput(name) {
                     try output.remove(output.file(name))
@@ -74,6 +78,8 @@ public final class PathStreamSink: StreamSink {
                 try output.remove(output.file(OutputDirectory.successName))
                 // Publish the parts that the checkpoint covers before the rest of that run is removed.
                 try self.commitEpoch(tokens)
+                // The new run may have other columns or options, so its parts are not merged with these.
+                try self.pending.roll()
                 try output.removeLeftovers()
                 return try output.makeStage(self.stageName, isDurable: true)
             }
@@ -82,9 +88,9 @@ public final class PathStreamSink: StreamSink {
     }
 
     public func newestEpoch(besides tokens: [String]) throws(ConnectorError) -> Int64? {
-        let own = Set(tokens.compactMap { $0.split(separator: "/").last.map(String.init) })
+        let own = Set(tokens.compactMap { $0.split(separator: "/").last.map { PendingParts.name(of: $0) } })
         let output = OutputDirectory(path: self.path)
-        var names = try output.names()
+        var names = try output.names() + self.pending.partNames()
         for directory in try output.datedDirectories() {
             let inside = try OutputDirectory(path: output.file(directory)).names()
             names += inside.map { OutputDirectory.stagedName($0, in: directory) }
@@ -95,32 +101,18 @@ public final class PathStreamSink: StreamSink {
     }
 
     public func commitEpoch(_ tokens: [String]) throws(ConnectorError) {
-        guard !tokens.isEmpty else { return }
         let output = OutputDirectory(path: self.path)
-        var changed: Set<String> = []
-        for token in tokens {
-            let staged = token.split(separator: "/").last.map(String.init) ?? ""
-            guard let place = OutputDirectory.place(of: staged) else {
-                throw ConnectorError(.internal, retry: .never, "'\(token)' is not a part file of '\(self.path)'")
-            }
-            let from = output.file(token)
-            var to = output.file(place.name)
-            if let directory = place.directory {
-                try output.makeDirectory(directory)
-                to = FileFinder.join(output.file(directory), place.name)
-                changed.insert(output.file(directory))
-            }
-            guard PathCalls.rename(from, to: to) == 0 else {
-                let failure = SystemFailure.last
-                if try OutputDirectory.status(to) != nil { continue }
-                throw failure.error("rename '\(from)' to '\(to)'")
-            }
+        let parts = tokens.filter { $0 != PendingParts.dueToken }
+        try output.publish(parts.filter { !$0.hasSuffix(PendingParts.suffix) })
+        try self.pending.add(parts.filter { $0.hasSuffix(PendingParts.suffix) }) { () throws(ConnectorError) in
+            try self.newestEpoch(besides: [])
         }
-        for directory in changed.sorted() + [self.path] { try OutputDirectory.synchronize(directory) }
+        if self.pending.isDue { try self.pending.roll() }
     }
 
     public func endStream() throws(ConnectorError) {
         let output = OutputDirectory(path: self.path)
+        try self.pending.roll()
         let success = output.file(OutputDirectory.successName)
         do {
             _ = try OpenFile(creating: success)
@@ -135,6 +127,8 @@ public final class PathStreamSink: StreamSink {
     public func abortStream() {
         self.state.withLock { state in
             let output = OutputDirectory(path: self.path)
+            // Parts that cannot be merged now remain pending until the stream resumes.
+            if state.lock != nil { try? self.pending.roll() }
             state.lock = nil
             // The directory may hold parts that a checkpoint covers, which the next run publishes or removes.
             try? output.removeEmptyStage(self.stageName)
@@ -147,25 +141,76 @@ public final class PathStreamSink: StreamSink {
         content: SinkContent,
         wake: @escaping @Sendable () -> Void
     ) throws(ConnectorError) -> any StreamWriter {
-        if let directories = self.options.directories {
-            return DatedStreamWriter(
-                root: self.path,
-                stageName: self.stageName,
-                subtask: subtask,
-                options: self.options,
-                directories: directories
-            )
-        }
-        return PathStreamWriter(
-            directory: self.path,
-            stageName: self.stageName,
-            subtask: subtask,
-            options: self.options
-        )
+        let writer: any StreamWriter =
+            if let directories = self.options.directories {
+                DatedStreamWriter(
+                    root: self.path,
+                    stageName: self.stageName,
+                    subtask: subtask,
+                    options: self.options,
+                    directories: directories
+                )
+            } else {
+                PathStreamWriter(
+                    directory: self.path,
+                    stageName: self.stageName,
+                    subtask: subtask,
+                    options: self.options
+                )
+            }
+        return self.options.rollAfter == nil ? writer : RollingWriter(writer, pending: self.pending)
+    }
+}
+
+extension PathStreamSink: FileStreamSink {
+    package func encoding(with encoding: any PartEncoding) -> any StreamSink {
+        var options = self.options
+        options.encoding = encoding
+        return PathStreamSink(path: self.path, options: options)
+    }
+}
+
+extension PathSinkOptions {
+    /// The extension of a stream's part files.
+    var streamSuffix: String { self.encoding?.suffix ?? (self.compresses ? ".zst" : "") }
+
+    /// The extension of a stream's part files in the staging directory.
+    var stagedSuffix: String { self.streamSuffix + (self.rollAfter == nil ? "" : PendingParts.suffix) }
+
+    /// Creates a part file of a stream, and returns the writer for its records.
+    func openStreamPart(at path: String) throws(ConnectorError) -> any SinkWriter {
+        let options = PathSinkOptions(compresses: self.compresses, isDurable: true)
+        let file = try PartWriter(path: path, token: "", partition: 0, attempt: 0, options: options)
+        return try self.encoding?.makeWriter(to: file) ?? file
     }
 }
 
 extension OutputDirectory {
+    /// Renames the staged files of a stream, given by their relative paths, unless that has already been done.
+    func publish(_ paths: [String]) throws(ConnectorError) {
+        guard !paths.isEmpty else { return }
+        var changed: Set<String> = []
+        for path in paths {
+            guard let place = Self.place(of: path.split(separator: "/").last.map(String.init) ?? "") else {
+                throw ConnectorError(.internal, retry: .never, "'\(path)' is not a part file of '\(self.path)'")
+            }
+            let from = self.file(path)
+            var to = self.file(place.name)
+            if let directory = place.directory {
+                try self.makeDirectory(directory)
+                to = FileFinder.join(self.file(directory), place.name)
+                changed.insert(self.file(directory))
+            }
+            try self.beforeChange?()
+            guard PathCalls.rename(from, to: to) == 0 else {
+                let failure = SystemFailure.last
+                if try Self.status(to) != nil { continue }
+                throw failure.error("rename '\(from)' to '\(to)'")
+            }
+        }
+        for directory in changed.sorted() + [self.path] { try Self.synchronize(directory) }
+    }
+
     /// Removes a staging directory if it contains no part files.
     func removeEmptyStage(_ stageName: String) throws(ConnectorError) {
         let names = try OutputDirectory(path: self.file(stageName)).names()
@@ -197,7 +242,7 @@ final class PathStreamWriter: StreamWriter {
     private let stageName: String
     private let subtask: Int
     private let options: PathSinkOptions
-    private var part: PartWriter?
+    private var part: (any SinkWriter)?
     private var partCount = 0
 
     init(directory: String, stageName: String, subtask: Int, options: PathSinkOptions) {
@@ -219,15 +264,9 @@ final class PathStreamWriter: StreamWriter {
         return records.count - first
     }
 
-    private func openPart() throws(ConnectorError) -> PartWriter {
+    private func openPart() throws(ConnectorError) -> any SinkWriter {
         if let part = self.part { return part }
-        let part = try PartWriter(
-            path: FileFinder.join(self.directory, self.draft),
-            token: self.draft,
-            partition: self.subtask,
-            attempt: 0,
-            options: PathSinkOptions(compresses: self.options.compresses, isDurable: true)
-        )
+        let part = try self.options.openStreamPart(at: FileFinder.join(self.directory, self.draft))
         self.part = part
         return part
     }
@@ -237,8 +276,7 @@ final class PathStreamWriter: StreamWriter {
     func endEpoch(_ checkpoint: Int64) throws(ConnectorError) -> [String] {
         guard let part = self.part else { return [] }
         _ = try part.finish()
-        let suffix = self.options.compresses ? ".zst" : ""
-        let name = OutputDirectory.streamPartName(subtask: self.subtask, epoch: checkpoint) + suffix
+        let name = OutputDirectory.streamPartName(subtask: self.subtask, epoch: checkpoint) + self.options.stagedSuffix
         let token = "\(self.stageName)/\(name)"
         let from = FileFinder.join(self.directory, self.draft)
         let to = FileFinder.join(self.directory, token)

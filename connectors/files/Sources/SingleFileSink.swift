@@ -145,4 +145,10 @@ extension PathSink: FileSink {
         options.partSuffix = suffix
         return PathSink(path: self.path, options: options)
     }
+
+    package func partitioned(suffix: String) -> any Sink {
+        var options = self.options
+        (options.partSuffix, options.isPartitioned) = (suffix, true)
+        return PathSink(path: self.path, options: options)
+    }
 }

@@ -12,13 +12,19 @@ package struct TableDestination: Sendable {
     /// The content type for the sink's writers.
     package let content: SinkContent
 
-    /// Creates the encoder of one part.
+    /// Creates the encoder of one part, unless the output is partitioned.
     package let makeEncoder: @Sendable () throws(QueryError) -> any TableEncoder
+
+    /// The division of the parts among folders, which provides their encoders.
+    package let partitioning: Partitioning?
 }
 
 extension FormatCatalog {
     /// The options for writing files of any format.
-    static let destinationOptions = [FormatOption("durable", kind: .flag), FormatOption("overwrite", kind: .flag)]
+    static let destinationOptions = [
+        FormatOption("durable", kind: .flag), FormatOption("overwrite", kind: .flag),
+        FormatOption("partition_by", kind: .texts),
+    ]
 
     /// Returns an encoder with the default options of a format, such as `csv` or `json`.
     package func makeEncoder(format name: String, fields: [Field]) throws(QueryError) -> any TableEncoder {
@@ -34,6 +40,7 @@ extension FormatCatalog {
     /// Returns the destination of rows with the given fields, without opening or modifying it.
     ///
     /// A path with the extension of a format is one file, `-` is standard output, and any other path is a directory.
+    /// Partitioned output is always a directory.
     package func destination(_ reference: TableReference, fields: [Field]) throws(QueryError) -> TableDestination {
         var reference = reference
         if reference.paths == ["-"] || reference.paths == ["/dev/stdout"] {
@@ -51,16 +58,20 @@ extension FormatCatalog {
             for: "writing \(format.names[0])"
         )
         options.formatName = formatName ?? ""
-        let encoders = try format.encoders(for: fields, options: options, warnings: TableWarnings(self.warn))
         let compression = try Self.compression(of: named == nil ? "" : reference.paths[0], format, options)
-        let makeEncoder: @Sendable () throws(QueryError) -> any TableEncoder = { () throws(QueryError) in
-            guard let compression else { return try encoders() }
-            return try CompressingEncoder(encoders(), compression: compression)
+        func encoders(_ fields: [Field]) throws(QueryError) -> @Sendable () throws(QueryError) -> any TableEncoder {
+            let plain = try format.encoders(for: fields, options: options, warnings: TableWarnings(self.warn))
+            guard let compression else { return plain }
+            return { () throws(QueryError) in try CompressingEncoder(plain(), compression: compression) }
         }
+        let partitioning = try options.texts("partition_by").map { names throws(QueryError) in
+            try Partitioning(by: names, fields: fields, encoders: encoders)
+        }
+        let isFile = named != nil && partitioning == nil
         let sink: any Sink
         if reference.isOfFiles {
             let suffix = "." + (formatName == "tsv" ? "tsv" : format.extensions[0]) + (compression?.suffix ?? "")
-            sink = try self.fileSink(reference, options: options, partSuffix: named == nil ? suffix : nil)
+            sink = try self.fileSink(reference, options: options, partSuffix: isFile ? nil : suffix)
         } else {
             do { sink = try self.connectors.makeSink(reference.call(format, without: known)) } catch {
                 throw QueryError(error)
@@ -68,9 +79,10 @@ extension FormatCatalog {
         }
         return TableDestination(
             sink: sink,
-            isSingleOutput: named != nil || reference.connector == "stdout",
+            isSingleOutput: isFile || reference.connector == "stdout",
             content: compression == nil ? format.content : .bytes,
-            makeEncoder: makeEncoder
+            makeEncoder: try encoders(fields),
+            partitioning: partitioning
         )
     }
 
@@ -125,6 +137,8 @@ extension FormatCatalog {
         guard let files = sink as? any FileSink else {
             throw QueryError("unsupported", "cannot write '\(path)': the connector does not support file formats")
         }
-        return partSuffix.map(files.namingParts(suffix:)) ?? files.singleFile
+        guard let partSuffix else { return files.singleFile }
+        return options.texts("partition_by") == nil
+            ? files.namingParts(suffix: partSuffix) : files.partitioned(suffix: partSuffix)
     }
 }

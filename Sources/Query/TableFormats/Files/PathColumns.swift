@@ -73,7 +73,11 @@ struct PathColumns {
             var (integers, times) = (TypeCandidates.integers, TypeCandidates.times)
             try integers.add(texts, options: CellOptions())
             try times.add(texts, options: CellOptions())
-            fields.append(Field(key, integers.best ?? times.best ?? .text))
+            // The candidates accept more forms than a cast does, such as `1.0` for an integer.
+            let type = [integers.best, times.best].compactMap { $0 }.first {
+                (try? TextConversion.parse(texts, as: $0, isLenient: false)) != nil
+            }
+            fields.append(Field(key, type ?? .text))
         }
         return fields
     }
@@ -84,8 +88,11 @@ extension Source {
     func folders(of resource: String) -> [(key: String, value: String?)] {
         let split = Split(id: SplitID(rawValue: 0), resource: resource, start: 0, end: nil, weightBytes: 1)
         guard let place = self.place(of: split) else { return [] }
-        // DuckDB writes `NULL` for a missing value.
-        return place.fields.map { ($0.name, $0.value == "NULL" || $0.value.isEmpty ? nil : $0.value) }
+        // Older versions of DuckDB write `NULL` for a missing value, so Weir writes that text with an escape.
+        let isNull = { (field: SplitPlace.Field) in
+            field.value == "NULL" && "/\(resource)".contains("/\(field.name)=NULL/")
+        }
+        return place.fields.map { ($0.name, isNull($0) ? nil : $0.value) }
             + place.emptyFields.map { ($0, nil) }
     }
 }

@@ -78,7 +78,9 @@ final class ProjectedTable: Table {
         case .folder(let key): text = self.source.folders(of: resource).first { $0.key == key }?.value
         }
         do throws(QueryError) {
-            guard let text else { return try self.checked(Column(.bytes, [.null]), of: field)[0] }
+            guard let text, !text.isEmpty || field.type.storage == .bytes else {
+                return try self.checked(Column(.bytes, [.null]), of: field)[0]
+            }
             return try TextConversion.parse(Column(.bytes, [.text(text)]), as: field.type, isLenient: false)[0]
         } catch {
             let message = "cannot take the column '\(field.name)' from the path '\(resource)': \(error.message)"

@@ -79,13 +79,17 @@ struct ParquetFormat: TableFormat {
         options: FormatOptions,
         warnings: TableWarnings
     ) throws(QueryError) -> @Sendable () throws(QueryError) -> any TableEncoder {
+        let settings = try Self.settings(options, for: fields)
+        return { () throws(QueryError) in try ParquetEncoder(fields: fields, options: settings) }
+    }
+
+    /// Returns the settings of an encoder, and reports invalid fields and levels before the query runs.
+    static func settings(_ options: FormatOptions, for fields: [Field]) throws(QueryError) -> ParquetEncoder.Options {
         var chosen = ParquetEncoder.Options(compressionLevel: options.integer("compression_level"))
         if let name = options.text("compression") { chosen.compression = .init(rawValue: name) ?? .none }
         if let count = options.integer("row_group_size") { chosen.rowGroupRowCount = count }
-        let settings = chosen
-        // Invalid fields and levels are reported before the query runs.
-        _ = try ParquetEncoder(fields: fields, options: settings)
-        return { () throws(QueryError) in try ParquetEncoder(fields: fields, options: settings) }
+        _ = try ParquetEncoder(fields: fields, options: chosen)
+        return chosen
     }
 }
 

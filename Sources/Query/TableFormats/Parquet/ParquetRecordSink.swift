@@ -2,20 +2,19 @@ internal import Columns
 internal import ConnectorKit
 internal import Engine
 internal import Parquet
+internal import QueryEngine
 
-/// A sink that takes the JSON lines of a Lisp job, and writes each part as a Parquet file.
-struct ParquetRecordSink: Sink {
-    private var sink: any Sink
-    fileprivate let fields: [Field]
-    fileprivate let options: ParquetEncoder.Options
+/// The columns and options with which a Lisp program writes Parquet files.
+struct ParquetRecordLayout: Sendable {
+    let fields: [Field]
+    let options: ParquetEncoder.Options
 
-    init(_ sink: any Sink, call: ConnectorSettings) throws(ConnectorError) {
+    init(_ call: ConnectorSettings) throws(ConnectorError) {
         guard let columns = call.options["columns"].flatMap({ try? OutputColumn.list($0) }) else {
             throw call.error(
                 "Parquet output needs the names and types of its columns, as in :columns \(OutputColumn.example)"
             )
         }
-        self.sink = sink
         self.fields = columns.map { Field($0.name, Self.type(of: $0.kind)) }
         self.options = .init(compression: call.text("compression").flatMap { .init(rawValue: $0) } ?? .zstd)
     }
@@ -32,6 +31,32 @@ struct ParquetRecordSink: Sink {
         case .decimal(let precision, let scale): .decimal(precision: precision, scale: scale)
         case .nested: .json
         }
+    }
+}
+
+/// A sink that takes the JSON lines of a Lisp job, and writes each part as a Parquet file or as one for each folder.
+struct ParquetRecordSink: Sink {
+    /// The memory in which one writer of partitioned output sorts its rows.
+    private static let sortBytes = 16 << 20
+
+    private var sink: any Sink
+    private let layout: ParquetRecordLayout
+    private let partitioning: Partitioning?
+
+    init(_ files: any FileSink, call: ConnectorSettings) throws(ConnectorError) {
+        let layout = try ParquetRecordLayout(call)
+        do throws(QueryError) {
+            self.partitioning = try call.texts("partition-by").map { names throws(QueryError) in
+                try Partitioning(by: names, fields: layout.fields) { fields in
+                    { () throws(QueryError) in try ParquetEncoder(fields: fields, options: layout.options) }
+                }
+            }
+        } catch {
+            throw call.error(error.description)
+        }
+        self.sink =
+            self.partitioning == nil ? files.namingParts(suffix: ".parquet") : files.partitioned(suffix: ".parquet")
+        self.layout = layout
     }
 
     var summary: String { self.sink.summary }
@@ -50,21 +75,34 @@ struct ParquetRecordSink: Sink {
     }
 
     func makeWriter(partition: Int, attempt: Int, contentType: SinkContent) throws(ConnectorError) -> any SinkWriter {
-        let encoder: ParquetEncoder
-        do { encoder = try ParquetEncoder(fields: self.fields, options: self.options) } catch {
+        let memory = MemoryBudget(limitBytes: .max, threadCount: 1, tableBytes: Self.sortBytes)
+        let context = OperatorContext(memory: memory, spill: TemporaryRuns(directory: self.summary))
+        let encoder: any TableEncoder
+        do {
+            if let partitioning = self.partitioning {
+                encoder = partitioning.makeEncoder(context)
+            } else {
+                encoder = try ParquetEncoder(fields: self.layout.fields, options: self.layout.options)
+            }
+        } catch {
             throw ConnectorError(error)
         }
         let writer = try self.sink.makeWriter(partition: partition, attempt: attempt, contentType: .bytes)
-        return ParquetRecordWriter(self, encoder: encoder, writer: writer)
+        return ParquetRecordWriter(self.layout.fields, summary: self.summary, encoder: encoder, writer: writer)
     }
 }
 
 /// A writer that maps the key and the value of each result to the columns.
-private final class ParquetRecordWriter: SinkWriter {
-    private let sink: ParquetRecordSink
+final class ParquetRecordWriter: SinkWriter {
+    private let fields: [Field]
+    private let summary: String
     private let names: [[UInt8]]
-    private let encoder: ParquetEncoder
+    private let encoder: any TableEncoder
     private let writer: any SinkWriter
+
+    /// The size at which lines are converted, because a stream may write them one at a time.
+    private static let batchBytes = 32 << 10
+    private var waiting: [UInt8] = []
     private var lines = JSONMemberIndex()
     private var object = JSONMemberIndex()
     private var unescaped = Arena(limitBytes: 1 << 30)
@@ -72,17 +110,25 @@ private final class ParquetRecordWriter: SinkWriter {
     /// The JSON text of each column in the current result.
     private var row: [Columns.Bytes?]
 
-    init(_ sink: ParquetRecordSink, encoder: ParquetEncoder, writer: any SinkWriter) {
-        self.sink = sink
-        self.names = sink.fields.map { Array($0.name.utf8) }
+    init(_ fields: [Field], summary: String, encoder: any TableEncoder, writer: any SinkWriter) {
+        self.fields = fields
+        self.summary = summary
+        self.names = fields.map { Array($0.name.utf8) }
         self.encoder = encoder
         self.writer = writer
-        self.row = sink.fields.map { _ in nil }
+        self.row = fields.map { _ in nil }
     }
 
     func write(_ bytes: UnsafeRawBufferPointer) throws(ConnectorError) {
+        unsafe self.waiting.append(contentsOf: bytes)
+        if self.waiting.count >= Self.batchBytes { try self.encodeWaiting() }
+    }
+
+    private func encodeWaiting() throws(ConnectorError) {
+        defer { self.waiting.removeAll(keepingCapacity: true) }
+        let bytes = self.waiting
         let buffer = Buffer(byteCount: bytes.count + JSONFieldExtractor.readAhead, isZeroed: true)
-        unsafe UnsafeMutableRawBufferPointer(start: buffer.base, count: bytes.count).copyMemory(from: bytes)
+        unsafe UnsafeMutableRawBufferPointer(start: buffer.base, count: bytes.count).copyBytes(from: bytes)
         var start = 0
         do throws(QueryError) {
             while start < bytes.count {
@@ -91,9 +137,11 @@ private final class ParquetRecordWriter: SinkWriter {
                     from: start,
                     recordLimit: ColumnBatch.rowLimit
                 )
-                guard self.lines.invalidLineEnd == nil else { throw self.error("a result is nested too deeply") }
+                guard self.lines.invalidLineEnd == nil else {
+                    throw self.error("a record is not a map, or is nested too deeply", help: "write a map for each row")
+                }
                 start = self.lines.end
-                if !self.lines.records.isEmpty { try self.encoder.encode(self.batch(in: buffer), to: self.pass) }
+                if !self.lines.records.isEmpty { try self.encoder.encode(self.batch(in: buffer), to: self.writer.pass) }
             }
         } catch {
             throw ConnectorError(error)
@@ -101,37 +149,35 @@ private final class ParquetRecordWriter: SinkWriter {
     }
 
     func finish() throws(ConnectorError) -> SinkPart {
-        do { try self.encoder.finish(to: self.pass) } catch { throw ConnectorError(error) }
+        try self.encodeWaiting()
+        do { try self.encoder.finish(to: self.writer.pass) } catch { throw ConnectorError(error) }
         return try self.writer.finish()
     }
 
     func discard() { self.writer.discard() }
 
-    private func pass(_ bytes: Columns.Bytes) throws(QueryError) {
-        do {
-            unsafe try self.writer.write(UnsafeRawBufferPointer(start: bytes.base, count: bytes.count))
-        } catch {
-            throw QueryError("connector", error.message, cause: error.domain == .user ? .query : .permanent)
-        }
-    }
-
     private func error(_ problem: String, help: String = "") -> QueryError {
-        QueryError("invalid-value", "cannot write to '\(self.sink.summary)': \(problem)", help: help)
+        QueryError("invalid-value", "cannot write to '\(self.summary)': \(problem)", help: help)
     }
 
     private func batch(in buffer: Buffer) throws(QueryError) -> ColumnBatch {
-        let (records, members, fields) = (self.lines.records, self.lines.members, self.sink.fields)
+        let (records, members, fields) = (self.lines.records, self.lines.members, self.fields)
         var cells = fields.map { _ in CellColumn(capacity: records.count) }
         var first = 0
         for (number, record) in records.enumerated() {
             let parts = members[first..<Int(record.memberEnd)]
             first = parts.endIndex
             for index in self.row.indices { self.row[index] = nil }
-            // Named fields are placed first, so that the other values fill the remaining columns.
-            for part in parts { try self.placeFields(of: buffer.bytes[Int(part.valueStart)..<Int(part.valueEnd)]) }
-            for (index, part) in parts.enumerated() {
-                let value = buffer.bytes[Int(part.valueStart)..<Int(part.valueEnd)]
-                try self.place(value, isLast: index == parts.count - 1)
+            if self.isPair(parts, in: buffer.bytes) {
+                // Named fields are placed first, so that the other values fill the remaining columns.
+                for part in parts where self.isRecord(part.value(in: buffer.bytes)) {
+                    try self.placeFields(self.object.members[...], in: part.value(in: buffer.bytes))
+                }
+                for (index, part) in parts.enumerated() {
+                    try self.place(part.value(in: buffer.bytes), isLast: index == parts.count - 1)
+                }
+            } else {
+                try self.placeFields(parts, in: buffer.bytes)
             }
             for index in fields.indices {
                 let view = try self.row[index].flatMap { value throws(QueryError) in
@@ -147,6 +193,21 @@ private final class ParquetRecordWriter: SinkWriter {
         return ColumnBatch(columns, count: records.count)
     }
 
+    /// Returns whether the members of a line are the key and the value of a result, rather than the fields of a record.
+    ///
+    /// A record may also start with fields of these names, so they are fields if each member fits a column of its name.
+    private func isPair(_ members: ArraySlice<JSONMemberIndex.Member>, in text: Columns.Bytes) -> Bool {
+        let first = members.startIndex
+        guard members.count >= 2, members[first].key(in: text).equals(Columns.Bytes("key")),
+            members[first + 1].key(in: text).equals(Columns.Bytes("value"))
+        else { return false }
+        return members.contains { member in
+            guard let column = self.column(named: member.key(in: text)) else { return true }
+            let start = member.value(in: text)[0]
+            return (start == UInt8(ascii: "{") || start == UInt8(ascii: "[")) && self.fields[column].type != .json
+        }
+    }
+
     /// The first column that has no value yet.
     private var nextColumn: Int? { self.row.firstIndex { $0 == nil } }
 
@@ -155,8 +216,8 @@ private final class ParquetRecordWriter: SinkWriter {
     private func isRecord(_ value: Columns.Bytes) -> Bool {
         guard value[0] == UInt8(ascii: "{") else { return false }
         self.object.build(value.engineBytes, from: 0, recordLimit: 1)
-        guard self.sink.fields.contains(where: { $0.type == .json }) else { return true }
-        return self.object.members.contains { self.column(named: value[Int($0.keyStart)..<Int($0.keyEnd)]) != nil }
+        guard self.fields.contains(where: { $0.type == .json }) else { return true }
+        return self.object.members.contains { self.column(named: $0.key(in: value)) != nil }
     }
 
     private func column(named key: Columns.Bytes) -> Int? {
@@ -167,17 +228,16 @@ private final class ParquetRecordWriter: SinkWriter {
         }
     }
 
-    private func placeFields(of value: Columns.Bytes) throws(QueryError) {
-        guard self.isRecord(value) else { return }
-        for member in self.object.members {
-            let key = value[Int(member.keyStart)..<Int(member.keyEnd)]
+    private func placeFields(_ members: ArraySlice<JSONMemberIndex.Member>, in text: Columns.Bytes) throws(QueryError) {
+        for member in members {
+            let key = member.key(in: text)
             guard let column = self.column(named: key) else {
                 throw self.error(
                     "the field '\(key.excerpt)' has no matching column",
                     help: "add it to :columns, or remove it"
                 )
             }
-            self.row[column] = value[Int(member.valueStart)..<Int(member.valueEnd)]
+            self.row[column] = member.value(in: text)
         }
     }
 
@@ -193,7 +253,7 @@ private final class ParquetRecordWriter: SinkWriter {
             }
             throw self.error("there is no column for \(value.excerpt)", help: "add one to :columns")
         }
-        guard value[0] == UInt8(ascii: "["), self.sink.fields[next].type != .json else {
+        guard value[0] == UInt8(ascii: "["), self.fields[next].type != .json else {
             self.row[next] = value
             return
         }
@@ -264,4 +324,9 @@ private final class ParquetRecordWriter: SinkWriter {
 
     /// The range of timestamps from the year 1 to the year 9999, in milliseconds.
     private static let millisecondRange: Range<Int64> = -62_135_596_800_000..<253_402_300_800_000
+}
+
+extension JSONMemberIndex.Member {
+    fileprivate func key(in text: Columns.Bytes) -> Columns.Bytes { text[Int(self.keyStart)..<Int(self.keyEnd)] }
+    fileprivate func value(in text: Columns.Bytes) -> Columns.Bytes { text[Int(self.valueStart)..<Int(self.valueEnd)] }
 }

@@ -9,6 +9,8 @@ internal import Synchronization
 ///
 /// A split is a range of bytes, so that a node can list it without reading the footer. It owns a proportional share of
 /// the file's row groups. The position of a block is the number of its first row, shifted by ``rowShift``.
+///
+/// A stream reads a file like a compressed one instead: it is one split, whose positions are offsets in its lines.
 struct ParquetRecordSource: DecodingSource {
     /// The most recently opened file, which the splits of a large file share.
     private final class Cache: Sendable {
@@ -25,6 +27,7 @@ struct ParquetRecordSource: DecodingSource {
     /// The fields that the job reads, or nil if it reads whole records.
     fileprivate var wanted: [String]?
     private var required: [String] = []
+    fileprivate var isStreamed = false
 
     init(_ files: any FileSource, rules: RecordRules) {
         self.files = files
@@ -32,6 +35,12 @@ struct ParquetRecordSource: DecodingSource {
     }
 
     var summary: String { self.files.summary }
+
+    var streamed: any Source {
+        var source = self
+        source.isStreamed = true
+        return source
+    }
 
     func missingInput() throws(ConnectorError) -> String? { try self.files.missingInput() }
     func sampleSplits() -> [Split] { self.files.sampleSplits() }
@@ -55,6 +64,11 @@ struct ParquetRecordSource: DecodingSource {
         // With this framing, the connector does not examine the files as text.
         let files = try self.files.enumerateSplits(framing: .whole(lengthLimit: .max), targetBytes: .max, noting: note)
         try self.checkRequiredFields(in: files)
+        guard !self.isStreamed else {
+            return files.map {
+                Split(id: $0.id, resource: $0.resource, start: 0, end: nil, weightBytes: $0.weightBytes)
+            }
+        }
         var splits: [Split] = []
         for file in files {
             for start in stride(from: 0, to: max(file.weightBytes, 1), by: Int(min(targetBytes, 1 << 60))) {
@@ -105,11 +119,15 @@ struct ParquetRecordSource: DecodingSource {
     }
 
     func record(at position: Int64, in resource: String) throws(ConnectorError) -> (row: Int64, text: [UInt8])? {
-        let (row, offset) = (position >> Self.rowShift, Int(position & (1 << Self.rowShift - 1)))
-        let reader = try ParquetRecordReader(self, self.table(resource), weightBytes: 0) { $2.contains(row) }
+        let reader = try ParquetRecordReader(self, self.table(resource), weightBytes: 0) {
+            self.isStreamed || $2.contains(position >> Self.rowShift)
+        }
         let block = SourceBlock(capacity: 1 << Self.rowShift)
         while try reader.poll(into: block) == .block {
-            guard block.position == row << Self.rowShift, offset < block.count else { continue }
+            let (row, offset) = (reader.blockRow, Int(position - block.position))
+            guard self.isStreamed || row == position >> Self.rowShift, (0..<block.count).contains(offset) else {
+                continue
+            }
             let (text, newline) = unsafe (Bytes(block.base, count: block.count).array, UInt8(ascii: "\n"))
             return (
                 row + 1 + Int64(text[..<offset].count { $0 == newline }),
@@ -137,6 +155,12 @@ private final class ParquetRecordReader: SourceReader {
     private var rowsLeft: Int64 = 0
     private var weightLeft: Int64
 
+    /// The offset of the next block in the lines of the file, if the positions are such offsets.
+    private var nextOffset: Int64?
+
+    /// The first row of the last block.
+    private(set) var blockRow: Int64 = 0
+
     /// Creates a reader for the runs that `isOwned` accepts, given their index, the number of runs and their rows.
     init(
         _ source: ParquetRecordSource,
@@ -149,6 +173,7 @@ private final class ParquetRecordReader: SourceReader {
         self.fields = columns.map { table.fields[$0] }
         self.encoder = JSONRowEncoder(self.fields.map { Field($0.name, .json) }, isArray: false, keepsNames: true)
         self.weightLeft = weightBytes
+        self.nextOffset = source.isStreamed ? 0 : nil
         do throws(QueryError) {
             let request = ScanRequest(columns: columns)
             self.reader = try table.makeReader(for: request)
@@ -180,7 +205,9 @@ private final class ParquetRecordReader: SourceReader {
         block.grow(to: lines.count, preserving: 0)
         unsafe UnsafeMutableRawBufferPointer(start: block.base, count: lines.count).copyBytes(from: lines)
         block.count = lines.count
-        block.position = self.nextRow << ParquetRecordSource.rowShift
+        block.position = self.nextOffset ?? self.nextRow << ParquetRecordSource.rowShift
+        self.nextOffset? += Int64(lines.count)
+        self.blockRow = self.nextRow
         let start = unsafe block.base.assumingMemoryBound(to: UInt8.self)
         unsafe self.nextRow += Int64(weir_line_statistics(start, block.count).newlines)
         self.deliveredBytes = end

@@ -1,4 +1,4 @@
-internal import Columns
+package import Columns
 package import ConnectorKit
 
 /// The adapters through which Lisp jobs read and write Parquet files as JSON records.
@@ -12,12 +12,21 @@ package enum ParquetRecords {
     /// Returns the sink of a call, wrapped in a Parquet encoder if the call has that format.
     package static func wrapping(_ sink: any Sink, of call: ConnectorSettings) throws(ConnectorError) -> any Sink {
         guard call.text("format") == "parquet", let files = sink as? any FileSink else { return sink }
-        return try ParquetRecordSink(files.namingParts(suffix: ".parquet"), call: call)
+        return try ParquetRecordSink(files, call: call)
+    }
+
+    /// Returns the stream sink of a call, with a Parquet encoder if the call has that format.
+    package static func wrapping(
+        stream sink: any StreamSink,
+        of call: ConnectorSettings
+    ) throws(ConnectorError) -> any StreamSink {
+        guard call.text("format") == "parquet", let files = sink as? any FileStreamSink else { return sink }
+        return files.encoding(with: ParquetParts(try ParquetRecordLayout(call), summary: sink.summary))
     }
 }
 
 extension ConnectorError {
-    init(_ error: QueryError) {
+    package init(_ error: QueryError) {
         let domain: Domain = error.cause == .query ? .user : .external
         self.init(domain, retry: error.cause == .transient ? .after(.seconds(1)) : .never, error.description)
     }

@@ -29,6 +29,11 @@ final class ResultReader {
                 at: range
             )
         }
+        guard definition.output.settings(overwriting: false).texts("partition-by") == nil else {
+            let message =
+                "the results of a job cannot be read if it has :partition-by; read them with :folders true in another job"
+            throw EvaluationError(.host(message: message), at: range)
+        }
         let paths = definition.output.arguments.map { SettingValue($0) }
         let format = definition.output.settings(overwriting: false).options["format"]
         let options = format == .string("parquet") ? ["format": SettingValue.string("parquet")] : [:]

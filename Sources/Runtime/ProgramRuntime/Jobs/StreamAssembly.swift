@@ -45,10 +45,7 @@ struct StreamAssembly {
         for (part, source) in stream.sources.enumerated() {
             do throws(ConnectorError) {
                 var made = try self.connectors.makeSource(source.call.settings(overwriting: false))
-                guard !(made is any DecodingSource) else {
-                    let message = "a stream cannot read Parquet files; use a batch job, or convert them with `weir sql`"
-                    throw ConnectorError(.user, retry: .never, message)
-                }
+                made = (made as? any DecodingSource)?.streamed ?? made
                 made = (made as? any PipeSource)?.pipeStream ?? made
                 if case .csv = stream.settings(ofPart: part).format {
                     let graph = StreamPlan(stream, options: PlanOptions(parallelism: 1)).graph

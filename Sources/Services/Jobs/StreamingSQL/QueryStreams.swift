@@ -130,7 +130,7 @@ struct PlannedStreamQuery: PlannedStream {
         _ connectors: any ConnectorResolver
     ) throws(ConnectorError) -> StreamSources {
         let parts = try zip(lowered.query.sources, lowered.tables).map { source, table throws(ConnectorError) in
-            let made = try connectors.makeSource(table.sourceSettings)
+            let made = try table.makeSource(table.sourceSettings, fields: source.fields, connectors: connectors)
             return StreamSources.Part(name: source.name, source: (made as? any PipeSource)?.pipeStream ?? made)
         }
         return StreamSources(parts)
@@ -141,20 +141,20 @@ struct PlannedStreamQuery: PlannedStream {
             self.lowered, self.draft.connectors, QueryErrors(render: self.draft.render)
         )
         let sinks = zip(self.draft.outputs, self.outputs).map { output, planned in
-            (name: output.name, storages: output.fields.map(\.type.storage), call: planned.destination?.sinkSettings)
+            (name: output.name, storages: output.fields.map(\.type.storage), destination: planned.destination)
         }
         return { () throws(ConnectorError) in
             let open = { (call: ConnectorSettings) throws(ConnectorError) in
                 try connectors.makeStreamSink(overwrites ? call.overwriting : call)
             }
-            let sides = try sinks.map { name, storages, call throws(ConnectorError) in
-                guard let call else {
+            let sides = try sinks.map { name, storages, destination throws(ConnectorError) in
+                guard let destination else {
                     return StreamEndpoints.Side(
                         name: name,
                         sink: ResultSink(result: result, storages: storages, errors: errors)
                     )
                 }
-                return StreamEndpoints.Side(name: name, sink: try open(call))
+                return StreamEndpoints.Side(name: name, sink: try destination.adapted(open(destination.sinkSettings)))
             }
             let unused = ResultSink(result: nil, storages: [], errors: errors)
             let sources = try Self.sources(lowered, connectors)

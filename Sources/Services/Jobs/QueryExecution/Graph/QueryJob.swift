@@ -10,8 +10,12 @@ package import WorkerService
 
 /// The destination of one result of a query.
 package enum QueryDestination: Sendable {
-    /// A sink, to which each subtask writes one part with an encoder that is created for the part's number.
-    case sink(any Sink, content: SinkContent, makeEncoder: @Sendable (Int) throws(QueryError) -> any TableEncoder)
+    /// A sink, to which each subtask writes one part with an encoder that may use the subtask's resources.
+    case sink(
+        any Sink,
+        content: SinkContent,
+        makeEncoder: @Sendable (OperatorContext) throws(QueryError) -> any TableEncoder
+    )
 
     /// A function that receives the batches in order, on one thread at a time, if the job runs in one process.
     case callback(@Sendable (ColumnBatch) throws(QueryError) -> Void)

@@ -170,7 +170,7 @@ final class QueryTask: StageTask {
                 part: part,
                 attempt: self.attempt.attempt.rawValue,
                 content: content,
-                encoder: try makeEncoder(part),
+                encoder: try makeEncoder(self.context),
                 counters: counters
             )
         }

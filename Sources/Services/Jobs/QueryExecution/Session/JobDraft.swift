@@ -108,8 +108,12 @@ struct WriteTarget {
             if overwrites { reference.options["overwrite"] = TableOption(.text("true")) }
         }
         let found = try formats.destination(reference, fields: fields)
-        let destination = QueryDestination.sink(found.sink, content: found.content) { [table] _ throws(QueryError) in
-            let encoder = try found.makeEncoder()
+        let destination = QueryDestination.sink(found.sink, content: found.content) {
+            [table] context throws(QueryError) in
+            let encoder =
+                if let partitioning = found.partitioning { partitioning.makeEncoder(context) } else {
+                    try found.makeEncoder()
+                }
             return table.map { CheckingEncoder(table: $0, encoder: encoder) } ?? encoder
         }
         return (destination, found.isSingleOutput)

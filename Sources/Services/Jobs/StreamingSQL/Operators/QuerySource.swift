@@ -163,7 +163,9 @@ final class QuerySource: ExternalSource {
     private func rejected(_ record: Int, _ reason: String) -> RejectedRecord {
         var bytes: [UInt8] = []
         switch self.input {
+        // In a block of columns, the record is a row that may exceed the size. Such tables have no dead letters.
         case .lines(let block, _):
+            let record = min(record, block.count)
             let rest = unsafe UnsafeRawBufferPointer(start: block.base + record, count: block.count - record)
             bytes = unsafe Array(rest.prefix { $0 != UInt8(ascii: "\n") })
         case .messages(let block, _): bytes = unsafe block[record].value.map { unsafe Array($0) } ?? []

@@ -16,6 +16,7 @@ struct TableReplay {
     private static let pollMilliseconds: Int64 = 20
 
     private let table: StreamInputTable
+    private let fields: [Int]
     private let decoder: ChangeDecoder
     /// The positions at which to stop, keyed by split name, or nil to read all records.
     private let ends: [(name: String, position: Int64)]?
@@ -24,6 +25,7 @@ struct TableReplay {
 
     init(_ table: StreamInputTable, fields: [Int], ends: [(name: String, position: Int64)]?) throws(QueryError) {
         self.table = table
+        self.fields = fields
         self.decoder = try table.makeDecoder(fields: fields)
         self.ends = ends
         let watermark = table.streaming.changes == .appends ? table.streaming.watermark : nil
@@ -50,7 +52,7 @@ struct TableReplay {
             )
         }
         do {
-            let source = try connectors.makeSource(call)
+            let source = try self.table.makeSource(call, fields: self.fields, connectors: connectors)
             if let messages = source as? any StreamSource, !self.table.streaming.isBounded {
                 try self.readMessages(messages, receive)
             } else if source is any StreamSource || (source as? any PipeSource)?.pipeStream != nil {
@@ -88,8 +90,10 @@ struct TableReplay {
             var reached: Int64 = 0
             while reached < end, try reader.poll(into: block) == .block {
                 self.decoder.begin(block, of: split)
-                try self.decode(receive) { offset in wanted.contains { $0.contains(block.position + Int64(offset)) } }
-                reached = block.position + Int64(block.count)
+                let consumed = try self.decode(receive) { offset in
+                    wanted.contains { $0.contains(block.position + Int64(offset)) }
+                }
+                reached = block.position + Int64(consumed)
             }
             guard reached >= end || self.ends == nil else {
                 throw self.failure("the file '\(split.resource)' is shorter than it was at the checkpoint")
@@ -148,8 +152,13 @@ struct TableReplay {
     }
 
     /// Decodes the current block, and passes on the changes of the wanted records that the stream would accept.
-    private func decode(_ receive: Receiver, isWanted: (Int) -> Bool) throws(QueryError) {
+    ///
+    /// Returns the number of positions that the block covers.
+    @discardableResult
+    private func decode(_ receive: Receiver, isWanted: (Int) -> Bool) throws(QueryError) -> Int {
+        var consumed = 0
         while let decoded = try self.decoder.next() {
+            consumed = decoded.consumed
             let skips = self.ends != nil && self.table.onError != .fail
             if !skips, let rejected = decoded.rejected.first(where: { isWanted($0.record) }) {
                 throw self.failure("it has a malformed record: \(rejected.reason)")
@@ -162,5 +171,6 @@ struct TableReplay {
             }
             if !kept.isEmpty { try receive(decoded.changes.gathered(Selection(kept))) }
         }
+        return consumed
     }
 }

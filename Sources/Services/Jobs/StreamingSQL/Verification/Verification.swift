@@ -121,6 +121,11 @@ struct Verification {
             let staged = try? LocalDisk().list(([path] + parts.dropLast()).joined(separator: "/"))
             if staged?.contains(parts.last ?? "") == true { throw Self.undelivered }
         }
+        guard (try? LocalDisk().list("\(path)/.weir-pending")) == nil else {
+            throw .undecided(
+                "the sink has rows that are hidden until roll_after has passed; stop the job to publish them"
+            )
+        }
         do {
             return try LocalDisk().list(path).contains { !$0.hasPrefix("_") && !$0.hasPrefix(".") }
         } catch {

@@ -77,7 +77,7 @@ struct QuerySettings: Hashable, Sendable {
         let table = try formats.table(reference) { _ in stored }
         // Standard input has already been read to its end.
         guard table.sourceSettings.name != "stdin" else { return stored }
-        // A file that cannot be decoded line by line, such as a Parquet file, can still be joined with a stream.
+        // A table that cannot be read as a stream can still be joined with a stream.
         return (try? table.makeDecoder(fields: [])) == nil ? stored : table
     }
 }

@@ -1,0 +1,154 @@
+package import Columns
+internal import ConnectorKit
+package import QueryEngine
+
+/// The division of rows among folders such as `day=2024-03-05/country=de`, whose columns the files omit.
+package struct Partitioning: Sendable {
+    fileprivate let fields: [Field]
+    fileprivate let keys: [Int]
+    fileprivate let stored: [Int]
+    fileprivate let makeFileEncoder: @Sendable () throws(QueryError) -> any TableEncoder
+
+    /// Checks the names of the partition columns.
+    ///
+    /// `encoders` returns the function that creates the encoder of one file with the given fields.
+    init(
+        by names: [String],
+        fields: [Field],
+        encoders: ([Field]) throws(QueryError) -> @Sendable () throws(QueryError) -> any TableEncoder
+    ) throws(QueryError) {
+        let all = fields.map(\.name)
+        var keys: [Int] = []
+        for name in names {
+            guard let key = all.places(of: [name])[0] else { throw all.unknownColumn(name, in: "the partitioning") }
+            guard !keys.contains(key), all.count(where: { $0.lowercased() == name.lowercased() }) == 1 else {
+                let message = "cannot partition by '\(name)': the name occurs more than once"
+                throw QueryError("duplicate-column", message, help: "list it once, and give it to only one column")
+            }
+            keys.append(key)
+        }
+        guard (1...FolderFrame.depthLimit).contains(keys.count), keys.count < fields.count else {
+            let message = "cannot partition by \(keys.count) of \(fields.count) columns"
+            let help = "choose 1 to \(FolderFrame.depthLimit) columns, and leave at least one for the files"
+            throw QueryError("option-value", message, help: help)
+        }
+        self.fields = fields
+        self.keys = keys
+        self.stored = fields.indices.filter { !keys.contains($0) }
+        self.makeFileEncoder = try encoders(self.stored.map { fields[$0] })
+    }
+
+    /// Creates the encoder of one part of a partitioned sink.
+    package func makeEncoder(_ context: OperatorContext) -> any TableEncoder { PartitionedEncoder(self, context) }
+
+    /// Returns text as part of a folder's name, in which other bytes than letters, digits and `-._~` are escaped.
+    ///
+    /// The first byte is also escaped if readers would otherwise skip the folder or take its value for NULL.
+    static func escaped(_ text: [UInt8], isKey: Bool) -> String {
+        let plain = String(decoding: text, as: UTF8.self)
+        let isSpecial =
+            isKey
+            ? [".", "_", "part-"].contains(where: plain.hasPrefix) : plain.uppercased() == "NULL" || plain == Self.null
+        var result = ""
+        for (index, byte) in text.enumerated() {
+            let character = Character(Unicode.Scalar(byte))
+            let isSafe = character.isASCII && (character.isLetter || character.isNumber || "-._~".contains(character))
+            let escape = { (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true) }
+            result += isSafe && !(isSpecial && index == 0) ? String(character) : escape()
+        }
+        return result
+    }
+
+    fileprivate static let null = "__HIVE_DEFAULT_PARTITION__"
+}
+
+/// An encoder that sorts rows by their folders, and then writes one file after another as ``FolderFrame``s.
+///
+/// All folders therefore share the memory of one sort, which spills to disk, and each gets a single file.
+private final class PartitionedEncoder: TableEncoder {
+    private let partitioning: Partitioning
+    private let context: OperatorContext
+
+    /// The rows, which start with the text of each key.
+    private let sort: ExternalSort
+
+    init(_ partitioning: Partitioning, _ context: OperatorContext) {
+        let (keys, stored) = (partitioning.keys, partitioning.stored)
+        let schema = SortSchema(
+            storages: keys.map { _ in .bytes } + stored.map { partitioning.fields[$0].type.storage },
+            keys: Array(keys.indices),
+            orders: keys.map { _ in KeyOrder() }
+        )
+        self.partitioning = partitioning
+        self.context = context
+        self.sort = ExternalSort(schema, allowanceBytes: context.memory.operatorBytes, context: context)
+    }
+
+    func encode(_ batch: ColumnBatch, to output: (Bytes) throws(QueryError) -> Void) throws(QueryError) {
+        guard batch.count > 0 else { return }
+        let keys = self.partitioning.keys.map {
+            TextConversion.format(batch.columns[$0], self.partitioning.fields[$0].type)
+        }
+        try self.sort.append(ColumnBatch(keys + self.partitioning.stored.map { batch.columns[$0] }, count: batch.count))
+    }
+
+    func finish(to output: (Bytes) throws(QueryError) -> Void) throws(QueryError) {
+        func send(_ bytes: Bytes, isFolder: Bool) throws(QueryError) {
+            let header = Buffer(copying: FolderFrame.header(byteCount: bytes.count, isFolder: isFolder))
+            defer { extendLifetime(header) }
+            try output(header.bytes)
+            try output(bytes)
+        }
+        func content(_ bytes: Bytes) throws(QueryError) { try send(bytes, isFolder: false) }
+        let (keyCount, columns) = (self.partitioning.keys.count, Array(self.partitioning.fields.indices))
+        let next = try self.sort.finish().read(columns)
+        var current: (folder: String, encoder: any TableEncoder)?
+        while let batch = try next() {
+            let keys = Array(batch.columns.prefix(keyCount))
+            let rows = batch.selecting(columns: Array(columns.dropFirst(keyCount)))
+            var start = 0
+            while start < batch.count {
+                try self.context.checkCancellation()
+                let (folder, end) = (try self.folder(keys, at: start), Self.endOfRun(keys, from: start))
+                if folder != current?.folder {
+                    try current?.encoder.finish(to: content)
+                    let name = Buffer(copying: Array(folder.utf8))
+                    defer { extendLifetime(name) }
+                    try send(name.bytes, isFolder: true)
+                    current = (folder, try self.partitioning.makeFileEncoder())
+                }
+                try current?.encoder.encode(rows[start..<end], to: content)
+                start = end
+            }
+        }
+        try current?.encoder.finish(to: content)
+    }
+
+    /// Returns the first row after `start` that has other keys.
+    private static func endOfRun(_ keys: [Column], from start: Int) -> Int {
+        var end = keys[0].count
+        for key in keys {
+            let (texts, isNull) = (key.texts, key.isNull(start))
+            var row = start + 1
+            while row < end, key.isNull(row) == isNull, isNull || texts[row].equals(texts[start]) { row += 1 }
+            end = row
+        }
+        return end
+    }
+
+    private func folder(_ keys: [Column], at row: Int) throws(QueryError) -> String {
+        try zip(keys, self.partitioning.keys).map { column, key throws(QueryError) in
+            let (name, text) = (self.partitioning.fields[key].name, column.texts.bytes(at: row))
+            let start = text[0..<min(text.count, FolderFrame.nameBytesLimit)].array
+            let value = column.isNull(row) ? Partitioning.null : Partitioning.escaped(start, isKey: false)
+            let folder = "\(Partitioning.escaped(Array(name.utf8), isKey: true))=\(value)"
+            guard folder.utf8.count <= FolderFrame.nameBytesLimit else {
+                let message =
+                    "cannot partition by '\(name)': the folder for '\(text.excerpt)' would have a name of more than "
+                    + "\(FolderFrame.nameBytesLimit) bytes, including escapes"
+                throw QueryError("invalid-value", message, help: "partition by a prefix or a hash of the value")
+            }
+            return folder
+        }.joined(separator: "/")
+    }
+}

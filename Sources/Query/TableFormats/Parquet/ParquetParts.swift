@@ -1,0 +1,121 @@
+package import Columns
+package import ConnectorKit
+internal import Parquet
+package import SQLBinder
+
+/// The encoding of a stream's part files as Parquet.
+package struct ParquetParts: PartEncoding {
+    private let fields: [Field]
+    private let options: ParquetEncoder.Options
+
+    /// The sink's name in errors if the records are the JSON lines of a Lisp program, or nil if they are batches.
+    private let recordSink: String?
+
+    package var suffix: String { ".parquet" }
+
+    /// Creates the encoding of the records that ``append(_:to:)`` produces.
+    package init(fields: [Field], options: [String: TableOption]) throws(QueryError) {
+        let checked = try FormatOptions(options, known: ParquetFormat().writeOptions, for: "writing parquet")
+        self.fields = fields
+        self.options = try ParquetFormat.settings(checked, for: fields)
+        self.recordSink = nil
+    }
+
+    init(_ layout: ParquetRecordLayout, summary: String) {
+        self.fields = layout.fields
+        self.options = layout.options
+        self.recordSink = summary
+    }
+
+    /// Appends a batch with its length as one record, and an empty record for each further row, so that rows are counted.
+    package static func append(_ batch: ColumnBatch, to block: OutputBlock) {
+        let encoded = BatchCodec.encode(batch)
+        let record = Buffer(byteCount: 8 + encoded.byteCount)
+        defer { extendLifetime((encoded, record)) }
+        record.cells(Int64.self)[0] = Int64(encoded.byteCount)
+        unsafe (record.base + 8).copyMemory(from: encoded.base, byteCount: encoded.byteCount)
+        unsafe block.append(
+            values: UnsafeRawBufferPointer(start: record.base, count: record.byteCount),
+            counts: [record.byteCount] + repeatElement(0, count: batch.count - 1),
+            timestamp: .min
+        )
+    }
+
+    package func makeWriter(to file: any SinkWriter) throws(ConnectorError) -> any SinkWriter {
+        let encoder: ParquetEncoder
+        do { encoder = try ParquetEncoder(fields: self.fields, options: self.options) } catch {
+            throw ConnectorError(error)
+        }
+        return self.recordSink.map { ParquetRecordWriter(self.fields, summary: $0, encoder: encoder, writer: file) }
+            ?? BatchWriter(storages: self.fields.map(\.type.storage), encoder: encoder, file: file)
+    }
+
+    package func merge(_ paths: [String], of source: any FileSource, to file: any SinkWriter) throws(ConnectorError) {
+        do throws(QueryError) {
+            // The files of an earlier run may have other columns than this one.
+            let table = try ParquetTable(files: paths, summary: paths[0], open: ParquetFormat.opener(source))
+            let request = ScanRequest(columns: Array(table.fields.indices))
+            let reader = try table.makeReader(for: request)
+            let encoder = try ParquetEncoder(fields: table.fields, options: self.options)
+            for split in try table.splits(for: request) {
+                try reader.open(split)
+                while case let count = try reader.advance(), count > 0 {
+                    let columns = try request.columns.map { field throws(QueryError) in
+                        try reader.column(field, rows: nil)
+                    }
+                    try encoder.encode(ColumnBatch(columns, count: count), to: file.pass)
+                }
+            }
+            try encoder.finish(to: file.pass)
+        } catch {
+            throw ConnectorError(error)
+        }
+    }
+
+    private final class BatchWriter: SinkWriter {
+        private let storages: [Storage]
+        private let encoder: ParquetEncoder
+        private let file: any SinkWriter
+
+        init(storages: [Storage], encoder: ParquetEncoder, file: any SinkWriter) {
+            self.storages = storages
+            self.encoder = encoder
+            self.file = file
+        }
+
+        func write(_ records: UnsafeRawBufferPointer) throws(ConnectorError) {
+            guard let base = records.baseAddress else { return }
+            var rest = unsafe Bytes(base, count: records.count)
+            while rest.count > 0 {
+                guard rest.count >= 8, rest.word(at: 0) <= rest.count - 8 else {
+                    throw ConnectorError(.internal, retry: .never, "cannot write Parquet: a batch is truncated")
+                }
+                let end = 8 + Int(rest.word(at: 0))
+                do throws(QueryError) {
+                    try self.encoder.encode(BatchCodec.decode(rest[8..<end], as: self.storages), to: self.file.pass)
+                } catch {
+                    throw ConnectorError(error)
+                }
+                rest = rest[end..<rest.count]
+            }
+        }
+
+        func finish() throws(ConnectorError) -> SinkPart {
+            do { try self.encoder.finish(to: self.file.pass) } catch { throw ConnectorError(error) }
+            return try self.file.finish()
+        }
+
+        func discard() { self.file.discard() }
+    }
+}
+
+extension SinkWriter {
+    /// Writes the output of an encoder.
+    func pass(_ bytes: Bytes) throws(QueryError) {
+        do {
+            unsafe try self.write(UnsafeRawBufferPointer(start: bytes.base, count: bytes.count))
+        } catch {
+            throw QueryError("connector", error.message, cause: error.domain == .user ? .query : .permanent)
+        }
+    }
+}

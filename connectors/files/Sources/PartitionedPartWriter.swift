@@ -1,0 +1,171 @@
+internal import ConnectorKit
+private import Glibc
+internal import PathCalls
+
+/// A writer that divides the ``FolderFrame``s of one part into files, of which one is open at a time.
+///
+/// The files are numbered, and the part's own file is an index with the folder and the size of each. The commit moves
+/// them into their folders.
+final class PartitionedPartWriter: SinkWriter {
+    /// The maximum number of folders of one part.
+    private static let folderLimit = 100_000
+
+    static let tooManyFolders = ConnectorError(
+        .user,
+        retry: .never,
+        "cannot write partitioned output: it has too many folders (the limit is \(PartitionedPartWriter.folderLimit), or "
+            + "fewer if their names are very long); partition by columns with fewer distinct values"
+    )
+
+    private let index: PartWriter
+    private let path: String
+    private let options: PathSinkOptions
+    private var current: (folder: String, file: PartWriter)?
+    private var fileCount = 0
+    private var indexBytes = 0
+    private var bytes: Int64 = 0
+
+    /// The bytes of the current frame's header and folder that have arrived.
+    private var head: [UInt8] = []
+    private var contentLeft = 0
+
+    init(index: PartWriter, at path: String, options: PathSinkOptions) {
+        self.index = index
+        self.path = path
+        self.options = options
+    }
+
+    /// Returns the files that an index lists, which get the same name in each folder.
+    static func files(listedAt path: String, named name: String) throws(ConnectorError) -> [OutputCommit.File] {
+        try CommitList.lines(of: path, size: OutputDirectory.status(path)?.size ?? 1).enumerated().map {
+            number,
+            words in
+            OutputCommit.File(
+                name: "\(words.first ?? "")/\(name)",
+                draft: "\(path).\(number)",
+                bytes: words.last.flatMap { Int64($0) } ?? 0
+            )
+        }
+    }
+
+    func write(_ bytes: UnsafeRawBufferPointer) throws(ConnectorError) {
+        var offset = 0
+        while offset < bytes.count {
+            let count = min(self.contentLeft, bytes.count - offset)
+            guard count > 0 else {
+                try unsafe self.takeHead(bytes[offset])
+                offset += 1
+                continue
+            }
+            guard let file = self.current?.file else { throw self.damaged }
+            try unsafe file.write(UnsafeRawBufferPointer(rebasing: bytes[offset..<offset + count]))
+            offset += count
+            self.contentLeft -= count
+        }
+    }
+
+    private func takeHead(_ byte: UInt8) throws(ConnectorError) {
+        self.head.append(byte)
+        guard self.head.count >= FolderFrame.headerBytes else { return }
+        let frame = FolderFrame.parse(header: self.head.prefix(FolderFrame.headerBytes))
+        if frame.isFolder {
+            guard frame.byteCount <= FolderFrame.depthLimit * (FolderFrame.nameBytesLimit + 1) else {
+                throw self.damaged
+            }
+            guard self.head.count - FolderFrame.headerBytes == frame.byteCount else { return }
+            try self.open(String(decoding: self.head.dropFirst(FolderFrame.headerBytes), as: UTF8.self))
+        } else {
+            self.contentLeft = frame.byteCount
+        }
+        self.head.removeAll(keepingCapacity: true)
+    }
+
+    private var damaged: ConnectorError {
+        ConnectorError(.internal, retry: .never, "cannot write '\(self.path)': the partitioned output is malformed")
+    }
+
+    private func open(_ folder: String) throws(ConnectorError) {
+        let names = folder.split(separator: "/", omittingEmptySubsequences: false)
+        guard names.count <= FolderFrame.depthLimit, names.allSatisfy(OutputDirectory.isPartitionFolder),
+            folder.utf8.allSatisfy({ (0x21...0x7E).contains($0) })
+        else { throw self.damaged }
+        try self.closeFile()
+        guard self.fileCount < Self.folderLimit else { throw Self.tooManyFolders }
+        let path = "\(self.path).\(self.fileCount)"
+        self.current = (folder, try PartWriter(path: path, token: "", partition: 0, attempt: 0, options: self.options))
+        self.fileCount += 1
+    }
+
+    private func closeFile() throws(ConnectorError) {
+        guard let (folder, file) = self.current.take() else { return }
+        let size = try file.finish().bytes
+        let line = Array("\(folder)\t\(size)\n".utf8)
+        self.bytes += size
+        self.indexBytes += line.count
+        guard self.indexBytes <= CommitList.bytesLimit else { throw Self.tooManyFolders }
+        try unsafe line.withUnsafeBufferPointer { line throws(ConnectorError) in
+            try unsafe self.index.write(UnsafeRawBufferPointer(line))
+        }
+    }
+
+    func finish() throws(ConnectorError) -> SinkPart {
+        guard self.head.isEmpty, self.contentLeft == 0 else { throw self.damaged }
+        try self.closeFile()
+        let part = try self.index.finish()
+        return SinkPart(partition: part.partition, attempt: part.attempt, bytes: self.bytes, token: part.token)
+    }
+
+    func discard() {
+        self.index.discard()
+        for number in 0..<self.fileCount { _ = PathCalls.unlink("\(self.path).\(number)") }
+    }
+}
+
+extension OutputDirectory {
+    /// Returns whether a name has the form `key=value`.
+    static func isPartitionFolder(_ name: some StringProtocol) -> Bool {
+        name.utf8.dropFirst().contains(UInt8(ascii: "=")) && !name.hasPrefix(".") && !name.hasPrefix("_")
+    }
+
+    /// Returns a directory and the parent of each partition folder at the end of its path, innermost first.
+    static func possibleRoots(of path: String) -> [String] {
+        Array(
+            sequence(first: path) { path in
+                path.split(separator: "/").last.map(Self.isPartitionFolder) == true ? Self.parent(of: path) : nil
+            }
+        )
+    }
+
+    /// Returns the partition folders that contain only part files and further such folders.
+    func partitionFolders() throws(ConnectorError) -> [String] {
+        var folders: [String] = []
+        for name in try self.names() where try self.partCount(inFolder: name) != nil { folders.append(name) }
+        return folders
+    }
+
+    /// Returns the number of part files in a partition folder, or nil if it is none or contains anything else.
+    func partCount(inFolder name: String, depth: Int = 1) throws(ConnectorError) -> Int? {
+        guard Self.isPartitionFolder(name), depth <= FolderFrame.depthLimit,
+            try Self.status(self.file(name), followsLinks: false)?.kind == .directory
+        else { return nil }
+        let folder = OutputDirectory(path: self.file(name))
+        var total = 0
+        for name in try folder.names() {
+            let isPart = name.hasPrefix(Self.partPrefix) && !Self.isPartitionFolder(name)
+            guard let count = isPart ? 1 : try folder.partCount(inFolder: name, depth: depth + 1) else { return nil }
+            total += count
+        }
+        return total
+    }
+
+    /// Removes a file, or a partition folder with its contents, if it exists.
+    func removeTree(_ path: String, depth: Int = 1) throws(ConnectorError) {
+        guard path.split(separator: "/").last.map(Self.isPartitionFolder) == true, depth <= FolderFrame.depthLimit,
+            try Self.status(path, followsLinks: false)?.kind == .directory
+        else { return try self.remove(path) }
+        let folder = OutputDirectory(path: path)
+        for name in try folder.names() { try self.removeTree(folder.file(name), depth: depth + 1) }
+        try self.beforeChange?()
+        guard PathCalls.removeDirectory(path) == 0 else { throw SystemFailure.last.error("remove '\(path)'") }
+    }
+}

@@ -1,0 +1,196 @@
+internal import ConnectorKit
+private import Glibc
+internal import PathCalls
+private import Synchronization
+
+/// The committed part files of a stream with `:roll-after`, which are hidden until they are merged into larger files.
+///
+/// A checkpoint commits a part by moving it to `.weir-pending/`. Rolling merges the parts of each subtask and dated
+/// directory into a file with the name of the last of them. It needs no checkpoint, because it is atomic:
+///
+/// | name in `.weir-pending/` | purpose                                                                    |
+/// | ------------------------ | -------------------------------------------------------------------------- |
+/// | `part-S-E`               | a committed part                                                           |
+/// | `merged/draft`           | a file that is being written, which has no effect                          |
+/// | `merged/part-S-E`        | a complete file, which replaces all parts of its group and is then renamed |
+///
+/// Isolation: ``isDue`` may be read from any thread. The other methods are called by one thread at a time.
+final class PendingParts: Sendable {
+    /// The extension of a staged part that is committed here, so that a resumed run need not have the same options.
+    static let suffix = ".pending"
+
+    /// The token that causes a commit for a checkpoint without output.
+    static let dueToken = "roll"
+
+    private static let folder = ".weir-pending"
+    private static let mergedFolder = "\(PendingParts.folder)/merged"
+
+    /// The total size at which parts are merged early, which limits the time for which checkpoints are delayed.
+    private static let bytesLimit: Int64 = 64 << 20
+
+    /// The number of parts at which they are merged early.
+    private static let countLimit = 10_000
+
+    private let output: OutputDirectory
+    private let options: PathSinkOptions
+
+    /// The parts that this run has added since it last rolled.
+    private let added = Mutex<(since: ContinuousClock.Instant, count: Int, bytes: Int64)?>(nil)
+
+    init(output: OutputDirectory, options: PathSinkOptions) {
+        self.output = output
+        self.options = options
+    }
+
+    private var parts: OutputDirectory { self.directory(Self.folder) }
+    private var merged: OutputDirectory { self.directory(Self.mergedFolder) }
+
+    private func directory(_ name: String) -> OutputDirectory {
+        OutputDirectory(path: self.output.file(name), beforeChange: self.output.beforeChange)
+    }
+
+    /// Returns the name that a staged part has after its commit.
+    static func name(of staged: Substring) -> String {
+        String(staged.hasSuffix(self.suffix) ? staged.dropLast(self.suffix.count) : staged)
+    }
+
+    func partNames() throws(ConnectorError) -> [String] {
+        try (self.parts.names() + self.merged.names()).filter { OutputDirectory.place(of: $0) != nil }
+    }
+
+    /// Whether the parts are old or large enough to be merged.
+    var isDue: Bool {
+        guard let added = self.added.withLock({ $0 }) else { return false }
+        return added.since.duration(to: .now) >= self.options.rollAfter ?? .zero || added.bytes >= Self.bytesLimit
+            || added.count >= Self.countLimit
+    }
+
+    /// Commits staged parts, unless that has already been done.
+    ///
+    /// `newestEpoch` returns the newest checkpoint that has committed output.
+    func add(_ tokens: [String], newestEpoch: () throws(ConnectorError) -> Int64?) throws(ConnectorError) {
+        var (moved, newest) = (0, Int64?.none)
+        for token in tokens {
+            let name = Self.name(of: token.split(separator: "/").last ?? "")
+            guard let size = try OutputDirectory.status(self.output.file(token))?.size else {
+                if newest == nil { newest = try newestEpoch() }
+                if let newest, newest >= Self.epoch(of: name) { continue }
+                throw SystemFailure(code: ENOENT).error("commit '\(self.output.file(token))'")
+            }
+            if moved == 0 {
+                // An interrupted merge would otherwise replace the new parts too.
+                try self.publishMerged()
+                _ = try self.parts.create(isDurable: true)
+            }
+            try self.output.move(self.output.file(token), to: self.parts.file(name))
+            moved += 1
+            self.added.withLock { $0 = ($0?.since ?? .now, ($0?.count ?? 0) + 1, ($0?.bytes ?? 0) + size) }
+        }
+        if moved > 0 { try OutputDirectory.synchronize(self.parts.path) }
+    }
+
+    /// Merges and publishes all parts.
+    func roll() throws(ConnectorError) {
+        try self.publishMerged()
+        for (_, group) in Dictionary(grouping: try self.partNames(), by: Self.group).sorted(by: { $0.key < $1.key }) {
+            let names = group.sorted { (Self.epoch(of: $0), $0.count, $0) < (Self.epoch(of: $1), $1.count, $1) }
+            // The parts of an earlier run with another format are published as they are.
+            guard names.count > 1, let last = names.last,
+                names.allSatisfy({ Self.format(of: $0) == self.options.streamSuffix })
+            else {
+                try self.output.publish(names.map { "\(Self.folder)/\($0)" })
+                continue
+            }
+            _ = try self.merged.create(isDurable: true)
+            let draft = self.merged.file("draft")
+            try self.merged.remove(draft)
+            try self.merge(names.map(self.parts.file), to: draft)
+            try self.merged.move(draft, to: self.merged.file(last))
+            try OutputDirectory.synchronize(self.merged.path)
+            try self.publishMerged()
+        }
+        try self.removeAll()
+    }
+
+    private func publishMerged() throws(ConnectorError) {
+        for name in try self.merged.names() where OutputDirectory.place(of: name) != nil {
+            for part in try self.parts.names() where Self.group(of: part) == Self.group(of: name) {
+                try self.parts.remove(self.parts.file(part))
+            }
+            try OutputDirectory.synchronize(self.parts.path)
+            try self.output.publish(["\(Self.mergedFolder)/\(name)"])
+        }
+    }
+
+    func removeAll() throws(ConnectorError) {
+        for directory in [self.merged, self.parts] {
+            for name in try directory.names() { try directory.remove(directory.file(name)) }
+            _ = PathCalls.removeDirectory(directory.path)
+        }
+        self.added.withLock { $0 = nil }
+    }
+
+    private func merge(_ paths: [String], to draft: String) throws(ConnectorError) {
+        let file = try PartWriter(
+            path: draft,
+            token: "",
+            partition: 0,
+            attempt: 0,
+            options: PathSinkOptions(isDurable: true)
+        )
+        if let encoding = self.options.encoding {
+            try encoding.merge(paths, of: FilesSource(patterns: [], isRecursive: nil), to: file)
+        } else {
+            // Lines and zstd frames remain valid if they are concatenated.
+            let block = SourceBlock(capacity: 1 << 20)
+            defer { extendLifetime(block) }
+            for path in paths {
+                let part = try StoredFile(path)
+                for offset in stride(from: 0, to: part.byteCount, by: block.capacity) {
+                    let count = min(block.capacity, Int(part.byteCount - offset))
+                    try unsafe part.read(
+                        at: offset,
+                        into: UnsafeMutableRawBufferPointer(start: block.base, count: count)
+                    )
+                    try unsafe file.write(UnsafeRawBufferPointer(start: block.base, count: count))
+                }
+            }
+        }
+        _ = try file.finish()
+    }
+
+    private static func epoch(of name: String) -> Int64 {
+        OutputDirectory.place(of: name).flatMap { OutputDirectory.streamPartEpoch($0.name) } ?? .max
+    }
+
+    /// Returns the start of a part's name, which consists of its dated directory and its subtask.
+    private static func group(of name: String) -> Substring { name[..<(name.lastIndex(of: "-") ?? name.endIndex)] }
+
+    /// Returns the extension of a part, without the number that distinguishes several parts of one epoch.
+    private static func format(of name: String) -> String {
+        name.split(separator: ".").dropFirst().filter { Int($0) == nil }.map { ".\($0)" }.joined()
+    }
+}
+
+/// A writer that requests a commit when pending parts are due, so that they appear even if no more records arrive.
+final class RollingWriter: StreamWriter {
+    private let writer: any StreamWriter
+    private let pending: PendingParts
+
+    init(_ writer: any StreamWriter, pending: PendingParts) {
+        self.writer = writer
+        self.pending = pending
+    }
+
+    func write(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int {
+        try self.writer.write(records, from: first)
+    }
+
+    func flush() throws(ConnectorError) -> Bool { try self.writer.flush() }
+
+    func endEpoch(_ checkpoint: Int64) throws(ConnectorError) -> [String] {
+        try self.writer.endEpoch(checkpoint) + (self.pending.isDue ? [PendingParts.dueToken] : [])
+    }
+
+    func close() { self.writer.close() }
+}
