@@ -9,6 +9,11 @@ final class PartWriter: SinkWriter {
     /// The number of bytes that are buffered before writing.
     private static let bufferLimit = 256 * 1_024
 
+    /// The number of bytes after which a durable file is synced in the background.
+    ///
+    /// Otherwise, the disk would be idle until the final sync, and the processor during it.
+    private static let syncBytes: Int64 = 4 << 20
+
     private let file: OpenFile
     private let token: String
     private let partition: Int
@@ -19,6 +24,7 @@ final class PartWriter: SinkWriter {
     private var bytes: Int64 = 0
 
     private let isDurable: Bool
+    private var sync = BackgroundSync()
 
     init(
         path: String,
@@ -41,6 +47,8 @@ final class PartWriter: SinkWriter {
     }
 
     deinit {
+        // A sync can still be running only if the part is being discarded.
+        try? self.sync.wait()
         unsafe self.buffer.deallocate()
     }
 
@@ -56,6 +64,7 @@ final class PartWriter: SinkWriter {
         try self.flush()
         try unsafe self.compressor?.finish { bytes throws(ConnectorError) in try unsafe self.append(bytes) }
         do {
+            try self.sync.wait()
             if self.isDurable { try self.file.synchronize() }
         } catch {
             throw error.error("flush \(self.bytes) bytes of '\(self.file.path)' to disk")
@@ -81,6 +90,9 @@ final class PartWriter: SinkWriter {
     private func append(_ bytes: UnsafeRawBufferPointer) throws(ConnectorError) {
         do {
             try unsafe self.file.write(bytes)
+            if self.isDurable, self.bytes % Self.syncBytes + Int64(bytes.count) >= Self.syncBytes {
+                try self.sync.start(self.file.descriptor)
+            }
         } catch {
             throw error.error("write \(bytes.count) bytes to '\(self.file.path)' (\(self.bytes) already written)")
         }
