@@ -67,18 +67,46 @@ struct DistinctValues: ~Copyable {
         unsafe weir_prefetch(self.table + Int(truncatingIfNeeded: Self.hash(value, key) & self.mask))
     }
 
-    /// Prefetches a key's newest entry, unless `newest` is 0.
-    ///
-    /// Call `prefetchBytes` afterwards to prefetch that entry's bytes.
+    /// Prefetches the entry with a one-based index, unless the index is 0.
     @inline(__always)
-    func prefetchEntry(_ newest: UInt64) {
-        if newest > 0 { unsafe weir_prefetch(self.entries + (Int(newest) - 1) * Self.entryWords) }
+    private func prefetchEntry(_ position: UInt64) {
+        guard position > 0 else { return }
+        let entry = unsafe self.entries + (Int(position) - 1) * Self.entryWords
+        unsafe weir_prefetch(entry)
+        unsafe weir_prefetch(entry + 4)
     }
 
+    /// Prefetches up to ``chainDepth`` entries of each of several keys, given their newest entries in `positions`.
+    ///
+    /// An entry holds the index of the next one, so one key's entries can only be loaded in turn. Following all keys
+    /// in step overlaps their loads. The contents of `positions` are overwritten.
+    func prefetchChains(_ positions: UnsafeMutableBufferPointer<UInt64>, withBytes: Bool) {
+        var count = 0
+        for index in positions.indices {
+            let position = unsafe positions[index]
+            self.prefetchEntry(position)
+            unsafe positions[count] = position
+            count += position > 0 ? 1 : 0
+        }
+        for _ in 1..<Self.chainDepth {
+            let previousCount = count
+            count = 0
+            for index in 0..<previousCount {
+                if withBytes { self.prefetchBytes(unsafe positions[index]) }
+                let next = unsafe self.entries[(Int(positions[index]) - 1) * Self.entryWords + 4]
+                self.prefetchEntry(next)
+                unsafe positions[count] = next
+                count += next > 0 ? 1 : 0
+            }
+        }
+    }
+
+    /// The number of entries per key to prefetch, which is low enough for them to stay in the fastest CPU cache.
+    private static let chainDepth = 6
+
     @inline(__always)
-    func prefetchBytes(_ newest: UInt64) {
-        guard newest > 0 else { return }
-        let address = unsafe UInt(self.entries[(Int(newest) - 1) * Self.entryWords + 3])
+    private func prefetchBytes(_ position: UInt64) {
+        let address = unsafe UInt(self.entries[(Int(position) - 1) * Self.entryWords + 3])
         if let start = unsafe UnsafeRawPointer(bitPattern: address) { unsafe weir_prefetch(start) }
     }
 
@@ -234,11 +262,9 @@ final class DistinctSet {
     @inline(__always)
     func prefetch(_ value: KeyWords, key: UInt64) { unsafe self.values.pointee.prefetch(value, key: key) }
 
-    @inline(__always)
-    func prefetchEntry(_ newest: UInt64) { unsafe self.values.pointee.prefetchEntry(newest) }
-
-    @inline(__always)
-    func prefetchBytes(_ newest: UInt64) { unsafe self.values.pointee.prefetchBytes(newest) }
+    func prefetchChains(_ positions: UnsafeMutableBufferPointer<UInt64>, withBytes: Bool) {
+        unsafe self.values.pointee.prefetchChains(positions, withBytes: withBytes)
+    }
 
     @inline(__always)
     func forEachKey(from newest: UInt64, _ body: (KeyWords) -> Void) {

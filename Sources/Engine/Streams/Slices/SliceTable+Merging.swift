@@ -7,6 +7,8 @@ extension SliceTable {
         let slots = self.short.view
         var waiting = WaitingEntries<WaitingInsert>()
         var rowCount = 0
+        // All threads share this array, so retaining it for each row would make them contend for its reference count.
+        let columns = self.layout.columns
         other.forEachRowFetched(ahead: { slots.prefetch($0.hash) }) { row in
             rowCount &+= 1
             if rowCount % Self.clusterCheckRows == 0 { self.relieveCluster(at: row.key, &waiting) }
@@ -14,7 +16,7 @@ extension SliceTable {
             if self.mayMoveStates(forLongKey: unsafe row.longKey != nil) { self.insert(&waiting) }
             let states = unsafe self.states(of: row.key, longKey: row.longKey)
             let others = unsafe row.payload.assumingMemoryBound(to: UInt64.self)
-            unsafe self.merge(others, of: other, into: states, columns: self.layout.columns, &waiting)
+            unsafe self.merge(others, of: other, into: states, columns: columns, &waiting)
         }
         self.insert(&waiting)
     }

@@ -45,10 +45,10 @@ extension SliceTable {
         _ body: (KeyedRow) -> Void
     ) {
         for (offset, number) in distincts {
-            let set = self.distincts[number]
-            for index in 0..<count { unsafe set.prefetchEntry(Self.newest(block[index], offset)) }
-            guard withBytes else { continue }
-            for index in 0..<count { unsafe set.prefetchBytes(Self.newest(block[index], offset)) }
+            unsafe withUnsafeTemporaryAllocation(of: UInt64.self, capacity: count) { positions in
+                for index in 0..<count { unsafe positions[index] = Self.newest(block[index], offset) }
+                unsafe self.distincts[number].prefetchChains(positions, withBytes: withBytes)
+            }
         }
         for index in 0..<count { unsafe body(block[index]) }
     }
