@@ -1,6 +1,6 @@
 /// The elements that one subtask has produced for an external edge, in the order in which they must be sent.
 ///
-/// Isolation: one worker thread.
+/// Isolation: one worker thread at a time.
 package final class ExternalChannel {
     private var ready: [RoutedElement] = []
     private var hasSentIdle = false

@@ -86,7 +86,7 @@ package struct StreamStart: Sendable {
 
 /// Runs the subtasks of one stream that are assigned to this process.
 ///
-/// Each thread runs one subtask of every stage in turn.
+/// Each thread runs one subtask of every stage in turn, and helps other threads if it has no work.
 ///
 /// ## Order of calls
 /// Call `start` once, then `join` once. In between, any thread may call `post` and `cancelAll`.
@@ -101,7 +101,7 @@ package final class StreamWorker: StreamExecution {
 
     /// The indices of this process's subtasks in each stage.
     ///
-    /// Thread `i` runs the `i`-th subtask.
+    /// Thread `i` owns the `i`-th subtask.
     private let subtasks: Range<Int>
     let channels: StreamChannels
 
@@ -168,12 +168,13 @@ package final class StreamWorker: StreamExecution {
     package func cancelAll() { self.threads.cancelAll() }
 
     package func start(_ tables: [LookupTable]) throws(EnvironmentError) {
-        try self.threads.start { self.runThread($0, tables) }
+        let scheduler = SubtaskScheduler(self.threads)
+        try self.threads.start { self.runThread($0, tables, scheduler) }
     }
 
     package func join() { self.threads.join() }
 
-    private func runThread(_ thread: Int, _ tables: [LookupTable]) {
+    private func runThread(_ thread: Int, _ tables: [LookupTable], _ scheduler: SubtaskScheduler) {
         let number = self.subtasks.lowerBound + thread
         let subtasks: [any StreamSubtask]
         do {
@@ -184,25 +185,20 @@ package final class StreamWorker: StreamExecution {
             return
         }
         let parallelism = self.stream.parallelism
-        let metered = subtasks.map { subtask in
-            let position = subtask.id.position(in: self.stream)
-            return (subtask: subtask, meter: self.counters.meters[position * parallelism + subtask.id.index])
-        }
         let clock = SystemMonotonicClock()
-        self.threads.run(
-            metered,
-            thread: thread,
-            step: { member in
+        let entries = subtasks.map { subtask in
+            let meter = self.counters.meters[subtask.id.position(in: self.stream) * parallelism + subtask.id.index]
+            return SubtaskScheduler.Entry {
                 let began = clock.nanoseconds
-                let step = member.subtask.step()
-                if step != .waiting { member.meter.addBusy(nanoseconds: clock.nanoseconds - began) }
+                let step = subtask.step()
+                if step != .waiting { meter.addBusy(nanoseconds: clock.nanoseconds - began) }
                 return step
-            },
-            cancel: { member in
-                member.subtask.cancel()
-                self.report.cancelled(member.subtask.id)
+            } cancel: {
+                subtask.cancel()
+                self.report.cancelled(subtask.id)
             }
-        )
+        }
+        scheduler.run(entries, thread: thread)
     }
 
     /// Creates the subtasks of one thread.
