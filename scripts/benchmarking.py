@@ -151,7 +151,7 @@ class Suite:
             name, job, path, goal, goal_text, options,
         )
 
-    def compare_duckdb(self, name, job, path, *, goal, verify=None):
+    def compare_duckdb(self, name, job, path, *, goal, verify=None, least_cores=None):
         """Weir and DuckDB in turn, whose lines must be the same where `verify` doesn't say otherwise."""
 
         def require_equal():
@@ -161,10 +161,11 @@ class Suite:
 
         return self.compare_with(
             lambda: self.run_duckdb(job, path), verify or require_equal,
-            name, job, path, goal, f"{goal} × DuckDB", (),
+            name, job, path, goal, f"{goal} × DuckDB", (), least_cores,
         )
 
-    def compare_with(self, run_other, verify, name, job, path, goal, goal_text, options):
+    def compare_with(self, run_other, verify, name, job, path, goal, goal_text, options, least_cores=None):
+        """With `least_cores`, the goal applies to wall time, and Weir must keep that many cores busy."""
         parallel = ["--parallelism", str(CORES), *options]
         self.run_weir(job, path, *parallel)
         run_other()
@@ -180,7 +181,13 @@ class Suite:
         measured = f"CPU × {spread(cpu)}, wall × {spread(wall)}"
         cost = f"{seconds[0]:.2f} / {seconds[1]:.2f}"
         limit = goal() if callable(goal) else goal
-        self.add(Row(name, measured, cost, memory(ours), f"{goal_text} = {limit:.2f}", ratio >= limit))
+        wanted, is_met = f"{goal_text} = {limit:.2f}", ratio >= limit
+        if least_cores is not None:
+            cores = [our.cpu / our.wall for our in ours]
+            measured += f", {spread(cores)} cores"
+            wanted = f"{goal_text} in wall time, ≥ {least_cores} cores"
+            is_met = statistics.median(wall) >= limit and statistics.median(cores) >= least_cores
+        self.add(Row(name, measured, cost, memory(ours), wanted, is_met))
         return ratio
 
     def add(self, row):
