@@ -54,7 +54,7 @@ struct JobReport: Sendable {
     }
 
     private func rows(of stream: StreamMetrics) -> [String] {
-        var lines = [self.row("windows", "\(Quantity.exact(stream.firings)) per-key results")]
+        var lines = stream.firings > 0 ? [self.row("windows", Self.counted(stream.firings, "per-key result"))] : []
         let late = stream.status.lateRecords ?? 0
         if late > 0 {
             let cause = stream.lateCause.map { "; \($0)" } ?? ""
